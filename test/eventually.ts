@@ -12,7 +12,7 @@ const PAUSE_MS_MAX = 20;
 const THINK_MS = 100;
 
 /** Waits until a condition is true. At the deadline it throws, and names the condition. */
-export function eventually(condition: () => boolean | Promise<boolean>, deadlineMs?: number): Promise<void>;
+export function eventually(condition: () => boolean | Promise<boolean>, timeoutMs?: number): Promise<void>;
 /** Asks again until an answer is accepted, and returns that answer. At the deadline it throws, and shows the last one. */
 export function eventually<Answer>(
   ask: () => Answer | Promise<Answer>,
@@ -24,16 +24,16 @@ export async function eventually(
 ): Promise<unknown> {
   const isCondition = typeof checkOrDeadline === "number";
   const isAccepted = isCondition ? Boolean : checkOrDeadline;
-  const deadlineMs = isCondition ? checkOrDeadline : DEADLINE_MS;
+  const timeoutMs = isCondition ? checkOrDeadline : DEADLINE_MS;
   const startedMs = performance.now();
   for (;;) {
     // Read before asking, so that a stall of this process is always followed by one more try.
     const waitedMs = performance.now() - startedMs;
     const answer = await ask();
     if (isAccepted(answer)) return answer;
-    if (waitedMs > deadlineMs) {
+    if (waitedMs > timeoutMs) {
       const what = isCondition ? `${ask}` : `${isAccepted}; the last answer was ${inspect(answer)}`;
-      throw new Error(`still not so after ${deadlineMs} ms: ${what}`);
+      throw new Error(`still not so after ${timeoutMs} ms: ${what}`);
     }
     await (waitedMs < EAGER_MS ? setImmediate() : setTimeout(Math.min(PAUSE_MS_MAX, waitedMs * PAUSE_SHARE)));
   }

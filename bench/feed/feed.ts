@@ -7,7 +7,7 @@
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChangePageAnswer } from "../../src/api/answers.js";
+import type { ChangePageResponse } from "../../src/api/responses.js";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
 import { closingAfter } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
@@ -151,7 +151,7 @@ async function changesOverHttp(url: string, cursor: string): Promise<number> {
   for (let page = { next: cursor, hasMore: true }; page.hasMore; ) {
     const answer = await fetch(`${url}/v1/buckets/fed/changes?after=${page.next}&limit=1000&timeout=30s`);
     if (!answer.ok) throw new Error(await answer.text());
-    const read = (await answer.json()) as ChangePageAnswer;
+    const read = (await answer.json()) as ChangePageResponse;
     changes += read.changes.length;
     page = read;
   }

@@ -120,7 +120,7 @@ class Servers {
 
   measure(keys: readonly Uint8Array[], times: number, hedge: string): Row {
     const after = parseHedgePolicy(hedge) as HedgePolicy;
-    const options = { bucket: "b", level: "ONE", deadlineMs: DEADLINE_MS, readRepair: false } as const;
+    const options = { bucket: "b", level: "ONE", timeoutMs: DEADLINE_MS, readRepair: false } as const;
     const reads: ReadRequest[] = keys.map((key) => ({ ...options, key, hedge: { after, budgetPercent: 10 } }));
     const { cluster } = this;
     const durations = new Histogram();

@@ -12,7 +12,7 @@ import { connect as connectTls } from "node:tls";
 export class HttpConnection {
   private readonly socket: Socket;
   private partial: Buffer | undefined;
-  private onAnswer: ((status: number, head: string, body: string) => void) | undefined;
+  private onResponse: ((status: number, head: string, body: string) => void) | undefined;
   private onLost: (error: Error) => void = () => {};
 
   private constructor(port: number, ca: Buffer | undefined) {
@@ -22,7 +22,7 @@ export class HttpConnection {
     this.socket.on("data", (chunk) => this.onData(chunk));
     this.socket.on("error", () => {});
     this.socket.on("close", () => {
-      if (this.onAnswer !== undefined)
+      if (this.onResponse !== undefined)
         this.onLost(new Error("a server closed a connection that waited for its answer"));
     });
   }
@@ -41,13 +41,13 @@ export class HttpConnection {
     onLost: (error: Error) => void,
   ): void {
     if (this.socket.destroyed) return onLost(new Error("a server closed a connection that was idle"));
-    this.onAnswer = onAnswer;
+    this.onResponse = onAnswer;
     this.onLost = onLost;
     this.socket.write(request, "latin1");
   }
 
   close(): void {
-    this.onAnswer = undefined;
+    this.onResponse = undefined;
     this.socket.destroy();
   }
 
@@ -60,8 +60,8 @@ export class HttpConnection {
       return;
     }
     this.partial = undefined;
-    const { onAnswer } = this;
-    this.onAnswer = undefined;
+    const { onResponse: onAnswer } = this;
+    this.onResponse = undefined;
     onAnswer?.(Number(text.slice(9, 12)), text.slice(0, headEnd), text.slice(headEnd + 4));
   }
 }

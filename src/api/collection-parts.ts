@@ -1,7 +1,8 @@
 /**
  * Reads of a part of a set or a map: `?has=a&has=b`, `?size=true` and `?field=name`.
  *
- * The answer is `{"found": …, "value": …}` with the status 200, also for a key without a value: it is an empty collection.
+ * The response is `{"found": …, "value": …}` with the status 200, also for a key without a value: it is an empty
+ * collection.
  */
 
 import type { BucketConfig } from "../core/config/cluster.js";
@@ -40,7 +41,7 @@ export function withPart(
   return badRequest(`${earlier.kind} and ${added.kind} are different reads: send a request for each`);
 }
 
-/** The view whose only value is the answer for a part. `view` is that of a read in parts. */
+/** The view whose only value is the response for a part. `view` is that of a read in parts. */
 export function viewOfPart({ collection, context }: View, part: CollectionPart): View {
   const entries = collection !== undefined && "get" in collection ? collection : undefined;
   let json: string;

@@ -1,5 +1,5 @@
 /**
- * The headers of requests for data and of their answers, as /openapi.json describes them.
+ * The headers of requests for data and of their responses, as /openapi.json describes them.
  */
 import type { Json } from "./json-schemas.js";
 
@@ -65,7 +65,7 @@ export const IF_MATCH_PARAMETER = headerParameter(
   "ETags: only if one of them is that of the value. Only for buckets with writes: agreed.",
 );
 
-export const ANSWER_HEADERS = {
+export const RESPONSE_HEADERS = {
   "Murmur-Context": { description: "The causal context, opaque.", schema: { type: "string" } },
   ETag: {
     description: "A hash of the context. It names the version in a bucket with writes: agreed.",

@@ -18,5 +18,5 @@ export const DURATION_SCHEMA = { type: "string", pattern: DURATION_PATTERN, exam
 /** The only value of some options. */
 export const NEVER_SCHEMA = { type: "string", enum: ["never"] };
 
-/** The level of a request, in an answer or in a batch. */
+/** The level of a request, in a response or in a batch. */
 export const LEVEL_SCHEMA = { description: "A consistency level: a name such as QUORUM, or a number of replicas." };

@@ -4,7 +4,7 @@
  */
 
 import { NO_TTL } from "../core/config/bucket-overrides.js";
-import { type BucketConfig, type Hedge, ownersCount } from "../core/config/cluster.js";
+import { type BucketConfig, type Hedge, replicationFactor } from "../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../core/config/hedge-policy.js";
 import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../core/config/limits.js";
 import { parseSeen, type Seen } from "../core/crdt/seen.js";
@@ -20,7 +20,7 @@ import { badParameter, badRequest, limitProblem, ONLY_AGREED, Problem, quoted } 
 /** The parameters of one request, with the defaults of its bucket. */
 export interface KeyQuery {
   level: Level;
-  deadlineMs: number;
+  timeoutMs: number;
   hedge: Hedge;
   /** Whether replicas that are behind are repaired. `readRepair=never` turns that off. */
   readRepair: boolean;
@@ -87,7 +87,7 @@ const READ_LEVEL: QueryParameter = {
   description: `How many replicas must answer: ${READ_LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`r\` is the same.`,
   schema: LEVEL_TEXT_SCHEMA,
   take(query, value, bucket) {
-    const level = parseLevel(value, ownersCount(bucket.replication));
+    const level = parseLevel(value, replicationFactor(bucket.replication));
     if (level === undefined) return unknownLevel("r", READ_LEVEL_NAMES, value, bucket);
     if (level === "ANY") return badRequest("ANY is a level of writes; a read takes ONE or more");
     query.level = level;
@@ -100,7 +100,7 @@ const WRITE_LEVEL: QueryParameter = {
   description: `How many replicas must have the write on disk: ${LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`w\` is the same.`,
   schema: LEVEL_TEXT_SCHEMA,
   take(query, value, bucket) {
-    const level = parseLevel(value, ownersCount(bucket.replication));
+    const level = parseLevel(value, replicationFactor(bucket.replication));
     if (level === undefined) return unknownLevel("w", LEVEL_NAMES, value, bucket);
     query.level = level;
     return undefined;
@@ -108,18 +108,18 @@ const WRITE_LEVEL: QueryParameter = {
 };
 
 /** The consistency level in `text`: a name in any case, or a number from 1 to `owners`. */
-function parseLevel(text: string, owners: number): Level | undefined {
+function parseLevel(text: string, replicas: number): Level | undefined {
   const named = LEVEL_BY_NAME.get(text) ?? LEVEL_BY_NAME.get(text.toUpperCase());
   if (named !== undefined) return named;
   const count = Number(text);
-  return Number.isInteger(count) && count >= 1 && count <= owners && String(count) === text ? count : undefined;
+  return Number.isInteger(count) && count >= 1 && count <= replicas && String(count) === text ? count : undefined;
 }
 
 function unknownLevel(name: string, levels: readonly string[], value: string, bucket: BucketConfig): Problem {
   const nearest = nearestName(value, levels);
   const remedy = nearest === undefined ? "" : `; did you mean ${nearest}?`;
-  const owners = ownersCount(bucket.replication);
-  const known = `${levels.join(", ")} or a number from 1 to ${owners}`;
+  const replicas = replicationFactor(bucket.replication);
+  const known = `${levels.join(", ")} or a number from 1 to ${replicas}`;
   return badRequest(`${name} takes ${known}, not ${quoted(value)}${remedy}`);
 }
 
@@ -130,7 +130,7 @@ const TIMEOUT: QueryParameter = {
   take(query, value, _bucket, limits) {
     const timeoutMs = timeoutMsOf(value, limits);
     if (timeoutMs instanceof Problem) return timeoutMs;
-    query.deadlineMs = timeoutMs;
+    query.timeoutMs = timeoutMs;
     return undefined;
   },
 };

@@ -6,8 +6,8 @@
  */
 
 import type { Level, Limits } from "../core/config/limits.js";
-import type { ProblemAnswer } from "./answers.js";
 import { PROBLEMS, type ProblemCode } from "./problem-codes.js";
+import type { ProblemResponse } from "./responses.js";
 
 export { PROBLEMS, type ProblemCode };
 
@@ -22,13 +22,13 @@ export interface Counts {
 }
 
 /** What a problem is about, so that no program has to read its detail. */
-export type ProblemSubject = Pick<ProblemAnswer, "parameter" | "missing" | "existing">;
+export type ProblemSubject = Pick<ProblemResponse, "parameter" | "missing" | "existing">;
 
 export class Problem {
   constructor(
     readonly code: ProblemCode,
     readonly detail: string,
-    /** More headers for the answer, as a flat list of names and values. */
+    /** More headers for the response, as a flat list of names and values. */
     readonly headers: readonly string[] = [],
     readonly counts?: Partial<Counts>,
     /** The limits of this node that the request exceeds, by name, so that a client can keep to them. */
@@ -49,7 +49,7 @@ export class Problem {
   }
 
   /** The body: the members of RFC 9457 first, then ours. */
-  get answer(): ProblemAnswer {
+  get answer(): ProblemResponse {
     const { status, title } = PROBLEMS[this.code];
     const { level, required, received, alive, mayHaveApplied = false } = this.counts ?? {};
     return {

@@ -66,7 +66,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
   const { read, write } = bucket.consistency;
   return {
     level: operation === "read" || operation === "list" || operation === "find" || operation === "range" ? read : write,
-    deadlineMs: limits.requestDeadlineMs,
+    timeoutMs: limits.requestDeadlineMs,
     hedge: bucket.hedge,
     readRepair: true,
     merge: true,

@@ -7,14 +7,14 @@ import { dueAtMs } from "../core/crdt/agreed-expiry.js";
 import { type Context, type ContextKey, encodeContextToken, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { Content, View } from "../core/crdt/lattice.js";
 import { asBuffer } from "../util/bytes.js";
-import type { StoredAnswer, ValueAnswer, WrappedType } from "./answers.js";
+import type { StoredResponse, ValueResponse, WrappedType } from "./responses.js";
 
 /** What a key or a cell holds. Each field is named, because V8 adds fields to a copy slowly. */
 export function storedJson(
   owner: ContextKey,
   { contents, context }: View,
   isAgreed: boolean | undefined,
-): StoredAnswer {
+): StoredResponse {
   const only = contents.length === 1 ? valueJson(contents[0] as Content) : undefined;
   return {
     contentType: only?.contentType,
@@ -27,7 +27,7 @@ export function storedJson(
 }
 
 /** One value, with its bytes in base64. */
-export function valueJson(content: Content): ValueAnswer {
+export function valueJson(content: Content): ValueResponse {
   const { contentType, value } = content;
   return {
     contentType: contentTypeToSend(contentType),
@@ -57,13 +57,13 @@ export function lastExpiryMs(contents: readonly Content[]): number | undefined {
   return lastMs;
 }
 
-/** The same time as answers have it. */
+/** The same time as responses have it. */
 export function expiryText(contents: readonly Content[]): string | undefined {
   const lastMs = lastExpiryMs(contents);
   return lastMs === undefined ? undefined : new Date(lastMs).toISOString();
 }
 
-/** The content type to answer with. Other nodes may have stored it, and one bad character would break the answer. */
+/** The content type to answer with. Other nodes may have stored it, and one bad character would break the response. */
 export function contentTypeToSend(stored: string): string {
   return (isPrintable(stored) && stored.trim()) || UNKNOWN_TYPE;
 }

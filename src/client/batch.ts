@@ -2,7 +2,7 @@
  * Batches: many reads and writes in one request, `POST /v1/batch`. Each item has its own result or error.
  */
 
-import type { BatchAnswer, ItemAnswer } from "../api/answers.js";
+import type { BatchResponse, ItemResponse } from "../api/responses.js";
 import { asBuffer } from "../util/bytes.js";
 import {
   checkBucket,
@@ -18,16 +18,16 @@ import {
 } from "./arguments.js";
 import type { AnyWrite } from "./batch-checks.js";
 import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
-import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
+import { askAny, countdown, type JsonCall, type JsonResponse, learnBuckets, learnNow } from "./cluster-call.js";
 import { Attempts } from "./cluster-clock.js";
-import { badAnswer, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { badResponse, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { expiryIn, withSentTtls } from "./expiry.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
 import type { BatchFailed } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { encodeInPlace, encodeValue, expiryOf, innerValue, plainOf, severalOf, siblingOf, singleOf } from "./values.js";
 
 /** Under this name `murmur import` gives a key that is not text, in base64url. The write's `key` is empty then. */
@@ -42,7 +42,7 @@ export interface BinaryKey {
 
 type Write = AnyWrite & BatchRead & BinaryKey;
 
-export function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
+export function runBatch(shared: ClientDeps, options: BatchOptions): Promise<BatchResult> {
   return FunctionScope.noteWrite(shared, sendBatch(shared, options), (result) =>
     coveringKeys(
       (options.writes ?? []).filter((write: Write, index) => !isCreation(write) && !isRefused(result?.writes[index])),
@@ -54,7 +54,7 @@ function isRefused(result: BatchWriteResult | undefined): boolean {
   return result?.ok === false && !result.error.mayHaveApplied;
 }
 
-async function sendBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
+async function sendBatch(shared: ClientDeps, options: BatchOptions): Promise<BatchResult> {
   const { knownNodes, learner } = shared;
   const { signal, writes = [] } = options;
   const leftMs = countdown(shared, options.timeoutMs);
@@ -78,9 +78,12 @@ async function sendBatch(shared: ClientParts, options: BatchOptions): Promise<Ba
   return attempts.isMisdated ? resendLate(shared, batch, result, { timeoutMs: leftMs(), signal }) : result;
 }
 
-/** The answer has corrected the client's clock. Writes that seemed late by the old one, and were not made, begin anew. */
+/**
+ * The response has corrected the client's clock. Writes that seemed late by the old one, and were not made, begin
+ * again.
+ */
 async function resendLate(
-  shared: ClientParts,
+  shared: ClientDeps,
   batch: Batch,
   result: BatchResult,
   bounds: CallBounds,
@@ -114,22 +117,22 @@ function snapshotOf(write: Write): Write {
   return { ...write, value: encoded.bytes, contentType: encoded.contentType };
 }
 
-function mayLackVersions({ json }: JsonAnswer, { reads = [] }: BatchOptions): boolean {
-  const { results } = json as Partial<BatchAnswer>;
+function mayLackVersions({ json }: JsonResponse, { reads = [] }: BatchOptions): boolean {
+  const { results } = json as Partial<BatchResponse>;
   return reads.some((_, index) => results?.[index]?.status === 200 && results[index].fence === undefined);
 }
 
-/** What to send for a batch, and how to read its answer. */
+/** What to send for a batch, and how to read its response. */
 export interface Batch {
   readonly call: JsonCall & Required<Pick<JsonCall, "body">>;
-  resultOf(answered: JsonAnswer): BatchResult;
+  resultOf(answered: JsonResponse): BatchResult;
   /** The batch of the writes with these indexes, as they were encoded. */
   withOnlyWrites(indexes: readonly number[]): Pick<Batch, "call" | "resultOf">;
 }
 
 /** Checks and encodes the items. */
 export function batchOf(
-  shared: ClientParts,
+  shared: ClientDeps,
   options: BatchOptions,
   given: readonly Write[] = options.writes ?? [],
 ): Batch {
@@ -166,7 +169,7 @@ export function batchOf(
     isWrite: writes.length > 0,
     isSmall: addresses.length <= SMALL_BATCH_ITEMS_MAX,
     isIdempotent: writes.every(isIdempotent),
-    owners: first === undefined ? [] : shared.knownNodes.ownersOf(first.bucket, first.key),
+    replicas: first === undefined ? [] : shared.knownNodes.replicasOf(first.bucket, first.key),
   };
   const withOnlyWrites: Batch["withOnlyWrites"] = (indexes) => {
     const chosen = <Each>(all: readonly Each[]) => indexes.map((index) => all[index] as Each);
@@ -207,27 +210,27 @@ function writesJson(items: readonly { readonly op?: unknown }[]): string {
   return `[${texts.join(",")}]`;
 }
 
-/** Reads the answer to a batch. `addresses` has those of the reads, then those of the writes. */
+/** Reads the response to a batch. `addresses` has those of the reads, then those of the writes. */
 function resultOf(
-  shared: ClientParts,
+  shared: ClientDeps,
   addresses: readonly BatchRead[],
   options: BatchOptions,
-  answered: JsonAnswer,
+  answered: JsonResponse,
 ): BatchResult {
   const reads = options.reads?.length ?? 0;
   const { json, from, isUnknown } = answered;
   const node = from.url;
-  const { results } = json as Partial<BatchAnswer>;
-  if (results?.length !== addresses.length) throw badAnswer("the results of a batch", node, addresses.length > reads);
+  const { results } = json as Partial<BatchResponse>;
+  if (results?.length !== addresses.length) throw badResponse("the results of a batch", node, addresses.length > reads);
   // Every item was refused for clock skew: the clock of the node is wrong, not the batch.
   if (results.length > 0 && results.every(({ code }) => code === "clock-skew")) {
-    from.rest(shared.world.nowMs(), shared.limits.unavailableRestMs);
+    from.backOff(shared.world.nowMs(), shared.limits.unavailableRestMs);
   }
   for (const [index, { context, status }] of results.entries()) {
     // With 412 the caller has not seen the value of this version.
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
-  const readOf = (item: ItemAnswer, index: number): BatchReadResult => {
+  const readOf = (item: ItemResponse, index: number): BatchReadResult => {
     const result = readResult(
       item,
       node,
@@ -252,7 +255,7 @@ function checkItems(items: readonly (BatchRead & BinaryKey)[]): void {
   }
 }
 
-function withIdempotencyKey({ knownNodes }: ClientParts, write: Write): Write {
+function withIdempotencyKey({ knownNodes }: ClientDeps, write: Write): Write {
   const idempotencyKey = idempotencyOptionOf(knownNodes.typeOf(write.bucket), write);
   return idempotencyKey === undefined ? write : { ...write, idempotencyKey };
 }
@@ -263,7 +266,7 @@ function isIdempotent({ idempotencyKey, op, stamp }: AnyWrite): boolean {
 }
 
 /** A put or delete of a register counts once if the batch says when it began. */
-function isRegister({ knownNodes }: ClientParts, { bucket, op }: Write): boolean {
+function isRegister({ knownNodes }: ClientDeps, { bucket, op }: Write): boolean {
   return isNothing(op) && knownNodes.typeOf(bucket) === "register";
 }
 
@@ -279,7 +282,7 @@ function isDelete(write: AnyWrite): boolean {
  * `takesLatest`: no delete of the batch has a context of its caller. Then each is sent with the remembered context of
  * its key, so that its stamp is higher, as for a single delete.
  */
-function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, place: string): object {
+function writeItem(shared: ClientDeps, write: Write, takesLatest: boolean, place: string): object {
   const { bucket, key, sort, op } = write;
   const stamp = !isNothing(op) || write.stamp === undefined ? undefined : checkedStamp(write.stamp);
   const idempotencyKey = idempotencyKeyOf(write.idempotencyKey, shared.world.random);
@@ -297,7 +300,7 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
 
-function readResult(item: ItemAnswer, node: string, type: string | undefined): BatchReadResult {
+function readResult(item: ItemResponse, node: string, type: string | undefined): BatchReadResult {
   const { status, value, contentType, context = "", siblings = [] } = item;
   if (status === 404 || status === 300) {
     return {
@@ -324,7 +327,7 @@ function readResult(item: ItemAnswer, node: string, type: string | undefined): B
 }
 
 /** `isUnknown`: an earlier attempt may have applied this write, even if the last one was refused. */
-function writeResult(item: ItemAnswer, node: string, isUnknown: boolean): BatchWriteResult {
+function writeResult(item: ItemResponse, node: string, isUnknown: boolean): BatchWriteResult {
   const { status, value, contentType = "", context } = item;
   if (status === 204) return { ok: true, context: context ?? "" };
   if (status !== 200 || value === undefined || context === undefined) {
@@ -335,7 +338,7 @@ function writeResult(item: ItemAnswer, node: string, isUnknown: boolean): BatchW
 }
 
 function failed(
-  { code = "bad-answer", detail = "the node's answer has no result for this item", context, ...facts }: ItemAnswer,
+  { code = "bad-answer", detail = "the node's answer has no result for this item", context, ...facts }: ItemResponse,
   node: string,
 ): BatchFailed {
   const error = errorOf({ ...facts, code, detail, node });

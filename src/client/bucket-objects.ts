@@ -6,14 +6,14 @@ import { ClientBucket } from "./bucket.js";
 import { badRequest } from "./errors.js";
 import { EDITS_REFUSAL, SchemaBucket } from "./schema.js";
 import { SESSION_BUCKET_OBJECTS } from "./sessions/session.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 
 /** An item as a program without types may pass it. Whatever else is wrong with it is found later. */
 type Item = { readonly bucket?: unknown; readonly key: string; readonly value?: unknown; readonly op?: unknown };
 type List = "reads" | "writes" | "checks";
 
 /** `place` begins the message of a refusal. */
-export function bucketNameOf({ knownNodes }: ClientParts, bucket: unknown, place: string): string {
+export function bucketNameOf({ knownNodes }: ClientDeps, bucket: unknown, place: string): string {
   if (typeof bucket !== "object" || bucket === null) return bucket as string;
   if (bucket instanceof ClientBucket && bucket.shared.knownNodes === knownNodes) return bucket.name;
   if (SESSION_BUCKET_OBJECTS.has(bucket))
@@ -29,7 +29,7 @@ export function bucketNameOf({ knownNodes }: ClientParts, bucket: unknown, place
  * unless a schema is asynchronous, so the caller may change its objects as soon as the call has returned.
  */
 export function withBucketNames<Items, Result>(
-  shared: ClientParts,
+  shared: ClientDeps,
   given: object,
   lists: readonly List[],
   use: (items: Items) => Promise<Result>,
@@ -48,7 +48,7 @@ function itemsIn(given: object, list: List): readonly Item[] {
   return Array.isArray(items) ? items : [];
 }
 
-function namedItem(shared: ClientParts, item: Item, place: string): Item | Promise<Item> {
+function namedItem(shared: ClientDeps, item: Item, place: string): Item | Promise<Item> {
   if (typeof item?.bucket !== "object") return item;
   const { bucket, key, value, op } = item;
   const named = { ...item, bucket: bucketNameOf(shared, bucket, place) };
@@ -61,7 +61,7 @@ function namedItem(shared: ClientParts, item: Item, place: string): Item | Promi
 }
 
 /** A batch has one level for its reads and one for its writes. It must not pass over that of a bucket in silence. */
-export function checkOwnLevels(shared: ClientParts, items: object, given: Levels): void {
+export function checkOwnLevels(shared: ClientDeps, items: object, given: Levels): void {
   for (const kind of ["read", "write"] as const) {
     for (const { bucket } of given[kind] === undefined ? itemsIn(items, `${kind}s`) : []) {
       if (!(bucket instanceof ClientBucket) || bucket.shared.levels[kind] === shared.levels[kind]) continue;

@@ -9,9 +9,9 @@ import { type LatchedKey, Latches } from "../util/latches.js";
 import { idempotencyKeyOf } from "./arguments.js";
 import { MurmurError } from "./errors.js";
 import { FunctionScope } from "./function-scope.js";
-import type { Call, CallBounds } from "./operation.js";
+import type { CallBounds, ClientCall } from "./operation.js";
 import { backoffMs, isTransient } from "./retry.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import type { TransactionKey } from "./transactions/types.js";
 import { abortable, pause } from "./waiting.js";
 
@@ -33,15 +33,15 @@ interface Place {
 
 export class CallQueue extends Latches<Place> {}
 
-type TurnParts = Pick<ClientParts, "world" | "limits" | "callQueue">;
+type TurnDeps = Pick<ClientDeps, "world" | "limits" | "callQueue">;
 
 /** Runs a call, with a turn that ends when the call does. */
 export async function withTurn<Result>(
-  parts: TurnParts,
+  deps: TurnDeps,
   { signal }: CallBounds,
   call: (turn: CallTurn) => Promise<Result>,
 ): Promise<Result> {
-  const turn = new CallTurn(parts, signal);
+  const turn = new CallTurn(deps, signal);
   try {
     return await call(turn);
   } catch (error) {
@@ -67,23 +67,23 @@ export class CallTurn {
   private cancelLapse: (() => void) | undefined;
 
   constructor(
-    private readonly parts: TurnParts,
+    private readonly deps: TurnDeps,
     private readonly signal: CallBounds["signal"],
   ) {
-    this.runBeganMs = parts.world.nowMs();
+    this.runBeganMs = deps.world.nowMs();
   }
 
   /** Waits for the turn. Returns false if the write would be refused, because this client has changed what was read. */
   async beforeWrite(read: readonly TransactionKey[], written: readonly TransactionKey[]): Promise<boolean> {
     const keys = usedKeys(read, written);
     this.cancelLapse?.();
-    this.runMs = this.parts.world.nowMs() - this.runBeganMs;
+    this.runMs = this.deps.world.nowMs() - this.runBeganMs;
     this.written = keys.filter(({ isShared }) => !isShared);
     this.advice = "now";
     if (this.place !== undefined || this.isNested) return true;
     const place: Place = { keys, isOutdated: false, wake: () => {} };
     this.place = place;
-    if (!this.parts.callQueue.add(place) && !(await this.wait(place))) {
+    if (!this.deps.callQueue.add(place) && !(await this.wait(place))) {
       this.place = undefined;
       return true;
     }
@@ -91,22 +91,22 @@ export class CallTurn {
   }
 
   /** Gives a request the header by which the nodes recognize this call in its next run, and notes their advice. */
-  named(call: Call): Call {
+  named(call: ClientCall): ClientCall {
     return {
       ...call,
       request: (timeoutMs, repeatedMs) => {
         const request = call.request(timeoutMs, repeatedMs);
         return { ...request, headers: [...request.headers, ...this.header()] };
       },
-      take: (answer, from, isUnknown) => {
-        this.advice = answer.headers["murmur-turn"]?.toString();
-        return call.take(answer, from, isUnknown);
+      take: (response, from, isUnknown) => {
+        this.advice = response.headers["murmur-turn"]?.toString();
+        return call.take(response, from, isUnknown);
       },
     };
   }
 
   private header(): string[] {
-    const { world } = this.parts;
+    const { world } = this.deps;
     const nowMs = world.nowMs();
     this.name ??= idempotencyKeyOf(true, world.random);
     this.firstSentMs ??= nowMs;
@@ -122,14 +122,14 @@ export class CallTurn {
 
   onCommitted(): void {
     const names = new Set(this.written.map(({ name }) => name));
-    for (const other of this.parts.callQueue.waitingFor(this.written)) {
+    for (const other of this.deps.callQueue.waitingFor(this.written)) {
       other.isOutdated ||= other.keys.some(({ name, isRead }) => isRead && names.has(name));
     }
   }
 
   /** Unless it is this call's turn, a random wait lets one client after the other try. */
   async beforeNextRun(runs: number): Promise<void> {
-    const { world, limits } = this.parts;
+    const { world, limits } = this.deps;
     if (this.advice !== "now") await pause(world, backoffMs(runs, limits, world.random), this.signal);
     this.advice = undefined;
     this.written = [];
@@ -140,7 +140,7 @@ export class CallTurn {
 
   /** Gives up the turn, and lets all calls that wait for its keys go ahead at once. */
   dismissOthers(): void {
-    this.leave(this.parts.callQueue.waitingFor(this.place?.keys ?? []));
+    this.leave(this.deps.callQueue.waitingFor(this.place?.keys ?? []));
   }
 
   leave(dismissed: readonly Place[] = []): void {
@@ -149,7 +149,7 @@ export class CallTurn {
     this.place = undefined;
     if (place === undefined) return;
     for (const other of dismissed) other.wake(false);
-    for (const next of this.parts.callQueue.remove([place, ...dismissed])) next.wake(true);
+    for (const next of this.deps.callQueue.remove([place, ...dismissed])) next.wake(true);
   }
 
   private wait(place: Place): Promise<boolean> {

@@ -76,7 +76,7 @@ import type { BucketDescription } from "./ring-view.js";
 import { SchemaBucket } from "./schema.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
-import type { Admission, ClientParts, Closable } from "./shared.js";
+import type { Admission, ClientDeps, Closable } from "./shared.js";
 import { ContendedKeys } from "./transactions/contended-keys.js";
 import { transact } from "./transactions/requests.js";
 import { runTransaction } from "./transactions/transaction.js";
@@ -257,8 +257,8 @@ const CHECK_INTERVAL_MS = 20;
  *     const db = new MurmurClient({ nodes: ['http://127.0.0.1:8101'] })
  */
 export class MurmurClient {
-  private readonly shared: ClientParts;
-  private readonly begun: ClientParts;
+  private readonly shared: ClientDeps;
+  private readonly begun: ClientDeps;
   private readonly coalesceMs: number;
   private readonly buckets = new Map<string, ClientBucket>();
   private readonly subscriptions: Subscriptions;
@@ -313,8 +313,8 @@ export class MurmurClient {
   }
 
   /**
-   * Waits until a node serves requests at a quorum, and accepts this client's token. Each call asks anew, so it also suits
-   * a health route. When the time is over, it rejects with the last error.
+   * Waits until a node serves requests at a quorum, and accepts this client's token. Each call asks again, so it also
+   * suits a health route. When the time is over, it rejects with the last error.
    *
    *     await db.ready({ timeoutMs: 30_000 })
    */
@@ -364,7 +364,7 @@ export class MurmurClient {
     options: Pick<CallOptions, "timeoutMs" | "signal"> = {},
   ): Promise<BucketDescription> {
     checkBucket(name);
-    const { buckets, defaults } = await this.asOneCall((parts) => learnNow(parts, options));
+    const { buckets, defaults } = await this.asOneCall((deps) => learnNow(deps, options));
     const { type, cells, writes, ttlMs } = buckets.find(({ bucket }) => bucket === name) ?? defaults;
     return { type, cells, writes, ttlMs };
   }
@@ -375,12 +375,12 @@ export class MurmurClient {
    *     await db.createBucket('users', { writes: 'agreed', indexes: { byEmail: ['email'] } })
    */
   createBucket(name: string, options: CreateBucketOptions = {}): Promise<AdminResult> {
-    return this.asOneCall((parts) => createBucket(parts, name, options));
+    return this.asOneCall((deps) => createBucket(deps, name, options));
   }
 
   /** Lists the buckets that are declared or have held keys, with their settings and the origin of each. */
   listBuckets(options: AdminOptions = {}): Promise<ListedBucket[]> {
-    return this.asOneCall((parts) => listBuckets(parts, options));
+    return this.asOneCall((deps) => listBuckets(deps, options));
   }
 
   /**
@@ -390,12 +390,12 @@ export class MurmurClient {
    *     await db.alterBucket('sessions', { reset: ['ttl'] })
    */
   alterBucket(name: string, options: AlterBucketOptions): Promise<AdminResult> {
-    return this.asOneCall((parts) => alterBucket(parts, name, options));
+    return this.asOneCall((deps) => alterBucket(deps, name, options));
   }
 
   /** Drops a bucket with all its keys, its feed and its indexes, if there is one of this name. */
   dropBucket(name: string, options: AdminOptions = {}): Promise<AdminResult> {
-    return this.asOneCall((parts) => dropBucket(parts, name, options));
+    return this.asOneCall((deps) => dropBucket(deps, name, options));
   }
 
   /**
@@ -409,17 +409,17 @@ export class MurmurClient {
     fields: readonly string[],
     options: CreateIndexOptions = {},
   ): Promise<AdminResult> {
-    return this.asOneCall((parts) => createIndex(parts, bucket, name, fields, options));
+    return this.asOneCall((deps) => createIndex(deps, bucket, name, fields, options));
   }
 
   /** Lists the secondary indexes of one bucket, or of all. */
   listIndexes(bucket?: string, options: AdminOptions = {}): Promise<ListedIndex[]> {
-    return this.asOneCall((parts) => listIndexes(parts, bucket, options));
+    return this.asOneCall((deps) => listIndexes(deps, bucket, options));
   }
 
   /** Drops a secondary index, if there is one of this name. The values stay. */
   dropIndex(bucket: string, name: string, options: AdminOptions = {}): Promise<AdminResult> {
-    return this.asOneCall((parts) => dropIndex(parts, bucket, name, options));
+    return this.asOneCall((deps) => dropIndex(deps, bucket, name, options));
   }
 
   /**
@@ -458,11 +458,11 @@ export class MurmurClient {
     options?: BatchSettings,
   ): Promise<TypedResult<BatchResult<Value>, Read>>;
   async batch(items: object, options?: BatchSettings): Promise<BatchResult> {
-    return this.asOneCall((parts) =>
-      withBucketNames(parts, items, ["reads", "writes"], (named: BatchOptions) => {
+    return this.asOneCall((deps) =>
+      withBucketNames(deps, items, ["reads", "writes"], (named: BatchOptions) => {
         const batch = checkedBatch(named, options);
         if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
-        return runBatch(parts, batch);
+        return runBatch(deps, batch);
       }),
     );
   }
@@ -481,7 +481,7 @@ export class MurmurClient {
     work: (tx: Transaction) => Result | Promise<Result>,
     options: TransactionOptions = {},
   ): Promise<Result> {
-    return this.asOneCall((parts) => runTransaction(parts, work, options));
+    return this.asOneCall((deps) => runTransaction(deps, work, options));
   }
 
   /**
@@ -501,8 +501,8 @@ export class MurmurClient {
     options?: TransactOptions,
   ): Promise<TransactResult>;
   async transact(items: object, options: TransactOptions = {}): Promise<TransactResult> {
-    return await this.asOneCall((parts) =>
-      withBucketNames(parts, items, ["writes", "checks"], (named: TransactItems) => transact(parts, named, options)),
+    return await this.asOneCall((deps) =>
+      withBucketNames(deps, items, ["writes", "checks"], (named: TransactItems) => transact(deps, named, options)),
     );
   }
 
@@ -555,7 +555,7 @@ export class MurmurClient {
     return this.close();
   }
 
-  private asOneCall<Result>(call: (parts: ClientParts) => Promise<Result>): Promise<Result> {
+  private asOneCall<Result>(call: (deps: ClientDeps) => Promise<Result>): Promise<Result> {
     return this.shared.drain.follow(this.shared, () => call(this.begun));
   }
 

@@ -28,10 +28,13 @@ export type WritesMode = "agreed";
 /** The parts that a replica may have in a request. */
 export type ReplicaRole = "first" | "hedge" | "self" | "late";
 
-/** What the answer of a replica may show. */
+/** What the response of a replica may show. */
 export type ReplicaState = "same" | "behind" | "failed" | "pending";
 
-/** The codes of errors: those of nodes, of the client, and of documents. The answer of a proxy has one such as `status-502`. */
+/**
+ * The codes of errors: those of nodes, of the client, and of documents. The response of a proxy has one such as
+ * `status-502`.
+ */
 export type ErrorCode = ProblemCode | ClientCode | DocumentCode;
 
 type ClientCode = "connection" | "closed" | "bad-answer" | "siblings" | "locked" | "lock-lost" | "other-cluster";

@@ -6,15 +6,15 @@ import { asBuffer, utf8 } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
-import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
+import type { HttpRequest, ReceivedResponse } from "./connection/messages.js";
 import { lackOfRelease, problemSubjectOf } from "./earlier-releases.js";
 import { MurmurError, promised } from "./errors.js";
-import { begin, type Call, type CallBounds, isPatient } from "./operation.js";
+import { begin, type CallBounds, type ClientCall, isPatient } from "./operation.js";
 import { type AttemptFailure, failureOfOldNode, isTransient, parsedProblem } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 
-export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | "owners" | "waitsUntilMs">> {
+export interface JsonCall extends Partial<Pick<ClientCall, "isIdempotent" | "clock" | "replicas" | "waitsUntilMs">> {
   readonly method: HttpRequest["method"];
   /** Returns the path and query of an attempt, with the timeout for the node. */
   path(timeoutMs: number): string;
@@ -27,24 +27,26 @@ export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | 
   readonly isForFeed?: HttpRequest["isForFeed"];
   /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */
   readonly hasNewParameter?: boolean;
-  /** Why a part of the request is to be sent again; undefined: the answer is final. Default: each answer of 200 is. */
-  refusalIn?(answered: JsonAnswer): AttemptFailure | undefined;
+  /**
+   * Why a part of the request is to be sent again; undefined: the response is final. Default: each response of 200 is.
+   */
+  refusalIn?(answered: JsonResponse): AttemptFailure | undefined;
 }
 
-export interface JsonAnswer {
+export interface JsonResponse {
   readonly json: unknown;
-  /** The size of the answer's body. */
+  /** The size of the response's body. */
   readonly bytes: number;
   readonly from: Endpoint;
-  /** Another attempt may have been applied, whatever this answer says. */
+  /** Another attempt may have been applied, whatever this response says. */
   readonly isUnknown: boolean;
 }
 
 /** Tries one node after the other until one answers. Rejects with a MurmurError, or with the signal's reason. */
-export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds): Promise<JsonAnswer> {
-  const { method, headers = [], isWrite, isIdempotent = false, clock, owners = [], waitsUntilMs } = call;
+export function askAny(shared: ClientDeps, call: JsonCall, bounds: CallBounds): Promise<JsonResponse> {
+  const { method, headers = [], isWrite, isIdempotent = false, clock, replicas = [], waitsUntilMs } = call;
   return promised((resolve, onFailed) => {
-    const request: Call["request"] = (timeoutMs, repeatedMs) => {
+    const request: ClientCall["request"] = (timeoutMs, repeatedMs) => {
       const body = call.body && utf8(call.body(timeoutMs, repeatedMs));
       const ofBody = body ? ["Content-Type", "application/json", "Content-Length", String(body.length)] : [];
       return {
@@ -56,20 +58,20 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
         isForFeed: call.isForFeed,
       };
     };
-    const take: Call["take"] = (answered, from, isUnknown) => {
+    const take: ClientCall["take"] = (answered, from, isUnknown) => {
       const { status, body } = answered;
       if (status === 400 && call.hasNewParameter) return refusalOfOldNode(body, from) ?? false;
       if (status === 400 && isWrite) return writeRefusalOfOldNode(answered, from.url) ?? false;
-      const json = status === 200 ? parsedAnswer(body) : undefined;
+      const json = status === 200 ? parsedResponse(body) : undefined;
       if (json === undefined) return false;
-      const answer = { json, bytes: body.length, from, isUnknown };
-      const refusal = call.refusalIn?.(answer);
-      if (refusal === undefined) resolve(answer);
+      const response = { json, bytes: body.length, from, isUnknown };
+      const refusal = call.refusalIn?.(response);
+      if (refusal === undefined) resolve(response);
       return refusal ?? true;
     };
-    const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent, clock, waitsUntilMs } as const;
-    const parts = call.isForFeed ? { ...shared, ...shared.feedAdmission } : shared;
-    begin(parts, { ...what, request, take, onFailed }, bounds);
+    const what = { kind: "bulk", isWrite, replicas, mayHedge: false, isIdempotent, clock, waitsUntilMs } as const;
+    const deps = call.isForFeed ? { ...shared, ...shared.feedAdmission } : shared;
+    begin(deps, { ...what, request, take, onFailed }, bounds);
   });
 }
 
@@ -81,14 +83,14 @@ function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): AttemptFai
 }
 
 /** The same for a write: the node has done nothing, and another one may be upgraded already. */
-export function writeRefusalOfOldNode({ status, body }: HttpAnswer, node: string): AttemptFailure | undefined {
+export function writeRefusalOfOldNode({ status, body }: ReceivedResponse, node: string): AttemptFailure | undefined {
   if (status !== 400) return undefined;
   const detail = lackOfRelease(node, parsedProblem(body).detail);
   return detail === undefined ? undefined : failureOfOldNode(node, detail);
 }
 
 /** Learns the cluster for a call that cannot go on without it. Other calls leave that to the background. */
-export function learnNow(shared: ClientParts, bounds: CallBounds): Promise<ClusterFacts> {
+export function learnNow(shared: ClientDeps, bounds: CallBounds): Promise<ClusterFacts> {
   const { timeoutMs, signal } = bounds;
   const leftMs = countdown(shared, timeoutMs);
   return shared.learner.learn(async (path) => {
@@ -101,7 +103,7 @@ export function learnNow(shared: ClientParts, bounds: CallBounds): Promise<Clust
  * Learns which buckets are agreed, for a write that cannot be sent without knowing it. Where the cluster does not say it,
  * as through a proxy that passes keys alone, they stay unknown.
  */
-export async function learnBuckets(shared: ClientParts, bounds: CallBounds): Promise<void> {
+export async function learnBuckets(shared: ClientDeps, bounds: CallBounds): Promise<void> {
   try {
     await learnNow(shared, bounds);
   } catch (error) {
@@ -110,13 +112,13 @@ export async function learnBuckets(shared: ClientParts, bounds: CallBounds): Pro
 }
 
 /** Returns what is left of the time of a call with several requests: enough for the next one to time out. */
-export function countdown(shared: ClientParts, timeoutMs: number | undefined): () => number {
+export function countdown(shared: ClientDeps, timeoutMs: number | undefined): () => number {
   const untilMs = shared.world.nowMs() + checkedTimeout(timeoutMs ?? shared.timeoutMs);
   return () => Math.max(1, Math.floor(untilMs - shared.world.nowMs()));
 }
 
-/** The answer as JSON; undefined if it is no object, because then no node has sent it. */
-export function parsedAnswer(body: Uint8Array): object | undefined {
+/** The response as JSON; undefined if it is no object, because then no node has sent it. */
+export function parsedResponse(body: Uint8Array): object | undefined {
   const json = tryParseJson(asBuffer(body).toString());
   return typeof json === "object" && json !== null ? json : undefined;
 }

@@ -12,7 +12,7 @@ export interface ClusterIdentity {
 
 const NAME_AND_ID = /^([\w.-]+)(?:\/([0-9a-f]+))?$/;
 
-/** The identity in an answer of `/v1/cluster`; undefined if it has none that fits into a header. */
+/** The identity in a response of `/v1/cluster`; undefined if it has none that fits into a header. */
 export function identityIn({ cluster: name, clusterId: id }: Partial<ClusterFacts> = {}): ClusterIdentity | undefined {
   return typeof name === "string" && NAME_AND_ID.test(identityText({ name, id })) ? { name, id } : undefined;
 }

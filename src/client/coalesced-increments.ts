@@ -17,12 +17,12 @@ import {
 } from "./arguments.js";
 import { batchOf } from "./batch.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "./batch-types.js";
-import { askAny, type JsonAnswer } from "./cluster-call.js";
+import { askAny, type JsonResponse } from "./cluster-call.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "./errors.js";
 import { isPatient } from "./operation.js";
 import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "./options.js";
 import { type AttemptFailure, retryRuleFor } from "./retry.js";
-import type { ClientParts, Closable } from "./shared.js";
+import type { ClientDeps, Closable } from "./shared.js";
 import { checkedAmount } from "./values.js";
 
 /** The sum of some increments of one counter. */
@@ -84,7 +84,7 @@ class IncrementBatch implements Closable {
 
   /** `onSealed`: no more sums may be added, because some were taken or all have failed. */
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     readonly sendOptions: SendOptions,
     private readonly sums: Sum[],
     private readonly onSealed: () => void = nothing,
@@ -156,7 +156,7 @@ class SumRequests {
   /** How many requests are under way. */
   private requests = 0;
 
-  constructor(private readonly shared: ClientParts) {}
+  constructor(private readonly shared: ClientDeps) {}
 
   push(batch: IncrementBatch): void {
     this.queue.push(batch);
@@ -182,7 +182,7 @@ class SumRequests {
     this.requests++;
     try {
       let batch = batchFor(left);
-      const refusalIn = (answered: JsonAnswer): AttemptFailure | undefined => {
+      const refusalIn = (answered: JsonResponse): AttemptFailure | undefined => {
         const refused = settle(left, batch.resultOf(answered).writes);
         left = [...refused.keys()];
         if (left.length > 0) batch = batchFor(left);
@@ -255,7 +255,7 @@ export class IncrementCoalescer {
   private calls = 0;
 
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     private readonly bucket: string,
     private readonly windowMs: number,
   ) {
@@ -360,7 +360,7 @@ class AwaitedSum extends Sum {
  * BadRequestError before anything is sent, or with the signal's reason.
  */
 export async function addMany(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   increments: Iterable<readonly [key: string, by: number]>,
   options: AddManyOptions,

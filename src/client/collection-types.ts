@@ -15,7 +15,7 @@ export interface EditOptions<Return = "minimal" | "representation"> extends Chan
 /** The options of a change whose result has the new value. */
 export type WithValue = EditOptions<"representation">;
 
-/** The result of `has`: one answer for one element, and a list of answers for a list. */
+/** The result of `has`: one response for one element, and a list of responses for a list. */
 export type HasResult<Elements> = Elements extends string ? boolean : boolean[];
 
 /** A change of a set. No element may be in both lists. */

@@ -7,7 +7,7 @@ import { closedError } from "./errors.js";
 import { FunctionScope } from "./function-scope.js";
 import { warnOnce } from "./option-checks.js";
 import type { CloseOptions } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { pause } from "./waiting.js";
 
 /** Docker kills a process ten seconds after it has asked it to stop. */
@@ -22,13 +22,13 @@ export class Drain {
   private followed = 0;
 
   /** Throws for a new call. What the function of an `update` or `transaction` calls is a part of that call. */
-  check({ isBegun }: ClientParts): void {
+  check({ isBegun }: ClientDeps): void {
     if (this.isDraining && !isBegun && FunctionScope.around().length === 0) throw closedError();
   }
 
   /** Runs a call that may need several requests. `call` must send them with parts that have `isBegun`. */
-  async follow<Result>(parts: ClientParts, call: () => Result | Promise<Result>): Promise<Result> {
-    this.check(parts);
+  async follow<Result>(deps: ClientDeps, call: () => Result | Promise<Result>): Promise<Result> {
+    this.check(deps);
     this.followed++;
     try {
       return await call();
@@ -38,7 +38,7 @@ export class Drain {
   }
 
   /** Resolves when no call is under way, or when the time is over. */
-  async run({ world, underWay }: ClientParts, timeoutMs: number): Promise<void> {
+  async run({ world, underWay }: ClientDeps, timeoutMs: number): Promise<void> {
     this.isDraining = true;
     const untilMs = world.nowMs() + timeoutMs;
     while (!this.isOver && this.followed + underWay.size > 0 && world.nowMs() < untilMs) await pause(world, POLL_MS);

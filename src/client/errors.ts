@@ -80,7 +80,7 @@ export class BadRequestError extends MurmurError {
   override name = "BadRequestError";
 }
 
-/** The connection failed before an answer came. `mayHaveApplied` is true if a write may have reached the node. */
+/** The connection failed before a response came. `mayHaveApplied` is true if a write may have reached the node. */
 export class ConnectionError extends MurmurError {
   override name = "ConnectionError";
 }
@@ -160,7 +160,7 @@ export function closedError(): ClosedError {
   return new ClosedError({ code: "closed", detail: "this client is closed; make a new one" });
 }
 
-export function badAnswer(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
+export function badResponse(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
   const detail = `the node did not answer with ${expected}`;
   return new MurmurError({ code: "bad-answer", detail, mayHaveApplied, node });
 }
@@ -172,7 +172,7 @@ export function badRequest(detail: string): BadRequestError {
 /**
  * The promise of a request. Its errors name the function that called the client.
  *
- * An error is created when an answer arrives, so its stack has only frames of the client. But if an async function
+ * An error is created when a response arrives, so its stack has only frames of the client. But if an async function
  * awaits this promise, V8 knows that function. So the stack is captured again here. Only errors cost this time.
  */
 export async function promised<Result>(

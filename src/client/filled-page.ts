@@ -7,18 +7,18 @@
 import { countdown } from "./cluster-call.js";
 import { MurmurError } from "./errors.js";
 import { isTransient } from "./retry.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 
 /** The number of items that nodes put on a page by default. */
 export const PAGE_ITEMS_DEFAULT = 100;
 
-/** Answers of this size fill a page, however few items they have. Nodes end a range at this size too, by default. */
+/** Responses of this size fill a page, however few items they have. Nodes end a range at this size too, by default. */
 const FULL_BYTES = 1024 * 1024;
 
 /** With less than this share of a call's time left, a further request would hardly be answered. */
 const LAST_SHARE = 1 / 8;
 
-/** One page of a node, with the number of its items and the size of the answer. */
+/** One page of a node, with the number of its items and the size of the response. */
 export interface NodePage<Page> {
   readonly page: Page;
   readonly count: number;
@@ -32,7 +32,7 @@ interface PageBounds {
 
 /** Asks for pages until they have `limit` items together, the last one has come, or the call's time is nearly over. */
 export async function pagesToFill<Page extends { readonly next: string | undefined }>(
-  shared: ClientParts,
+  shared: ClientDeps,
   { limit, timeoutMs }: PageBounds,
   askFirst: () => Promise<NodePage<Page>>,
   askFurther: (next: string, left: PageBounds) => Promise<NodePage<Page>>,

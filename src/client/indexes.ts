@@ -1,18 +1,18 @@
 /**
  * The class behind `bucket.index(name)`: queries of a secondary index, page by page.
  */
-import type { FoundAnswer, FoundPageAnswer } from "../api/answers.js";
+import type { FoundPageResponse, FoundResponse } from "../api/responses.js";
 import { hedgeOf, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny } from "./cluster-call.js";
-import { badAnswer, badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { badRequest, badResponse, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { type NodePage, pagesToFill } from "./filled-page.js";
 import type { FindOptions, Found, FoundPage, Index } from "./index-types.js";
 import { kindOf, shown } from "./json.js";
 import { checkLimit, checkTexts, isSmallLimit, queryOf, untilAborted } from "./listing.js";
 import { checkOptions } from "./option-checks.js";
 import type { Abort } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { contentsOf, expiryOf } from "./values.js";
 
 export function checkIndexName(call: string, name: string): void {
@@ -23,7 +23,7 @@ export function checkIndexName(call: string, name: string): void {
 
 export class ClientIndex<Value> implements Index<Value> {
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     private readonly bucket: string,
     readonly name: string,
   ) {
@@ -72,13 +72,13 @@ export class ClientIndex<Value> implements Index<Value> {
     const path = (attemptMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${attemptMs}ms`;
     const call = { method: "GET", path, isWrite: false, isSmall: isSmallLimit(limit) } as const;
     const { json, bytes, from } = await askAny(shared, call, { timeoutMs, signal }).catch(explained);
-    const answer = json as Partial<FoundPageAnswer>;
-    if (!Array.isArray(answer.items)) throw badAnswer("a page of a query", from.url, false);
-    const items = answer.items.map(foundOf<Value>);
+    const response = json as Partial<FoundPageResponse>;
+    if (!Array.isArray(response.items)) throw badResponse("a page of a query", from.url, false);
+    const items = response.items.map(foundOf<Value>);
     for (const { key, sort, context } of items) shared.contexts.onSeen({ bucket, key, sort }, context);
     const several = options.single === true ? items.find(({ siblings }) => siblings.length > 1) : undefined;
     if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
-    return { page: { items, next: answer.next ?? undefined }, count: items.length, bytes };
+    return { page: { items, next: response.next ?? undefined }, count: items.length, bytes };
   }
 }
 
@@ -123,7 +123,7 @@ function explained(error: unknown): never {
   throw errorOf({ ...error, detail: `${error.node} has no indexes: all nodes need release 0.3.0 or later` });
 }
 
-function foundOf<Value>(item: FoundAnswer): Found<Value> {
+function foundOf<Value>(item: FoundResponse): Found<Value> {
   const { key = "", key64, sort, context, fence } = item;
   const { value, values, siblings, contentType } = contentsOf<Value>(item);
   return {

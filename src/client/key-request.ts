@@ -5,28 +5,28 @@
 import { utf8 } from "../util/bytes.js";
 import { keyPath } from "../util/network.js";
 import { writeRefusalOfOldNode } from "./cluster-call.js";
-import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
+import type { HttpRequest, ReceivedResponse } from "./connection/messages.js";
 import type { Address } from "./contexts.js";
-import { begin, type Call, type CallBounds } from "./operation.js";
+import { begin, type CallBounds, type ClientCall } from "./operation.js";
 import type { Consistency } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { levelParameter } from "./values.js";
 
 export interface KeyRequest
   extends Pick<HttpRequest, "method" | "headers" | "body">,
-    Pick<Call, "mayHedge" | "isIdempotent" | "clock" | "onFailed"> {
+    Pick<ClientCall, "mayHedge" | "isIdempotent" | "clock" | "onFailed"> {
   readonly address: Address;
   readonly level: Consistency | undefined;
   /** The parameters besides the level, the sort key and the timeout, ready for more. */
   readonly query: string;
-  onAnswer(answer: HttpAnswer, node: string): void;
+  onResponse(response: ReceivedResponse, node: string): void;
 }
 
 /** In a read, this condition leaves the value out. HEAD would also leave out the reason of a failure. */
 export const IF_ABSENT: readonly string[] = ["If-None-Match", "*"];
 
 /** `seen` is what the request's session has seen of the key. Throws as `begin` does. */
-export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds: CallBounds, seen?: string): void {
+export function sendKeyRequest(shared: ClientDeps, request: KeyRequest, bounds: CallBounds, seen?: string): void {
   const { method, headers, body } = request;
   const { bucket, key, sort } = request.address;
   const isWrite = method !== "GET";
@@ -36,10 +36,10 @@ export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds:
   const keyBytes = utf8(key);
   const isKeyed = method !== "POST" && sort === undefined && shared.knownNodes.typeOf(bucket) === "register";
 
-  const call: Call = {
+  const call: ClientCall = {
     kind: "key",
     isWrite,
-    owners: shared.knownNodes.ownersOf(bucket, key, keyBytes),
+    replicas: shared.knownNodes.replicasOf(bucket, key, keyBytes),
     mayHedge: request.mayHedge,
     isIdempotent: request.isIdempotent,
     clock: request.clock,
@@ -49,9 +49,9 @@ export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds:
       const keyed = isKeyed ? { bucket, key: keyBytes, queryText } : undefined;
       return { method, path: `${path}?${queryText}`, headers, body, keyed };
     },
-    take(answer, from) {
-      if (!isResult(answer)) return writeRefusalOfOldNode(answer, from.url) ?? false;
-      request.onAnswer(answer, from.url);
+    take(response, from) {
+      if (!isResult(response)) return writeRefusalOfOldNode(response, from.url) ?? false;
+      request.onResponse(response, from.url);
       return true;
     },
     onFailed: request.onFailed,
@@ -60,7 +60,7 @@ export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds:
 }
 
 /** Whether the response is a result: a value, several, none, or a successful write. */
-function isResult({ status, context }: HttpAnswer): boolean {
+function isResult({ status, context }: ReceivedResponse): boolean {
   const isKnown = status === 200 || status === 204 || status === 300 || status === 304 || status === 404;
   return isKnown && context !== undefined;
 }

@@ -2,13 +2,13 @@
  * Lists: the keys of a bucket, and the cells of a key in a row bucket, page by page.
  */
 
-import type { CellAnswer, CellPageAnswer, DeletedAnswer, KeyPageAnswer } from "../api/answers.js";
+import type { CellPageResponse, CellResponse, DeletedResponse, KeyPageResponse } from "../api/responses.js";
 import { compareBytes, utf8 } from "../util/bytes.js";
 import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny, countdown, learnNow } from "./cluster-call.js";
-import { badAnswer, badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { badRequest, badResponse, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { type NodePage, PAGE_ITEMS_DEFAULT, pagesToFill } from "./filled-page.js";
 import { type Covers, FunctionScope } from "./function-scope.js";
 import { shown } from "./json.js";
@@ -24,11 +24,11 @@ import type {
   KeysOptions,
   RangeOptions,
 } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { contentsOf, expiryOf, plainOf } from "./values.js";
 import { pause } from "./waiting.js";
 
-export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
+export async function listKeys(shared: ClientDeps, bucket: string, options: KeysOptions): Promise<KeyPage> {
   checkOptions("keys", options);
   const { pages, next } = await pagesToFill(
     shared,
@@ -40,7 +40,7 @@ export async function listKeys(shared: ClientParts, bucket: string, options: Key
   return { keys: pages.flatMap((page) => page.keys), ...(keys64.length > 0 && { keys64 }), next };
 }
 
-async function askForKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<NodePage<KeyPage>> {
+async function askForKeys(shared: ClientDeps, bucket: string, options: KeysOptions): Promise<NodePage<KeyPage>> {
   const { limit, after, prefix } = options;
   checkLimit(limit, "keys");
   checkTexts({ after, prefix });
@@ -48,14 +48,14 @@ async function askForKeys(shared: ClientParts, bucket: string, options: KeysOpti
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
   const call = { method: "GET", path, isWrite: false, hasNewParameter: Boolean(prefix) } as const;
   const { json, bytes, from } = await askAny(shared, call, options);
-  const { keys, keys64, next } = json as Partial<KeyPageAnswer>;
-  if (!Array.isArray(keys)) throw badAnswer("a page of keys", from.url, false);
+  const { keys, keys64, next } = json as Partial<KeyPageResponse>;
+  if (!Array.isArray(keys)) throw badResponse("a page of keys", from.url, false);
   const page = { keys, keys64: keys64 ?? [], next: next ?? undefined };
   return { page, count: keys.length + page.keys64.length, bytes };
 }
 
 export function eachKey(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: KeysOptions,
 ): AsyncGenerator<string, void, undefined> {
@@ -66,7 +66,7 @@ export function eachKey(
 }
 
 async function* allKeys(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: KeysOptions,
 ): AsyncGenerator<string, void, undefined> {
@@ -76,7 +76,7 @@ async function* allKeys(
 /** Requests the next page when the caller has read the last one to its end. */
 export async function* pagesOfKeys(
   call: string,
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: KeysOptions,
 ): AsyncGenerator<readonly string[], void, undefined> {
@@ -118,7 +118,7 @@ export function* untilAborted<Item>(
 }
 
 export async function rangeOf<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: RangeOptions,
@@ -138,7 +138,7 @@ function restOfRange(options: RangeOptions, next: string): RangeOptions {
 }
 
 async function askForRange<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: RangeOptions,
@@ -147,27 +147,27 @@ async function askForRange<Value>(
   const leftMs = countdown(shared, options.timeoutMs);
   const page = { limit: options.limit, reverse: options.reverse || undefined };
   const { json, bytes, from } = await askForCells(shared, "GET", bucket, key, options, page);
-  const answer = json as Partial<CellPageAnswer>;
-  if (!Array.isArray(answer.cells)) throw badAnswer("a page of cells", from.url, false);
-  const cells = answer.cells.map(cellOf<Value>);
+  const response = json as Partial<CellPageResponse>;
+  if (!Array.isArray(response.cells)) throw badResponse("a page of cells", from.url, false);
+  const cells = response.cells.map(cellOf<Value>);
   for (const { sort, context } of cells) contexts.onSeen({ bucket, key, sort }, context);
   const several = options.single === true ? cells.find(({ siblings }) => siblings.length > 1) : undefined;
   if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
   // Nodes before release 0.3.0 do not say the type of the cells, and those before 0.4.0 not that they are agreed. The
   // first range may be faster than the learner.
-  const hasFences = answer.cells[0]?.fence !== undefined;
-  const mayLackType = cells.length > 0 && answer.type === undefined && !hasFences;
+  const hasFences = response.cells[0]?.fence !== undefined;
+  const mayLackType = cells.length > 0 && response.type === undefined && !hasFences;
   if (mayLackType && !knownNodes.isLearned && learner.isLearning) {
     await learnNow(shared, { timeoutMs: leftMs(), signal: options.signal }).catch(() => {});
   }
-  const type = answer.type ?? knownNodes.typeOf(bucket);
+  const type = response.type ?? knownNodes.typeOf(bucket);
   const isAgreed = hasFences || type === "agreed";
   for (const cell of cells) Object.assign(cell, isAgreed ? { version: cell.context } : plainOf(type, cell.value));
-  return { page: { cells, next: answer.next ?? undefined }, count: cells.length, bytes };
+  return { page: { cells, next: response.next ?? undefined }, count: cells.length, bytes };
 }
 
 export function eachCell<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: RangeOptions,
@@ -180,7 +180,7 @@ export function eachCell<Value>(
 
 /** Requests the next page when the caller has read the last one to its end. */
 export async function* allCells<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: RangeOptions,
@@ -195,7 +195,7 @@ export async function* allCells<Value>(
 
 /** A node counts as many cells as it can in the time of one request, and says where to go on. */
 export async function countCells(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: CellSelection,
@@ -204,8 +204,8 @@ export async function countCells(
   let sum = 0;
   for (let rest = options; ; ) {
     const { json, from } = await askForCells(shared, "GET", bucket, key, rest, { count: true });
-    const { count, next } = json as Partial<CellPageAnswer>;
-    if (typeof count !== "number") throw badAnswer("a number of cells", from.url, false);
+    const { count, next } = json as Partial<CellPageResponse>;
+    if (typeof count !== "number") throw badResponse("a number of cells", from.url, false);
     sum += count;
     if (next === undefined || next === null) return sum;
     rest = withPosition(options, { from: next });
@@ -213,7 +213,7 @@ export async function countCells(
 }
 
 export async function deleteCells(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: DeleteCellsOptions,
@@ -226,7 +226,7 @@ export async function deleteCells(
 const AGREED_DELAY_MS = 200;
 
 export async function deleteAllCells(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: CellSelection,
@@ -255,14 +255,15 @@ export async function deleteAllCells(
 
 /** A clear is not repeated after an unknown outcome: its first attempt might come late, and clear cells that were written since. */
 export async function clearCells(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: CellSelection,
 ): Promise<void> {
   checkRemoval("clearCells", options);
   const { json, from } = await askForCells(shared, "DELETE", bucket, key, options, { clear: true });
-  if ((json as { cleared?: unknown }).cleared !== true) throw badAnswer("the confirmation of a clear", from.url, true);
+  if ((json as { cleared?: unknown }).cleared !== true)
+    throw badResponse("the confirmation of a clear", from.url, true);
 }
 
 const BOUNDS = ["from", "to", "prefix"] as const;
@@ -283,7 +284,7 @@ function checkRemoval(call: "deleteCells" | "deleteAllCells" | "clearCells", opt
 }
 
 function deletePage(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: DeleteCellsOptions,
@@ -303,14 +304,14 @@ function coveringCells(bucket: string, key: string, { from = "", to, prefix = ""
 }
 
 async function askToDelete(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: DeleteCellsOptions,
 ): Promise<DeletedCells> {
   const { json, from } = await askForCells(shared, "DELETE", bucket, key, options, { limit: options.limit });
-  const { deleted, next } = json as Partial<DeletedAnswer>;
-  if (typeof deleted !== "number") throw badAnswer("the number of cells that it deleted", from.url, true);
+  const { deleted, next } = json as Partial<DeletedResponse>;
+  if (typeof deleted !== "number") throw badResponse("the number of cells that it deleted", from.url, true);
   return { deleted, next: next ?? undefined };
 }
 
@@ -323,7 +324,7 @@ interface PageParameters {
 }
 
 function askForCells(
-  shared: ClientParts,
+  shared: ClientDeps,
   method: "GET" | "DELETE",
   bucket: string,
   key: string,
@@ -339,10 +340,10 @@ function askForCells(
   const level = levelOf(levelName, options, shared.levels);
   const query = queryOf({ from, to, prefix: prefix || undefined, ...page, [levelName]: level });
   const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
-  const owners = shared.knownNodes.ownersOf(bucket, key);
+  const replicas = shared.knownNodes.replicasOf(bucket, key);
   const hasNewParameter = Boolean(prefix || page.reverse || page.count || page.clear);
   const isSmall = !isWrite && isSmallLimit(page.limit);
-  return askAny(shared, { method, path, isWrite, owners, hasNewParameter, isSmall }, options);
+  return askAny(shared, { method, path, isWrite, replicas, hasNewParameter, isSmall }, options);
 }
 
 export function isSmallLimit(limit: number | undefined): boolean {
@@ -365,7 +366,7 @@ export function queryOf(parameters: Readonly<Record<string, string | number | bo
     .join("&");
 }
 
-function cellOf<Value>(cell: CellAnswer): Cell<Value> {
+function cellOf<Value>(cell: CellResponse): Cell<Value> {
   const { value, values, siblings, contentType } = contentsOf<Value>(cell);
   return { sort: cell.sort, value, values, siblings, contentType, context: cell.context, ...expiryOf(cell) };
 }

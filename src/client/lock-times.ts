@@ -4,7 +4,7 @@
 import { learnNow } from "./cluster-call.js";
 import { timeUsOf } from "./contexts.js";
 import type { Abort } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 
 /** The default `clockSkewMsMax` of the nodes. Those before release 0.2.0 do not say what theirs is. */
 const CLOCK_SKEW_MS_MAX = 10_000;
@@ -18,8 +18,11 @@ export function ttlOfLockKey(leaseMs: number, bucketTtlMs: number | undefined): 
   return (bucketTtlMs ?? neededMs) < neededMs ? neededMs : undefined;
 }
 
-/** For how long a version has certainly been there. The clock is asked anew: one that was read earlier may have been set. */
-export async function ageMsOf(shared: ClientParts, version: string, signal: Abort): Promise<number> {
+/**
+ * For how long a version has certainly been there. The clock is asked again: one that was read earlier may have been
+ * set.
+ */
+export async function ageMsOf(shared: ClientDeps, version: string, signal: Abort): Promise<number> {
   const cluster = await learnNow(shared, { signal }).catch(() => undefined);
   const writtenUs = timeUsOf(version);
   if (!writtenUs || typeof cluster?.clockMs !== "number" || cluster.refusing) return 0;

@@ -5,7 +5,8 @@
  * clock. The holder counts from before it asked, so its signal fires earlier. A client that has just come does not know how
  * long the version has stayed. It asks the cluster's clock, and trusts that only up to `clockSkewMsMax`.
  *
- * Each holder has a name of its own, and nobody else writes it. So when an answer is lost, the key tells who has the lock.
+ * Each holder has a name of its own, and nobody else writes it. So when a response is lost, the key tells who has the
+ * lock.
  *
  * A holder may still be stopped for longer than the `ttl`, and go on without knowing. So only a resource that refuses lower
  * fencing tokens than it has seen is safe.
@@ -50,7 +51,7 @@ const SIGNAL_SHARE = 0.9;
 const POLLS_PER_TTL = 5;
 const POLL_MS_MAX = 250;
 const TTL_MS_MIN = 100;
-/** How often a change without an answer is tried. Each try has the whole time of a call. */
+/** How often a change without a response is tried. Each try has the whole time of a call. */
 const TRIES_MAX = 3;
 /** How long a caller who is leaving waits until locks are given back. Otherwise they end by their ttl. */
 const GIVE_BACK_MS = 1000;
@@ -176,7 +177,7 @@ class HeldLock implements Lock {
   });
   /** A write with the name of this holder may have been made. */
   private mayHold = false;
-  /** The last version that this client knows. An answer that was lost may have left a later one. */
+  /** The last version that this client knows. A response that was lost may have left a later one. */
   private version: string | undefined;
   private isReleased = false;
   private renewing: Promise<void> | undefined;
@@ -213,7 +214,7 @@ class HeldLock implements Lock {
         pauseMs = Math.min(leftMs, lease.ttlMs / POLLS_PER_TTL, POLL_MS_MAX);
       } catch (error) {
         if (signal.aborted || !isWorthWaiting(error)) throw error;
-        // The holder could not renew either: the watch begins anew after the outage.
+        // The holder could not renew either: the watch begins again after the outage.
         watched = undefined;
         obstacle = error;
         pauseMs = outageMs(failures++, world);
@@ -230,7 +231,7 @@ class HeldLock implements Lock {
     version: string | undefined,
     other: Lease | undefined,
   ): Promise<Watched> {
-    // The name of this holder is there if the answer to an earlier try was lost.
+    // The name of this holder is there if the response to an earlier try was lost.
     const isFree = other === undefined || other.holder === this.lease.holder;
     if (isFree) return { version, freeMs: Number.NEGATIVE_INFINITY };
     if (last !== undefined && last.version === version) return last;

@@ -13,7 +13,7 @@ import { checkOptions } from "./option-checks.js";
 import type { Abort, EntriesOptions, Entry, GetManyOptions, GetManyResult, GetResult, KeyList } from "./options.js";
 import type { PlainBucket } from "./plain-gets.js";
 import { isTransient } from "./retry.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { checkedKeys } from "./transactions/items.js";
 
 /** Each plain get counts as a call, and a batch as one. So a busy client sends batches, and stays within its limit. */
@@ -21,7 +21,7 @@ const PLAIN_SHARE_OF_LIMIT = 1 / 8;
 
 /** With `plain`, a few keys of registers are read by plain gets, which cost less than a batch and go to their own replicas. */
 export async function getMany<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   keys: KeyList,
   options: GetManyOptions,
@@ -36,7 +36,7 @@ export async function getMany<Value>(
   const gets = addresses.map(({ key, sort }) => (areFew && sort === undefined ? getPlainly(key) : undefined));
   const others = addresses.filter((_, index) => gets[index] === undefined);
   const [batched, found] = await Promise.all([readInBatches<Value>(shared, others, options), Promise.all(gets)]);
-  // An answer may have shown that buckets have changed. Only a batch tells the present type.
+  // A response may have shown that buckets have changed. Only a batch tells the present type.
   const mayBeRetyped = shared.learner.isLearning || shared.knownNodes.typeOf(bucket) !== "register";
   if (others.length < keys.length && mayBeRetyped) return readInBatches(shared, addresses, options);
   const ofOthers = batched.values();
@@ -47,7 +47,7 @@ export async function getMany<Value>(
 }
 
 async function readInBatches<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   addresses: readonly BatchRead[],
   options: GetManyOptions,
 ): Promise<GetManyResult<Value>[]> {
@@ -60,17 +60,17 @@ async function readInBatches<Value>(
   while (unread.length > 0) {
     const part = unread.splice(0, Math.min(itemsMax, shared.nodeLimits.batchItems));
     const reads = part.map((index) => addresses[index] as BatchRead);
-    const answers = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(options));
+    const responses = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(options));
     for (const [at, index] of part.entries()) {
-      const answer = answers[at] as BatchReadResult<Value>;
-      if (answer.ok) {
-        const { ok: _, ...result } = answer;
+      const response = responses[at] as BatchReadResult<Value>;
+      if (response.ok) {
+        const { ok: _, ...result } = response;
         results[index] = result;
-      } else if (answer.error.code === "too-large" && part.length > 1) {
+      } else if (response.error.code === "too-large" && part.length > 1) {
         unread.push(index);
         itemsMax = Math.ceil(part.length / 2);
       } else {
-        throw answer.error;
+        throw response.error;
       }
     }
   }
@@ -79,7 +79,7 @@ async function readInBatches<Value>(
 
 /** Unlike a caller's batch, this one is retried if a single read fails, as a `get` would be. */
 async function readBatch(
-  shared: ClientParts,
+  shared: ClientDeps,
   options: BatchOptions & { readonly reads: readonly BatchRead[] },
   isPatient: boolean,
 ): Promise<readonly BatchReadResult[]> {
@@ -100,7 +100,7 @@ async function readBatch(
 }
 
 export function entriesOf<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: EntriesOptions,
 ): AsyncGenerator<Entry<Value>, void, undefined> {
@@ -108,7 +108,7 @@ export function entriesOf<Value>(
 }
 
 async function* allEntries<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: EntriesOptions,
   signal: Abort,

@@ -146,12 +146,12 @@ const TAKEN = {
   MurmurClient: CLIENT,
 };
 
-type Call = keyof typeof TAKEN;
+type MethodName = keyof typeof TAKEN;
 
 /** The names of the options that each call takes. */
 export const OPTION_NAMES = Object.fromEntries(
   Object.entries(TAKEN).map(([call, names]): [string, ReadonlySet<string>] => [call, new Set(Object.keys(names))]),
-) as Readonly<Record<Call, ReadonlySet<string>>>;
+) as Readonly<Record<MethodName, ReadonlySet<string>>>;
 
 const OUR_NAMES: ReadonlySet<string> = new Set(Object.values(TAKEN).flatMap(Object.keys));
 
@@ -215,7 +215,7 @@ export const CONCERNS = {
   bucket: [...OF_DEFAULTS, "setting"],
   session: OF_DEFAULTS,
   MurmurClient: [...OF_DEFAULTS, "datacenter"],
-} as const satisfies Record<Call, Concerns>;
+} as const satisfies Record<MethodName, Concerns>;
 
 /** What is special about one use of a call. */
 export interface Circumstances {
@@ -233,7 +233,7 @@ const USUAL: Circumstances = {};
 const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse"]);
 
 /** Throws a BadRequestError for an option that the call can neither follow nor ignore. Warns of those that it ignores. */
-export function checkOptions(call: Call, options: object, circumstances: Circumstances = USUAL): void {
+export function checkOptions(call: MethodName, options: object, circumstances: Circumstances = USUAL): void {
   const { place = call } = circumstances;
   if (typeof options === "string" || (typeof options === "number" && call === "put")) {
     // In place of the options of a client, people give an address, which may have a password.
@@ -260,7 +260,7 @@ export function checkBucketOptions(options: object): void {
   checkOptions("bucket", options);
 }
 
-function checkOther(call: Call, name: string, value: unknown, circumstances: Circumstances): void {
+function checkOther(call: MethodName, name: string, value: unknown, circumstances: Circumstances): void {
   const { concerns = CONCERNS[call] as Concerns, place = call, isMet } = circumstances;
   const isOurs = OUR_NAMES.has(name);
   // When cells are deleted, a misnamed bound without a value is no less dangerous: all cells would be deleted.
@@ -327,7 +327,7 @@ const NOTES: Readonly<Record<string, string>> = {
   after: " It takes the next of a page.",
 };
 
-function remedyOf(call: Call, name: string, meaning: Meaning | undefined): string {
+function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined): string {
   const taken = OPTION_NAMES[call];
   if (meaning === undefined) {
     const nearest = nearestName(
@@ -352,7 +352,7 @@ function remedyOf(call: Call, name: string, meaning: Meaning | undefined): strin
   return (call === "find" ? undefined : WITHOUT_OPTION[meaning]) ?? allOf(call);
 }
 
-function allOf(call: Call): string {
+function allOf(call: MethodName): string {
   const fields = call === "find" ? "; the values of the index's fields go into equal, as in { equal: ['ada'] }" : "";
   return `it takes ${[...OPTION_NAMES[call]].join(", ")}${fields}`;
 }

@@ -179,7 +179,7 @@ export type ForEachKey<Keys extends KeyList, Result> = { -readonly [At in keyof 
 
 /** Options of `delete`. */
 export interface DeleteOptions extends CellOptions {
-  /** The `context` of an earlier answer: this write replaces what that answer has seen. */
+  /** The `context` of an earlier response: this write replaces what that answer has seen. */
   readonly context?: string | undefined;
   /**
    * Makes this write idempotent: give a text that identifies it, or `true` for a random one. The write then counts once,
@@ -317,7 +317,7 @@ export interface WriteResult extends InSessionResult {
 /** Options of a change of a counter, a set or a map. */
 export interface ChangeOptions extends CellOptions {
   /**
-   * The `context` of an earlier answer: only what it has seen is removed. Default: whatever a quorum has. Additions
+   * The `context` of an earlier response: only what it has seen is removed. Default: whatever a quorum has. Additions
    * ignore the context.
    */
   readonly context?: string | undefined;
@@ -401,7 +401,7 @@ export interface RangeOptions extends DeleteCellsOptions {
   readonly single?: boolean | undefined;
 }
 
-/** What one replica did for an answer. */
+/** What one replica did for a response. */
 export interface Replica {
   /** The id of the replica's node, such as `n1`. */
   readonly node: string;
@@ -411,7 +411,7 @@ export interface Replica {
   readonly ms: number | undefined;
   /** The part that the replica had in the request: `first`, `hedge`, `self` or `late`. */
   readonly role: ReplicaRole | (string & {});
-  /** What the replica's answer showed: `same`, `behind` (and repaired), `failed` or `pending`. */
+  /** What the replica's response showed: `same`, `behind` (and repaired), `failed` or `pending`. */
   readonly state: ReplicaState | (string & {});
 }
 

@@ -4,10 +4,10 @@
  * Each request names the cluster, and a node of another one refuses it. An address that was learned, or that has refused,
  * gets callers' requests only after it has answered as a member. The given addresses decide which cluster is meant.
  */
-import { parsedAnswer } from "./cluster-call.js";
+import { parsedResponse } from "./cluster-call.js";
 import { type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
 import type { Endpoint } from "./connection/endpoint.js";
-import { badAnswer, type ErrorFacts, errorOf } from "./errors.js";
+import { badResponse, type ErrorFacts, errorOf } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
 import type { KnownNodes } from "./nodes.js";
 import { warnOnce } from "./option-checks.js";
@@ -18,7 +18,7 @@ import type { ClientWorld } from "./world.js";
 /** What the checks of one address have shown. */
 class Findings {
   wasMember = false;
-  /** The cluster of the last answer; undefined if the last check got none. */
+  /** The cluster of the last response; undefined if the last check got none. */
   identity: ClusterIdentity | undefined;
   problem: ErrorFacts | undefined;
   /** It has refused a request. If it is a member all the same, then it or its proxy refuses every `Expect`. */
@@ -68,7 +68,7 @@ export class OwnCluster {
       for (const endpoint of this.nodes.nodes) void this.check(endpoint);
       throw errorOf({ code: "unavailable", detail: this.mismatch("a node", found) });
     }
-    // With the tag, the answers to checks leave the buckets out.
+    // With the tag, the responses to checks leave the buckets out.
     if (facts.bucketsTag !== undefined) this.checkPath = `/v1/cluster?known=${encodeURIComponent(facts.bucketsTag)}`;
   }
 
@@ -162,11 +162,11 @@ export class OwnCluster {
 
   private async ask(endpoint: Endpoint, findings: Findings): Promise<void> {
     try {
-      const outcome = await endpoint.askAnew(this.checkPath, this.limits.refreshTimeoutMs);
+      const outcome = await endpoint.askOnNewConnection(this.checkPath, this.limits.refreshTimeoutMs);
       const isAnswered = outcome.kind === "answer" && outcome.status === 200;
-      findings.identity = isAnswered ? identityIn(parsedAnswer(outcome.body)) : undefined;
+      findings.identity = isAnswered ? identityIn(parsedResponse(outcome.body)) : undefined;
       if (findings.identity !== undefined) findings.problem = undefined;
-      else if (isAnswered) findings.problem = badAnswer("the name of its cluster", endpoint.url, false);
+      else if (isAnswered) findings.problem = badResponse("the name of its cluster", endpoint.url, false);
       else findings.problem = failureOf(outcome, false, endpoint.url);
     } catch (cause) {
       findings.identity = undefined;
@@ -228,6 +228,6 @@ export class OwnCluster {
 }
 
 /** Resolves with the first `true`, so that a silent address delays nothing. */
-function isAnyTrue(answers: readonly Promise<boolean>[]): Promise<boolean> {
-  return Promise.any(answers.map(async (answer) => (await answer) || Promise.reject())).catch(() => false);
+function isAnyTrue(responses: readonly Promise<boolean>[]): Promise<boolean> {
+  return Promise.any(responses.map(async (response) => (await response) || Promise.reject())).catch(() => false);
 }

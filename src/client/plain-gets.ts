@@ -16,14 +16,14 @@ import { promised } from "./errors.js";
 import { closedDuringCall, type FirstAttempt } from "./operation.js";
 import { checkOptions } from "./option-checks.js";
 import type { Consistency, GetOptions, GetResult } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { isTraced } from "./tracing/channels.js";
 import { GET_HEADERS, levelParameter, resultOf } from "./values.js";
 
 /** What a plain get needs of its bucket. */
 export interface PlainBucket {
   readonly name: string;
-  readonly shared: ClientParts;
+  readonly shared: ClientDeps;
   /** Makes the get as an operation. */
   resume(key: string, options: GetOptions, first: FirstAttempt): Promise<GetResult>;
 }
@@ -39,7 +39,7 @@ export class PlainGets {
   private timerDueMs = Number.POSITIVE_INFINITY;
   private query: { level: Consistency | undefined; timeoutMs: number; text: string } | undefined;
 
-  constructor(private readonly world: ClientParts["world"]) {}
+  constructor(private readonly world: ClientDeps["world"]) {}
 
   /** Begins a get, or returns undefined if the get needs an operation from the start. */
   begin(bucket: PlainBucket, key: string, options: GetOptions): Promise<GetResult> | undefined {
@@ -67,10 +67,10 @@ export class PlainGets {
     shared.admit();
 
     const keyBytes = utf8(key);
-    const owners = knownNodes.ownersOf(name, key, keyBytes);
+    const replicas = knownNodes.replicasOf(name, key, keyBytes);
     // An operation tells the node which replica is late.
-    if (owners.length === 0 || owners.some(isLate)) return undefined;
-    const endpoint = knownNodes.choose(owners, NOT_TRIED);
+    if (replicas.length === 0 || replicas.some(isLate)) return undefined;
+    const endpoint = knownNodes.choose(replicas, NOT_TRIED);
     if (endpoint === undefined) return undefined;
     const nowMs = this.world.nowMs();
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
@@ -138,8 +138,8 @@ function arePlain(options: GetOptions): boolean {
   return Object.getPrototypeOf(options) === Object.prototype;
 }
 
-function isLate(owner: Endpoint): boolean {
-  return owner.isLate;
+function isLate(replica: Endpoint): boolean {
+  return replica.isLate;
 }
 
 interface Plan extends Pick<FirstAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
@@ -210,7 +210,7 @@ class PlainGet implements HttpRequest {
     const { name, shared } = this.bucket;
     this.end();
     endpoint.recordOutcome(startedMs, outcome);
-    inSession?.onAnswer(outcome);
+    inSession?.onResponse(outcome);
     const result = resultOf(outcome, endpoint.url);
     shared.contexts.onSeen({ bucket: name, key: this.key, sort: undefined }, result.context);
     this.resolve?.(result);

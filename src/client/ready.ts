@@ -2,29 +2,29 @@
  * `db.ready()`: waits until the cluster serves this client.
  */
 import { checkFields } from "./arguments.js";
-import { countdown, learnNow, parsedAnswer } from "./cluster-call.js";
+import { countdown, learnNow, parsedResponse } from "./cluster-call.js";
 import { badRequest, MurmurError, promised } from "./errors.js";
-import { BULK_CALL, begin, type Call, type CallBounds } from "./operation.js";
+import { BULK_CALL, begin, type CallBounds, type ClientCall } from "./operation.js";
 import type { ReadyOptions } from "./options.js";
 import { isTransient } from "./retry.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { outageMs, pause } from "./waiting.js";
 
 const TIMEOUT_MS = 60_000;
 
-export async function awaitReady(shared: ClientParts, options: ReadyOptions): Promise<void> {
+export async function awaitReady(shared: ClientDeps, options: ReadyOptions): Promise<void> {
   checkFields("ready", options, ["timeoutMs", "signal"], "option");
   const { timeoutMs = TIMEOUT_MS, signal } = options;
   const leftMs = countdown(shared, timeoutMs);
   // A long wait must not use up the retries of the calls that follow it.
-  const parts = { ...shared, ...shared.feedAdmission };
+  const deps = { ...shared, ...shared.feedAdmission };
   const bounds = (): CallBounds => ({ timeoutMs: Math.min(leftMs(), shared.timeoutMs), signal, isPatient: false });
 
   for (let tries = 0; ; tries++) {
     try {
-      await askHealth(parts, bounds());
+      await askHealth(deps, bounds());
       // Unlike the health of a node, this needs a valid token.
-      await learnNow(parts, bounds());
+      await learnNow(deps, bounds());
       const { datacenterProblem } = shared.knownNodes;
       if (datacenterProblem !== undefined) throw badRequest(datacenterProblem);
       return;
@@ -37,21 +37,26 @@ export async function awaitReady(shared: ClientParts, options: ReadyOptions): Pr
 }
 
 /** Resolves when a node says that it serves. The earliest releases only say whether they are ready. */
-function askHealth(parts: ClientParts, bounds: CallBounds, state: "serving" | "ready" = "serving"): Promise<void> {
+function askHealth(deps: ClientDeps, bounds: CallBounds, state: "serving" | "ready" = "serving"): Promise<void> {
   return promised<Promise<void> | undefined>((resolve, onFailed) => {
-    const request: Call["request"] = () => ({ method: "GET", path: `/health/${state}`, headers: [], body: undefined });
-    const take: Call["take"] = ({ status, body }, { url: node }) => {
-      const health: Record<string, unknown> = { ...parsedAnswer(body) };
+    const request: ClientCall["request"] = () => ({
+      method: "GET",
+      path: `/health/${state}`,
+      headers: [],
+      body: undefined,
+    });
+    const take: ClientCall["take"] = ({ status, body }, { url: node }) => {
+      const health: Record<string, unknown> = { ...parsedResponse(body) };
       if (health[state] === false) {
         const detail = `${node} does not serve: ${health.waitsFor}`;
         return { code: "unavailable", detail, status, node, mayHaveApplied: false, retryAfterMs: 0 };
       }
       const lacksRoute = status === 404 && state === "serving";
       if (health[state] !== true && !lacksRoute) return false;
-      resolve(lacksRoute ? askHealth(parts, bounds, "ready") : undefined);
+      resolve(lacksRoute ? askHealth(deps, bounds, "ready") : undefined);
       return true;
     };
     const subject = { operation: "ready", bucket: undefined, keys: [] };
-    begin(parts, { ...BULK_CALL, isWrite: false, subject, request, take, onFailed }, bounds);
+    begin(deps, { ...BULK_CALL, isWrite: false, subject, request, take, onFailed }, bounds);
   }).then(() => {});
 }

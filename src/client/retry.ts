@@ -7,13 +7,13 @@
  * repeated, because it counts once.
  */
 
-import type { ProblemAnswer } from "../api/answers.js";
 import type { ProblemCode, ProblemSubject } from "../api/problem.js";
+import type { ProblemResponse } from "../api/responses.js";
 import { type Backoff, fullJitterMs } from "../util/backoff.js";
 import { asBuffer } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { fraction, type Random } from "../util/seeded-random.js";
-import type { HttpAnswer, HttpOutcome } from "./connection/messages.js";
+import type { HttpOutcome, ReceivedResponse } from "./connection/messages.js";
 import { problemSubjectOf } from "./earlier-releases.js";
 import type { ErrorFacts } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
@@ -25,7 +25,7 @@ interface Failure {
   readonly mayHaveApplied: boolean;
   /** The node's Retry-After. */
   readonly retryAfterMs: number | undefined;
-  /** How many owners the level needs. If set, the owners have refused, and not the node that called them. */
+  /** How many replicas the level needs. If set, the replicas have refused, and not the node that called them. */
   readonly required?: number | undefined;
   /** A proxy has answered in place of its node: see `isGatewayError`. */
   readonly isOfGateway?: boolean;
@@ -34,9 +34,9 @@ interface Failure {
 /**
  * free: try another node at once, because the failed attempt cost the cluster nothing.
  * budget: try another node after a wait, for one token of the retry budget.
- * owners: the node sees too few owners of the key. Try each other owner once, without a wait, because after a network
- * partition the owners on one side may be enough. Then go on as for `budget`.
- * never: the caller gets the error.
+ * replicas: the node sees too few replicas of the key. Try each other replica once, without a wait, because after a
+ * network partition the replicas on one side may be enough. Then go on as for `budget`. never: the caller gets the
+ * error.
  */
 type RetryRule = "free" | "owners" | "budget" | "never";
 
@@ -70,8 +70,8 @@ export function isTransient({ code }: ErrorFacts): boolean {
   return retryRuleFor(failure, false) !== "never" || /^status-(429|50[234])$/.test(code);
 }
 
-/** How long other nodes are preferred to the one that answered so. 0 if the request or the owners were the cause. */
-export function restMsAfter(failure: Failure, limits: Pick<ClientLimits, "unavailableRestMs">): number {
+/** How long other nodes are preferred to the one that answered so. 0 if the request or the replicas were the cause. */
+export function backoffMsAfter(failure: Failure, limits: Pick<ClientLimits, "unavailableRestMs">): number {
   const { code, retryAfterMs, required } = failure;
   if (code === "overloaded" && required !== undefined) return 0;
   if (retryAfterMs !== undefined) return retryAfterMs;
@@ -94,7 +94,7 @@ export function backoffMs(retries: number, backoff: Backoff, random: Random): nu
   return fullJitterMs(retries, backoff, fraction(random));
 }
 
-/** With these codes, `mayHaveApplied` in the node's answer is reliable. */
+/** With these codes, `mayHaveApplied` in the node's response is reliable. */
 const TRUSTED: ReadonlySet<string> = new Set<FailureCode>([
   "unavailable",
   "behind",
@@ -114,17 +114,17 @@ export type ServerLimits = Readonly<Record<string, unknown>>;
 export type AttemptFailure = Failure &
   ErrorFacts & { readonly limits?: ServerLimits | undefined; readonly subject?: ProblemSubject };
 
-/** The failure behind an answer that is an error, or behind a missing answer. `node` is the address of the node. */
+/** The failure behind a response that is an error, or behind a missing response. `node` is the address of the node. */
 export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string): AttemptFailure {
   if (outcome.kind === "broken") {
     const { wasSent, reason } = outcome;
     const detail = `no answer from ${node}: ${reason}`;
     return { code: "connection", detail, mayHaveApplied: isWrite && wasSent, retryAfterMs: undefined, node };
   }
-  return failureOfAnswer(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
+  return failureOfResponse(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
 }
 
-export function failureOfAnswer(
+export function failureOfResponse(
   status: number,
   retryAfter: string | undefined,
   body: Uint8Array,
@@ -156,7 +156,7 @@ export const GATEWAY_STATUSES: readonly number[] = [502, 503, 504];
  * Whether a proxy says that its node did not answer, which counts as a broken connection. With these statuses a node
  * sends a problem, or a report of its health.
  */
-export function isGatewayError({ status, body }: Pick<HttpAnswer, "status" | "body">): boolean {
+export function isGatewayError({ status, body }: Pick<ReceivedResponse, "status" | "body">): boolean {
   if (!GATEWAY_STATUSES.includes(status)) return false;
   const { code, detail, ready, serving } = Object(tryParseJson(asBuffer(body).toString("utf8")));
   const isProblem = TRUSTED.has(code) || (typeof code === "string" && typeof detail === "string");
@@ -176,15 +176,15 @@ function inWordsOfCallers(detail: string, { parameter = "" }: ProblemSubject): s
   return name !== undefined && detail.startsWith(`${parameter} `) ? name + detail.slice(parameter.length) : detail;
 }
 
-/** Whether a write may have been applied. `claimed`: what the answer says. It counts only if a node has sent it. */
+/** Whether a write may have been applied. `claimed`: what the response says. It counts only if a node has sent it. */
 export function mayHaveBeenApplied(status: number, code: string | undefined, claimed: boolean | undefined): boolean {
   const isCertain = (status >= 400 && status < 500) || (code !== undefined && TRUSTED.has(code));
   return isCertain ? claimed === true : true;
 }
 
 /** The node's problem+json; empty if the body is anything else. */
-export function parsedProblem(body: Uint8Array): Partial<ProblemAnswer> {
-  const parsed = tryParseJson(asBuffer(body).toString("utf8")) as Partial<ProblemAnswer> | null | undefined;
+export function parsedProblem(body: Uint8Array): Partial<ProblemResponse> {
+  const parsed = tryParseJson(asBuffer(body).toString("utf8")) as Partial<ProblemResponse> | null | undefined;
   return typeof parsed?.code === "string" ? parsed : {};
 }
 

@@ -1,5 +1,5 @@
 /**
- * Asks a node for the cluster and its ring (`/v1/cluster` and `/v1/ring`), and checks the answers.
+ * Asks a node for the cluster and its ring (`/v1/cluster` and `/v1/ring`), and checks the responses.
  */
 
 import { unchangedOf } from "../util/bucket-groups.js";
@@ -19,22 +19,23 @@ const SPREAD = 0.2;
 
 /**
  * Learns the cluster and its ring in the background: at the first request, then every `refreshMs`, soon after an
- * error, and at once when an answer names a later step (`Murmur-Step`). It has no timer of its own, so an unused client sends nothing.
+ * error, and at once when a response names a later topology version (`Murmur-Step`). It has no timer of its own, so an
+ * unused client sends nothing.
  */
 export class RingLearner {
   isLearning = false;
   private dueMs = 0;
   private lastMs = Number.NEGATIVE_INFINITY;
   private isClosed = false;
-  /** The last answer was quick enough to tell the cluster's clock, or an earlier one was. */
+  /** The last response was quick enough to tell the cluster's clock, or an earlier one was. */
   private isTimed = false;
   /** The fingerprint of the cluster whose ring is in use. */
   private known: string | undefined;
-  /** The step of the cluster whose ring is in use. */
+  /** The topology version of the cluster whose ring is in use. */
   private step = 0;
   /** The cluster and the ring that are in use. They are asked for again only as far as they have changed. */
   private facts: { readonly cluster: ClusterFacts; readonly ring: RingFacts } | undefined;
-  /** The latest step that an answer has named, and that was not asked about yet. */
+  /** The latest topology version that a response has named, and that was not asked about yet. */
   private news: { readonly step: number; readonly from: Endpoint } | undefined;
 
   constructor(
@@ -56,7 +57,10 @@ export class RingLearner {
     void this.knownNodes.ownCluster.review();
   }
 
-  /** The client has changed to another cluster, whose steps and digests have nothing to do with the known ones. */
+  /**
+   * The client has changed to another cluster, whose topology versions and digests have nothing to do with the known
+   * ones.
+   */
   forget(): void {
     this.known = undefined;
     this.facts = undefined;
@@ -65,12 +69,12 @@ export class RingLearner {
     this.dueMs = 0;
   }
 
-  /** Learns a later step at once. By the next request, all nodes that the client knows may be gone. */
+  /** Learns a later topology version at once. By the next request, all nodes that the client knows may be gone. */
   private followNews(): void {
     const { news } = this;
     if (news === undefined || this.isLearning) return;
     this.news = undefined;
-    // The other nodes may not know this step yet.
+    // The other nodes may not know this topology version yet.
     if (news.step > this.step) this.begin(this.world.nowMs(), new Set([news.from, ...this.knownNodes.toAsk()]));
   }
 
@@ -141,7 +145,7 @@ export class RingLearner {
   }
 }
 
-/** Asks for the cluster, and completes the answer with those buckets of `before` that have not changed. */
+/** Asks for the cluster, and completes the response with those buckets of `before` that have not changed. */
 async function clusterAfter(
   before: ClusterFacts | undefined,
   get: (path: string) => Promise<unknown>,
@@ -182,7 +186,7 @@ function checkedRing(found: unknown): RingFacts {
     ring.partitions > 0 &&
     typeof ring.layout?.digest === "string" &&
     Array.isArray(ring.placements) &&
-    ring.placements.every(({ owners }) => Array.isArray(owners) && owners.every(Array.isArray));
+    ring.placements.every(({ owners: replicas }) => Array.isArray(replicas) && replicas.every(Array.isArray));
   if (!isSound) throw new MurmurError({ code: "bad-answer", detail: "/v1/ring did not answer with a ring" });
   return ring;
 }

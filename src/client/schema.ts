@@ -17,7 +17,7 @@ import type {
   UpdateOptions,
   WriteResult,
 } from "./options.js";
-import type { ClientParts } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 
 /** A long list may have an issue for each element. The message names the first ones, and the error's `cause` has all. */
 const NAMED_ISSUES_MAX = 5;
@@ -27,7 +27,7 @@ export const EDITS_REFUSAL =
 
 export class SchemaBucket extends ClientBucket {
   constructor(
-    shared: ClientParts,
+    shared: ClientDeps,
     name: string,
     private readonly schema: Schema,
   ) {

@@ -7,7 +7,7 @@ import type { TransientSet } from "../util/transient-map.js";
 import type { Levels } from "./arguments.js";
 import type { CallQueue } from "./call-turns.js";
 import type { ClusterClock } from "./cluster-clock.js";
-import type { HttpAnswer } from "./connection/messages.js";
+import type { ReceivedResponse } from "./connection/messages.js";
 import type { Address, Contexts } from "./contexts.js";
 import type { Drain } from "./drain.js";
 import type { Watches } from "./feed/shared-reader.js";
@@ -39,12 +39,12 @@ export interface Admission {
 export interface InSession {
   /** What the session has seen, for a plain get. Undefined if only `send` can make the call. */
   readonly seen: string | undefined;
-  /** Takes the answer to a plain get. */
-  onAnswer(answer: HttpAnswer): void;
-  send(shared: ClientParts, request: KeyRequest, bounds: CallBounds): void;
+  /** Takes the response to a plain get. */
+  onResponse(response: ReceivedResponse): void;
+  send(shared: ClientDeps, request: KeyRequest, bounds: CallBounds): void;
 }
 
-export interface ClientParts extends Admission {
+export interface ClientDeps extends Admission {
   readonly knownNodes: KnownNodes;
   /** By the origin of a node, the path that its address had. */
   readonly droppedPaths: ReadonlyMap<string, string>;
@@ -75,7 +75,7 @@ export interface ClientParts extends Admission {
   readonly contendedKeys: ContendedKeys;
   readonly watches: Watches;
   /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */
-  readonly feedAdmission: Admission & Pick<ClientParts, "retries">;
+  readonly feedAdmission: Admission & Pick<ClientDeps, "retries">;
   /** Locks have an admission of their own, so other calls do not crowd out a renewal, and a client that closes can give locks back. */
   readonly lockAdmission: Admission;
 }

@@ -4,11 +4,11 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import type { SiblingsAnswer, StoredAnswer, ValueAnswer } from "../api/answers.js";
+import type { SiblingsResponse, StoredResponse, ValueResponse } from "../api/responses.js";
 import { asBuffer, utf8 } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.js";
-import type { HttpAnswer } from "./connection/messages.js";
+import type { ReceivedResponse } from "./connection/messages.js";
 import { badRequest, MurmurError, type Sibling } from "./errors.js";
 import { jsonOf, kindOf, shown } from "./json.js";
 import type {
@@ -138,14 +138,14 @@ export function encodeOp(op: object): Uint8Array {
   return utf8(jsonOf(op, "edit"));
 }
 
-export function writeResultOf({ context = "", headers }: HttpAnswer): WriteResult {
+export function writeResultOf({ context = "", headers }: ReceivedResponse): WriteResult {
   return headers["murmur-reset"] === undefined ? { context } : { context, reset: true };
 }
 
 /** The result of a change of a counter, a set or a map, from the response to its POST. */
-export function changeOf<Value>(answer: HttpAnswer, node: string): ChangeResult<Value> {
-  const value = innerValue<Value>(parsed(answer.body));
-  if (value !== undefined) return { value, ...writeResultOf(answer) };
+export function changeOf<Value>(response: ReceivedResponse, node: string): ChangeResult<Value> {
+  const value = innerValue<Value>(parsed(response.body));
+  if (value !== undefined) return { value, ...writeResultOf(response) };
   throw new MurmurError({
     code: "bad-answer",
     detail: "the answer to this change cannot be read; it may have been applied",
@@ -214,14 +214,14 @@ function parameterOf(entry: string, name: string): string | undefined {
 }
 
 /** The result of a `get`: one value, several siblings, or none. */
-export function resultOf<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
-  const result = foundIn<Value>(answer, node);
-  return answer.headers["murmur-reset"] === undefined ? result : { ...result, reset: true };
+export function resultOf<Value>(response: ReceivedResponse, node: string): GetResult<Value> {
+  const result = foundIn<Value>(response, node);
+  return response.headers["murmur-reset"] === undefined ? result : { ...result, reset: true };
 }
 
-function foundIn<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
-  const { status, context = "", contentType = BYTES_TYPE, expiresAt, headers, body } = answer;
-  const replicas = answer.replicas ?? parseServerTiming(headers["server-timing"] as string | undefined);
+function foundIn<Value>(response: ReceivedResponse, node: string): GetResult<Value> {
+  const { status, context = "", contentType = BYTES_TYPE, expiresAt, headers, body } = response;
+  const replicas = response.replicas ?? parseServerTiming(headers["server-timing"] as string | undefined);
   if (status !== 200 && status !== 204) {
     const several = status === 404 ? [] : siblingsIn<Value>(body, node);
     return { found: status !== 404, ...severalOf(several), context, replicas, ...expiryOf({ expiresAt }) };
@@ -235,7 +235,9 @@ function foundIn<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
 }
 
 /** The field `expiresAt` of a result, if the item's value expires, or all its siblings do. */
-export function expiryOf(item: Pick<StoredAnswer, "expiresAt" | "siblings">): Pick<GetResult, "expiresAt"> | undefined {
+export function expiryOf(
+  item: Pick<StoredResponse, "expiresAt" | "siblings">,
+): Pick<GetResult, "expiresAt"> | undefined {
   if (item.expiresAt === undefined && item.siblings === undefined) return undefined;
   const endsMs = (item.siblings ?? [item]).map(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : Infinity));
   const lastMs = Math.max(...endsMs);
@@ -245,7 +247,7 @@ export function expiryOf(item: Pick<StoredAnswer, "expiresAt" | "siblings">): Pi
 type Contents<Value> = Pick<GetResult<Value>, "value" | "values" | "siblings" | "contentType">;
 
 /** The fields of a result for a key with one value. */
-export function singleOf<Value>(one: ValueAnswer): Contents<Value> {
+export function singleOf<Value>(one: ValueResponse): Contents<Value> {
   const { value, contentType } = siblingOf<Value>(one);
   return { value, values: [value], siblings: [], contentType };
 }
@@ -256,17 +258,17 @@ export function severalOf<Value>(siblings: readonly Sibling<Value>[]): Contents<
 }
 
 /** The fields of a result for an item of a page, which has one value or `siblings`. */
-export function contentsOf<Value>(item: Omit<StoredAnswer, "context">): Contents<Value> {
-  return item.siblings ? severalOf(item.siblings.map(siblingOf<Value>)) : singleOf<Value>(item as ValueAnswer);
+export function contentsOf<Value>(item: Omit<StoredResponse, "context">): Contents<Value> {
+  return item.siblings ? severalOf(item.siblings.map(siblingOf<Value>)) : singleOf<Value>(item as ValueResponse);
 }
 
-export function siblingOf<Value>({ value, contentType }: ValueAnswer): Sibling<Value> {
+export function siblingOf<Value>({ value, contentType }: ValueResponse): Sibling<Value> {
   return { value: decodeValue(Buffer.from(value, "base64"), contentType) as Value, contentType };
 }
 
 function siblingsIn<Value>(body: Uint8Array, node: string): Sibling<Value>[] {
   try {
-    return (parsed(body) as SiblingsAnswer).siblings.map(siblingOf<Value>);
+    return (parsed(body) as SiblingsResponse).siblings.map(siblingOf<Value>);
   } catch (cause) {
     const detail = "the siblings in the answer cannot be read";
     throw new MurmurError({ code: "bad-answer", detail, status: 300, node, cause });

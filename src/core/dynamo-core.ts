@@ -5,8 +5,8 @@
 
 import type { ClusterConfig } from "./config/cluster.js";
 import type { Limits } from "./config/limits.js";
-import type { AskAllParts } from "./coordinator/ask-all.js";
-import type { CoordinatorParts } from "./coordinator/coordinator.js";
+import type { AskAllDeps } from "./coordinator/ask-all.js";
+import type { CoordinatorDeps } from "./coordinator/coordinator.js";
 import type { AnyLattice } from "./crdt/registry.js";
 import type { JobRunner } from "./jobs/runner.js";
 import type { MemberAbilities } from "./membership/member-abilities.js";
@@ -64,9 +64,9 @@ export interface DynamoCore extends NodeBasics {
   };
   /** The coordinators of single rows, of batches, of listings, and of questions to all nodes. */
   readonly coordinators: {
-    readonly single: CoordinatorParts;
-    readonly many: CoordinatorParts;
-    readonly lists: CoordinatorParts;
-    readonly everyNode: AskAllParts;
+    readonly single: CoordinatorDeps;
+    readonly many: CoordinatorDeps;
+    readonly lists: CoordinatorDeps;
+    readonly everyNode: AskAllDeps;
   };
 }

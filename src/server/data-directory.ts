@@ -60,8 +60,8 @@ export type OpenedLayout =
 /**
  * Opens the layout, which says which nodes own which partitions.
  *
- * The owners must not change because the cluster file of one machine was edited. So the first start computes the layout
- * and stores it. Later starts use the stored one, and refuse a cluster file that would give another one. Once
+ * The replicas must not change because the cluster file of one machine was edited. So the first start computes the
+ * layout and stores it. Later starts use the stored one, and refuse a cluster file that would give another one. Once
  * the cluster log exists, it decides the layout, and the file may differ from it.
  */
 export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened: OpenedLayout) => void): void {

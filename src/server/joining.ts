@@ -16,7 +16,7 @@ import { Rpc } from "../core/rpc/rpc.js";
 import { Turn } from "../core/turn.js";
 import { forgetLayout, putFirstLayout } from "./data-directory.js";
 
-interface JoiningParts {
+interface JoiningDeps {
   readonly world: World;
   readonly limits: Limits;
   readonly peerSettings: PeerSettings;
@@ -29,28 +29,28 @@ interface JoiningParts {
 }
 
 const CHECK_MS = 5;
-/** How long the first request for the state waits for its answer. Each further request waits twice as long. */
+/** How long the first request for the state waits for its response. Each further request waits twice as long. */
 const FIRST_TIMEOUT_MS = 250;
 
 /**
  * Calls `onDone` once, unless the start is cancelled. If `hasAsked` is true, the transport was used for requests, and the
  * store may have another first layout now.
  */
-export function askForState(parts: JoiningParts, onDone: (hasAsked: boolean) => void): void {
-  const { world, limits, peerSettings } = parts;
+export function askForState(deps: JoiningDeps, onDone: (hasAsked: boolean) => void): void {
+  const { world, limits, peerSettings } = deps;
   // Where handshakes are slow, the same short wait would make the node guess its layout wrongly each time.
-  const untilMs = world.clock.nowMs() + limits.startSettleMs + (parts.isRejoin ? limits.handshakeDeadlineMs : 0);
+  const untilMs = world.clock.nowMs() + limits.startSettleMs + (deps.isRejoin ? limits.handshakeDeadlineMs : 0);
   const check = () => {
-    if (parts.isCancelled()) return;
-    const mayWait = !parts.hasTriedAll() && world.clock.nowMs() < untilMs;
-    if (mayWait && connectedPeersWithState(parts).length === 0) world.clock.after(CHECK_MS, check);
-    else if (peerSettings.peersWithState().length > 0) fetchState(parts, () => onDone(true));
+    if (deps.isCancelled()) return;
+    const mayWait = !deps.hasTriedAll() && world.clock.nowMs() < untilMs;
+    if (mayWait && connectedPeersWithState(deps).length === 0) world.clock.after(CHECK_MS, check);
+    else if (peerSettings.peersWithState().length > 0) fetchState(deps, () => onDone(true));
     else onDone(false);
   };
   check();
 }
 
-function connectedPeersWithState({ world, peerSettings }: JoiningParts): NodeId[] {
+function connectedPeersWithState({ world, peerSettings }: JoiningDeps): NodeId[] {
   return peerSettings.peersWithState().filter((node) => world.transport.can?.(node, "log"));
 }
 
@@ -59,8 +59,8 @@ function connectedPeersWithState({ world, peerSettings }: JoiningParts): NodeId[
  * when a dial fails, and so does a peer that is still starting. The node gives up when a request has waited in vain for
  * twice the time after which a silent peer counts as down.
  */
-function fetchState(parts: JoiningParts, onDone: () => void): void {
-  const { world, limits, peerSettings } = parts;
+function fetchState(deps: JoiningDeps, onDone: () => void): void {
+  const { world, limits, peerSettings } = deps;
   const turn = new Turn(world);
   const host = {
     refusal: () => undefined,
@@ -68,24 +68,24 @@ function fetchState(parts: JoiningParts, onDone: () => void): void {
     onRequest() {},
     onAnswered() {},
     onUnanswered() {},
-    onLaterStep() {},
+    onLaterTopology() {},
     waitForDisk: () => false,
   };
-  const rpc = new Rpc(peerSettings.self, turn, { step: 0 }, host);
+  const rpc = new Rpc(peerSettings.self, turn, { topologyVersion: 0 }, host);
   const request = (attempt: number) => {
-    if (parts.isCancelled()) return;
-    const connected = connectedPeersWithState(parts);
+    if (deps.isCancelled()) return;
+    const connected = connectedPeersWithState(deps);
     const peers = connected.length > 0 ? connected : peerSettings.peersWithState();
     const peer = peers[attempt % peers.length];
     if (peer === undefined) return turn.answer(onDone);
     const timeoutMs = FIRST_TIMEOUT_MS * 2 ** attempt;
     const nextAttemptMs = world.clock.nowMs() + timeoutMs;
-    ask(rpc, peer, { kind: "join" }, timeoutMs, (answer) => {
-      if (parts.isCancelled()) return;
-      const { state, first } = answer ?? {};
+    ask(rpc, peer, { kind: "join" }, timeoutMs, (response) => {
+      if (deps.isCancelled()) return;
+      const { state, first } = response ?? {};
       if (state !== undefined && first !== undefined) {
         world.log.info(`${peer} has handed over the state of the cluster`, { step: state.topology.step });
-        turn.world.storage.commit(writesToAdopt(parts, state, first), () => turn.answer(onDone));
+        turn.world.storage.commit(writesToAdopt(deps, state, first), () => turn.answer(onDone));
       } else if (timeoutMs >= 2 * limits.peerSilenceMsMax) {
         world.log.warn("no peer has handed over the state of the cluster, so this node starts from its cluster file");
         turn.answer(onDone);
@@ -99,7 +99,7 @@ function fetchState(parts: JoiningParts, onDone: () => void): void {
 }
 
 /** The writes that give the store the cluster's state and its first layout. */
-function writesToAdopt({ world, layout }: JoiningParts, state: ClusterState, first: Layout): Write[] {
+function writesToAdopt({ world, layout }: JoiningDeps, state: ClusterState, first: Layout): Write[] {
   const bornStep = holdsRows(world.storage) ? 1 : state.topology.step;
   const cleared = first.digest === layout.digest ? [] : forgetLayout(world.storage);
   return [...cleared, putStateRecord({ state, bornStep }), putFirstLayout(first)];

@@ -3,8 +3,8 @@
  *
  * The steps: the store (finds another process with the same data directory, and damage), the layout (refuses a cluster
  * file that disagrees with the stored data), the port for peers, the state of the cluster if the store lacks it
- * (joining.ts), the answers of the peers (which may refuse it), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
- * everything opened before it is closed again.
+ * (joining.ts), the responses of the peers (which may refuse it), the node itself, the HTTP port, and then a short wait
+ * until the node is ready. If a step fails, everything opened before it is closed again.
  */
 
 import { readFileSync, statSync } from "node:fs";
@@ -315,19 +315,22 @@ class Starting {
   private announce(to: PeerSettings, node: NodeConfig, record: StateRecord | undefined, mayAsk = false): void {
     const bornStep = record?.bornStep ?? (holdsRows(this.storage as SqliteStorage) ? 1 : 0);
     const { rack, datacenter } = node;
-    const step = record?.state.topology.step ?? 0;
-    to.own = { ...to.own, standing: { rack, datacenter, step, bornStep, isAsking: mayAsk && bornStep === 0 } };
+    const topologyVersion = record?.state.topology.step ?? 0;
+    to.own = {
+      ...to.own,
+      standing: { rack, datacenter, step: topologyVersion, bornStep, isAsking: mayAsk && bornStep === 0 },
+    };
     to.departures = record?.state.departures ?? {};
   }
 
   private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, common: CommonAbilities): void {
     const transport = this.transport as TcpTransport;
-    const parts = { ...this.rejoining, world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
-    askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
+    const deps = { ...this.rejoining, world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
+    askForState({ ...deps, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
       if (this.isOver) return;
       this.announce(peerSettings, node, undefined);
       if (!hasAsked) return this.awaitPeers(0, () => this.join(node, layout, peerSettings, common));
-      // The connections were made without comparing the layouts, so all are made anew.
+      // The connections were made without comparing the layouts, so all are made again.
       this.transport = undefined;
       transport.close(() => {
         if (this.acceptsStore()) this.openLayout(node, false);
@@ -400,7 +403,7 @@ class Starting {
       certificate: this.certificate,
       extraProtocol: redisProtocol,
       wallMs: () => clock.wallMs(),
-      step: () => localNode.ring.step,
+      topologyVersion: () => localNode.ring.topologyVersion,
     });
     http.listen((error) => {
       if (error !== undefined) return this.fail(error.message);
@@ -413,7 +416,7 @@ class Starting {
     });
   }
 
-  /** A peer that has the cluster log was refused for its layout. A node that has stored nothing can join anew. */
+  /** A peer that has the cluster log was refused for its layout. A node that has stored nothing can join again. */
   private onOtherLayout(): void {
     if (this.serving === undefined) return;
     const isEmpty = this.serving.clusterLog?.state === undefined && !holdsRows(this.storage as SqliteStorage);
@@ -421,7 +424,7 @@ class Starting {
   }
 
   /**
-   * Stops the node in order: first its own clients get their answers, and then the requests that other nodes have
+   * Stops the node in order: first its own clients get their responses, and then the requests that other nodes have
    * begun.
    */
   private stopInOrder(localNode: Node, onStopped: () => void): void {

@@ -153,8 +153,8 @@ function storeFacts(localNode: Node, host: Host, missingCopies: readonly Missing
 
 /**
  * Why a load balancer should not use this node: in most partitions of the default replication it reaches no quorum of
- * ready owners. A lower share would not do: with two of five nodes down, the others still serve most keys, and must
- * get the requests. Where the default levels are local, only the owners in its own datacenter count.
+ * ready replicas. A lower share would not do: with two of five nodes down, the others still serve most keys, and must
+ * get the requests. Where the default levels are local, only the replicas in its own datacenter count.
  */
 export function cutOff(localNode: Node, { defaults }: ClusterConfig): string | undefined {
   const { ring, self } = localNode;
@@ -164,9 +164,9 @@ export function cutOff(localNode: Node, { defaults }: ClusterConfig): string | u
   const placement = ring.placementOf("");
   let served = 0;
   for (let partition = 0; partition < ring.partitions; partition++) {
-    const owners = ring.ownersOf(placement, partition).filter(counts);
-    const up = owners.filter((node) => ownerState(localNode, node, placement, partition) === "up");
-    if (up.length >= quorumOf(owners.length)) served++;
+    const replicas = ring.replicasOf(placement, partition).filter(counts);
+    const up = replicas.filter((node) => replicaState(localNode, node, placement, partition) === "up");
+    if (up.length >= quorumOf(replicas.length)) served++;
   }
   if (2 * served >= ring.partitions) return undefined;
   const down = ring.members.map(({ id }) => id).filter((id) => counts(id) && !localNode.opinionOf(id).alive);
@@ -184,7 +184,7 @@ function clusterStatus(
 ): Omit<ClusterStatus, "buckets"> {
   const { rows, incarnation, refusing, clockMs } = localNode.describe();
   const { version: layoutVersion, digest } = localNode.ring.layout;
-  const { step, phase, leaving, old, new: coming } = localNode.ring.topology;
+  const { step: topologyVersion, phase, leaving, old, new: coming } = localNode.ring.topology;
   const members = nodesOf(localNode.ring.topology);
   const waiting = config.nodes.map(({ id }) => id).filter((id) => !members.includes(id));
   const dataLoss = localNode.lostData();
@@ -195,7 +195,7 @@ function clusterStatus(
     version: host.version,
     partitions: config.partitions,
     layout: { version: layoutVersion, digest },
-    step,
+    step: topologyVersion,
     phase: phase !== "stable" ? phase : leaving.length > 0 ? "hand-over" : undefined,
     change: coming && { from: old.version, to: coming.version },
     durability: config.durability,
@@ -318,8 +318,8 @@ function ringStatus(localNode: Node): RingStatus {
   const { layout, topology } = localNode.ring;
   const { partitions, version, digest } = layout;
   const other = PHASES[topology.phase].writes.map((name) => topology[name]).find((each) => each !== layout);
-  const placementsOf = ({ placements, owners }: Layout) =>
-    placements.map(({ replication }, index) => ({ replication, owners: owners[index] ?? [] }));
+  const placementsOf = ({ placements, owners: replicas }: Layout) =>
+    placements.map(({ replication }, index) => ({ replication, owners: replicas[index] ?? [] }));
   return {
     partitions,
     layout: { version, digest },
@@ -392,19 +392,19 @@ function ownersStatus(localNode: Node, bucket: string, key: Uint8Array): OwnersS
   const token = tokenOf(key);
   const placement = ring.placementOf(bucket);
   const partition = ring.partitionOf(token);
-  const owners = ring.ownersOf(placement, partition).map((node) => {
+  const replicas = ring.replicasOf(placement, partition).map((node) => {
     const rack = ring.members.find(({ id }) => id === node)?.rack ?? "";
     return {
       node,
       datacenter: ring.datacenterOf(node),
       rack,
-      state: ownerState(localNode, node, placement, partition),
+      state: replicaState(localNode, node, placement, partition),
     };
   });
-  return { token: String(token), partition, owners };
+  return { token: String(token), partition, owners: replicas };
 }
 
-function ownerState(
+function replicaState(
   localNode: Node,
   node: NodeId,
   placement: number,

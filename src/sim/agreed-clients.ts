@@ -61,38 +61,38 @@ export class AgreedClients {
    * Why the cell cannot be read now; undefined if it can. The read may have to finish a change, which takes four round
    * trips and two commits. Between distant datacenters with slow disks that exceeds the deadline of the clients.
    */
-  whyUnreadable(deadlineMs: number): string | undefined {
-    return this.appends.whyUnreadable(this.reader, deadlineMs);
+  whyUnreadable(timeoutMs: number): string | undefined {
+    return this.appends.whyUnreadable(this.reader, timeoutMs);
   }
 
   /**
    * Reads from all replicas, so that each of them finds its copy if that is damaged. While the replicas are equal, only
    * the one cell is read, which leaves locks and due values to the nodes.
    */
-  readAll(deadlineMs: number): void {
+  readAll(timeoutMs: number): void {
     const { cluster } = this.host;
-    this.appends.whyUnreadable(this.reader, deadlineMs, "ALL");
+    this.appends.whyUnreadable(this.reader, timeoutMs, "ALL");
     if (areEqual(cluster)) return;
-    for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, deadlineMs), level: "ALL" });
+    for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, timeoutMs), level: "ALL" });
     // No read of a key comes to its pages of ids.
     for (const node of cluster.members) {
       for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX).filter(isPageRow)) {
         const bucket = publicNameOf(bucketOfRow(row));
-        const page = { ...requestFor("", deadlineMs), bucket, key: keyOfRow(row), sort: sortOfRow(row) };
+        const page = { ...requestFor("", timeoutMs), bucket, key: keyOfRow(row), sort: sortOfRow(row) };
         if (cluster.runs(node)) cluster.member(node).read({ ...page, level: "ONE" }, () => {});
       }
     }
   }
 
   /** What the nodes have not tidied up yet, if anything. When nothing is left, all keys are read and checked. */
-  whyUnfinished(deadlineMs: number): string | undefined {
+  whyUnfinished(timeoutMs: number): string | undefined {
     const { cluster, noted } = this.host;
     const leftovers = leftoversOf(cluster, collectsWithinSeconds(this.shape));
     for (const { kind } of leftovers) noted.add(LEFTOVER_PROBES[kind]);
     const [first] = leftovers;
     if (first !== undefined) return `${first.place} still has ${first.kind}`;
     this.host.checks.count("agreedTidy");
-    return [...this.gapsMs.keys()].flatMap((load) => load.whyUnreadable(this.reader, deadlineMs) ?? [])[0];
+    return [...this.gapsMs.keys()].flatMap((load) => load.whyUnreadable(this.reader, timeoutMs) ?? [])[0];
   }
 
   private get reader(): NodeId {

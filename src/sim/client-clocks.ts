@@ -26,8 +26,8 @@ export class ClientClocks {
     return { begunUs, repeatedMs: isRepeated ? nowMs - begunMs : undefined };
   }
 
-  /** An answer may have the node's time. Every second client ignores it, as those of earlier releases do. */
-  onAnswer(client: number, clockMs: number | undefined): void {
+  /** A response may have the node's time. Every second client ignores it, as those of earlier releases do. */
+  onResponse(client: number, clockMs: number | undefined): void {
     if (clockMs !== undefined && client % 2 === 0) this.copy(client, clockMs);
   }
 

@@ -6,12 +6,12 @@ import type { Hedge } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { between, pick, type Random } from "../util/seeded-random.js";
 import type { MirrorHost } from "./checkers/feed-mirror.js";
-import type { Owners } from "./checkers/owners.js";
+import type { Ownership } from "./checkers/ownership.js";
 
 export interface ClientHost extends MirrorHost {
   /** Each kind has its own stream, so that its draws change nothing for the others. */
   readonly random: Random;
-  readonly owners: Owners;
+  readonly ownership: Ownership;
   readonly hedge: Hedge;
   /** Probes that no metric counts. */
   readonly noted: Set<string>;

@@ -1,6 +1,6 @@
 /**
  * An operator who drops two buckets again and again, and their clients. The cluster file declares one of them, and the
- * other is created anew with any type. Transactions write a key there together with a pair of keys in a third bucket.
+ * other is created again with any type. Transactions write a key there together with a pair of keys in a third bucket.
  */
 
 import type { ClusterState, Command } from "../core/cluster-log/state.js";
@@ -13,7 +13,7 @@ import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
 import { isDropped, publicNameOf } from "../core/ring/generations.js";
 import { utf8 } from "../util/bytes.js";
 import { happens, pick } from "../util/seeded-random.js";
-import { DEADLINE_MS, putOf, requestFor, textIn } from "./agreed/load.js";
+import { putOf, requestFor, TIMEOUT_MS, textIn } from "./agreed/load.js";
 import { DROP_BUCKETS } from "./cells.js";
 import type { Check } from "./checkers/checks.js";
 import type { ClientHost } from "./client-host.js";
@@ -25,7 +25,7 @@ const [CREATED, DECLARED, PAIRS] = DROP_BUCKETS;
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const PLAIN_KINDS: readonly Partial<BucketConfig>[] = [{}, { type: "siblings" }, { type: "row", cells: "register" }];
 const ORDER_CHANCE = 0.08;
-const LAST_DEADLINE_MS = 10_000;
+const LAST_TIMEOUT_MS = 10_000;
 
 export function dropBuckets({ hasAgreedCell: isAgreed = false }: Shape): Record<string, Partial<BucketConfig>> {
   return { [DECLARED]: { isAgreed }, [PAIRS]: { isAgreed } };
@@ -80,7 +80,7 @@ export class DropClients {
     for (const key of this.transactions === 0 ? [] : KEYS) {
       const views: View[] = [];
       for (const request of pairOf(key)) {
-        const outcome = cluster.read(this.reader, { ...request, deadlineMs: LAST_DEADLINE_MS });
+        const outcome = cluster.read(this.reader, { ...request, timeoutMs: LAST_TIMEOUT_MS });
         if (!outcome.ok) return failureText(`the last read of the pair ${key}`, outcome);
         views.push(outcome.view);
       }
@@ -148,7 +148,7 @@ export class DropClients {
     if (!target.isAgreed) return;
     const key = pick(random, KEYS);
     member.readTogether(
-      { keys: pairOf(key), deadlineMs: DEADLINE_MS },
+      { keys: pairOf(key), timeoutMs: TIMEOUT_MS },
       (both) => both.ok && this.checkPair(key, both.views),
     );
   }
@@ -163,7 +163,7 @@ export class DropClients {
     const value = String(++this.transactions);
     const pair = pairOf(pick(random, KEYS)).map((key) => ({ ...key, op: putOf(value) }));
     const writes = [{ ...target.request, op: putOf(target.name) }, ...pair];
-    cluster.member(node).transact({ writes, checks: [], deadlineMs: DEADLINE_MS }, (outcome) => {
+    cluster.member(node).transact({ writes, checks: [], timeoutMs: TIMEOUT_MS }, (outcome) => {
       if (outcome.ok) this.onWritten(target, outcome);
       else if (!outcome.failure.mayHaveApplied) this.refused.add(value);
     });

@@ -4,7 +4,7 @@
  * A fault that is impossible when its time comes is skipped. So a script is still valid after steps were left out
  * (shrink.ts). Faults that no store could survive are skipped too:
  *
- * - A disk is wiped only while all other nodes are ready. With two empty disks among three owners, a write that a
+ * - A disk is wiped only while all other nodes are ready. With two empty disks among three replicas, a write that a
  *   majority stored could be lost.
  * - A snapshot is restored only while all peers have every row that it lacks, because the node does not know that it
  *   lost data. Until a peer tells it (`OldCopy`), its disk counts as an empty one, clients do not use the node, and no
@@ -324,7 +324,7 @@ export class Faults {
 
   /**
    * Whether no data is lost with this node's disk: all nodes are ready and have their data,
-   * and each key has more than one owner.
+   * and each key has more than one replica.
    */
   private canLoseDisk(node: NodeId): boolean {
     const { cluster } = this;
@@ -429,7 +429,7 @@ type DamageFault = Extract<Fault, { readonly pick: number }>;
 /**
  * Damages one stored row. Returns whether it did. `isQuiet`: no write is under way.
  *
- * An owner that lost a key does not know it, and makes its next update of the key from what other replicas have. So a
+ * A replica that lost a key does not know it, and makes its next update of the key from what other replicas have. So a
  * bit of an updated type's key is flipped only while all replicas are equal.
  */
 function damageRow(

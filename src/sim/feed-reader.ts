@@ -17,7 +17,7 @@ import type { FeedReading, Script } from "./script/script.js";
 export const CURSOR_EXPIRED = "the cursor of a feed expired";
 export const CLEAR_DELIVERED = "a feed delivered a clear";
 
-const DEADLINE_MS = 2000;
+const TIMEOUT_MS = 2000;
 const RETRY_AFTER_MS = 100;
 /** The most keys in one batch of a listing. */
 const LISTED_MAX = 50;
@@ -75,7 +75,7 @@ export class FeedReader {
     const { mirror, bucket } = this;
     if (mirror === undefined || this.markMs <= sinceMs) return `feed of ${bucket}: the mark does not move`;
     for (const cell of mirror.all) {
-      const read = { bucket, ...cell, level: "QUORUM", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+      const read = { bucket, ...cell, level: "QUORUM", timeoutMs: TIMEOUT_MS, hedge, readRepair: true } as const;
       const outcome = cluster.read(cluster.members[0] as NodeId, read);
       if (outcome.ok) this.host.checks.count("feedMirror");
       const wrong = outcome.ok ? mirror.differenceFrom(cell, outcome.view) : outcome.failure.detail;
@@ -107,7 +107,7 @@ export class FeedReader {
     return cluster.runs(node) && cluster.member(node).ring.features.get(this.bucket)?.feed !== undefined;
   }
 
-  /** Returns the callback for a request. If the node dies or stands still, the reader goes on without its answer. */
+  /** Returns the callback for a request. If the node dies or stands still, the reader goes on without its response. */
   private within<Outcome>(timeoutMs: number, onOutcome: (outcome: Outcome) => void): (outcome: Outcome) => void {
     let isOver = false;
     const cancel = this.host.cluster.clock.after(timeoutMs + RETRY_AFTER_MS, () => {
@@ -124,11 +124,11 @@ export class FeedReader {
     const { cluster, hedge } = this.host;
     const { bucket } = this;
     const cells = this.unlisted.slice(0, LISTED_MAX);
-    const how = { level: "QUORUM", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+    const how = { level: "QUORUM", timeoutMs: TIMEOUT_MS, hedge, readRepair: true } as const;
     const reads = cells.map(({ key, sort }) => ({ bucket, key, sort, ...how }));
     cluster.member(node).batch(
       { reads, writes: [] },
-      this.within(DEADLINE_MS, (outcomes) => {
+      this.within(TIMEOUT_MS, (outcomes) => {
         const failed = cells.filter(({ key, sort }, index) => {
           const outcome = outcomes.reads[index];
           if (outcome?.ok) this.mirror?.apply({ kind: "state", key, sort, view: outcome.view });
@@ -146,8 +146,8 @@ export class FeedReader {
     const waitMs = pick(random, [0, 300, 1500]);
     const limit = this.isCalm ? LISTED_MAX : this.habits.pageSize;
     cluster.member(node).changes(
-      { bucket, after, prefix, limit, waitMs, deadlineMs: DEADLINE_MS, hedge },
-      this.within(waitMs + DEADLINE_MS, (outcome: ChangesOutcome) => {
+      { bucket, after, prefix, limit, waitMs, timeoutMs: TIMEOUT_MS, hedge },
+      this.within(waitMs + TIMEOUT_MS, (outcome: ChangesOutcome) => {
         const result = outcome.ok ? `${outcome.changes.length} changes, mark ${outcome.markMs}` : detailOf(outcome);
         this.host.say(`feed of ${bucket} at ${node}: ${result}`);
         if (outcome.ok && outcome.changes.length > limit) this.fail(`a page has more than ${limit} changes`);

@@ -1,6 +1,6 @@
 /**
  * Clients of a bucket with a secondary index. They write values `{ n }` at QUORUM, one write of a key at a time, and query
- * ranges of `n` page by page. checkers/index-queries.ts judges the answers.
+ * ranges of `n` page by page. checkers/index-queries.ts judges the responses.
  */
 
 import { altered, type FeatureChange, withDeclaredFeatures } from "../core/cluster-log/alter.js";
@@ -27,7 +27,7 @@ const KEYS = 24;
 const ROWS = 3;
 const TERMS = 6;
 const SIBLINGS_MAX = 3;
-const DEADLINE_MS = 2000;
+const TIMEOUT_MS = 2000;
 const PAGE_TRIES = 3;
 const RETRY_MS = 200;
 /** The longest that a node takes to learn of an index, where no cluster log tells it. */
@@ -48,7 +48,7 @@ export function indexedBuckets({ kind, createdAtMs }: IndexedBucket): Record<str
 }
 
 export class IndexClients {
-  /** All keys so far. One whose write got no answer is never written again, and a new one takes its turn. */
+  /** All keys so far. One whose write got no response is never written again, and a new one takes its turn. */
   readonly keys: IndexedKey[] = [];
   /** The node at which each key is being written. */
   private readonly writing = new Map<IndexedKey, NodeId>();
@@ -84,10 +84,10 @@ export class IndexClients {
     for (const [key, at] of this.writing) if (at === node) this.giveUp(key);
   }
 
-  /** Reads every key, which makes its owners find any damage. */
+  /** Reads every key, which makes its replicas find any damage. */
   readAll(): void {
     const { cluster, hedge } = this.host;
-    const asked = { bucket: BUCKET, level: "ALL", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+    const asked = { bucket: BUCKET, level: "ALL", timeoutMs: TIMEOUT_MS, hedge, readRepair: true } as const;
     const reads = this.keys.map(({ key, sort }) => ({ ...asked, key, sort }));
     cluster.batch(cluster.members[0] as NodeId, { reads, writes: [] });
   }
@@ -109,10 +109,10 @@ export class IndexClients {
     return undefined;
   }
 
-  /** Once all replicas are equal, a read tells whether a write without an answer has happened. */
+  /** Once all replicas are equal, a read tells whether a write without a response has happened. */
   private findOutcome(key: IndexedKey): void {
     const { cluster, hedge } = this.host;
-    const asked = { bucket: BUCKET, level: "ALL", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+    const asked = { bucket: BUCKET, level: "ALL", timeoutMs: TIMEOUT_MS, hedge, readRepair: true } as const;
     const outcome = cluster.read(cluster.members[0] as NodeId, { ...asked, key: key.key, sort: key.sort });
     if (!outcome.ok) return;
     const shown = outcome.view.contents.map(({ value }) => textOf(value));
@@ -167,7 +167,7 @@ export class IndexClients {
     key.attempted = [...(isSibling ? key.values : []), ...(isDelete ? [] : [{ text, n, expiresAtMs }])];
     key.isBusy = true;
     this.writing.set(key, node);
-    cluster.member(node).write({ ...address, op, context, level: "QUORUM", deadlineMs: DEADLINE_MS }, (outcome) => {
+    cluster.member(node).write({ ...address, op, context, level: "QUORUM", timeoutMs: TIMEOUT_MS }, (outcome) => {
       this.host.say(`${name}: ${key.name} ${isDelete ? "deleted" : text}: ${outcome.ok ? "ok" : outcome.failure.kind}`);
       if (!outcome.ok && outcome.failure.mayHaveApplied) return this.giveUp(key);
       this.writing.delete(key);
@@ -209,7 +209,7 @@ export class IndexClients {
   }
 
   private query(node: NodeId): void {
-    const { cluster, random, owners, hedge } = this.host;
+    const { cluster, random, ownership, hedge } = this.host;
     const level = pick(random, LEVELS);
     const name = `query ${++this.begun} ${level} at ${node}`;
     const datacenter = cluster.member(node).ring.datacenterOf(node);
@@ -217,7 +217,11 @@ export class IndexClients {
     const mayMeet = this.bucket.kind !== "agreed" || level === "QUORUM" || level === "ALL";
     const meets = ({ number }: IndexedKey) =>
       mayMeet &&
-      owners.mustMeet(number, owners.partsOf(number, "QUORUM", undefined), owners.partsOf(number, level, datacenter));
+      ownership.mustMeet(
+        number,
+        ownership.partsOf(number, "QUORUM", undefined),
+        ownership.partsOf(number, level, datacenter),
+      );
     const from = below(random, TERMS);
     const to = between(random, from + 1, TERMS);
     const query = { from, to, isReverse: happens(random, 0.3), settled: settledKeys(this.keys.filter(meets)) };
@@ -250,6 +254,6 @@ export class IndexClients {
 }
 
 function requestOf({ from, to, isReverse }: Query, level: Level, hedge: Hedge, itemsMax: number): FindRequest {
-  const asked = { bucket: BUCKET, index: INDEX.name, level, hedge, deadlineMs: DEADLINE_MS };
+  const asked = { bucket: BUCKET, index: INDEX.name, level, hedge, timeoutMs: TIMEOUT_MS };
   return { ...asked, query: { from, to }, isReverse, after: undefined, itemsMax };
 }

@@ -9,7 +9,7 @@ import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
 import { PEERS_PER_INTERVAL } from "../core/repair/rotation.js";
 import { ALL_ROWS, bucketOfRow, encodeRecord, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { publicNameOf } from "../core/ring/generations.js";
-import { type Layout, ownersIn } from "../core/ring/layout.js";
+import { type Layout, replicasIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes, NO_BYTES } from "../util/bytes.js";
 import { AGREED_BUCKET, DROP_BUCKETS } from "./cells.js";
 import type { Shape } from "./script/script.js";
@@ -17,12 +17,12 @@ import { deadRow } from "./script/short-limits.js";
 import type { SimCluster } from "./sim-cluster.js";
 
 /**
- * The first row, in hexadecimal, that its owners do not all store byte for byte; undefined if there is none. Used for
+ * The first row, in hexadecimal, that its replicas do not all store byte for byte; undefined if there is none. Used for
  * simulated disks and for the files of real processes.
  */
 export function differingRow(
   stored: ReadonlyMap<NodeId, readonly Row[]>,
-  { owners, partitions }: Layout,
+  { owners: replicas, partitions }: Layout,
 ): string | undefined {
   const rows = new Map<string, Map<NodeId, Uint8Array>>();
   for (const [node, nodeRows] of stored) {
@@ -33,7 +33,7 @@ export function differingRow(
   }
   for (const [name, values] of rows) {
     const row = Buffer.from(name, "latin1");
-    const ids = owners[placementOfRow(row)]?.[partitionOfRow(row, partitions)] ?? [];
+    const ids = replicas[placementOfRow(row)]?.[partitionOfRow(row, partitions)] ?? [];
     const [first, ...others] = ids.map((id) => values.get(id));
     const isEqual = first !== undefined && others.every((other) => other !== undefined && equalBytes(first, other));
     if (!isEqual) return `row ${row.toString("hex")} differs among ${ids.join(", ")}`;
@@ -65,7 +65,7 @@ export function hasLoneDamage(cluster: SimCluster): boolean {
   );
 }
 
-/** Whether all owners of every row store the same bytes. */
+/** Whether all replicas of every row store the same bytes. */
 export function areEqual(cluster: SimCluster): boolean {
   const rows = new Map<NodeId, Row[]>();
   for (const node of cluster.ids) {
@@ -147,10 +147,10 @@ export function whyDiverged(cluster: SimCluster): string | undefined {
 
 /** Which node still stores a row that has moved away; undefined if none does. */
 function leftBehind(cluster: SimCluster): string | undefined {
-  const { old, step } = cluster.topology;
-  if (step === 1) return undefined;
+  const { old, step: topologyVersion } = cluster.topology;
+  if (topologyVersion === 1) return undefined;
   const isStrayAt = (node: NodeId, key: Uint8Array) =>
-    !ownersIn(old, placementOfRow(key), partitionOfRow(key, old.partitions)).includes(node);
+    !replicasIn(old, placementOfRow(key), partitionOfRow(key, old.partitions)).includes(node);
   const node = cluster.ids.find((id) => storedAt(cluster, id)?.some(({ key }) => isStrayAt(id, key)));
   return node === undefined ? undefined : `${node} still stores a row that it does not own`;
 }
@@ -213,7 +213,7 @@ const COMMITS = 30;
 const EXCHANGES_WITH_A_PEER = 2;
 /**
  * How many passes the collection of a tombstone may need between distant datacenters. Anti-entropy may bring back a
- * dead row, sometimes more than once, before all owners have deleted it.
+ * dead row, sometimes more than once, before all replicas have deleted it.
  */
 const FORGET_TIMES_AFAR = 4;
 const FORGET_TIMES_SLOWLY = 2;
@@ -237,7 +237,7 @@ export function convergeMsMax({
 /**
  * How many passes the collection of a tombstone may need.
  *
- * An owner that starts a new incarnation between the two votes makes them start again. And the owners delete a row
+ * A replica that starts a new incarnation between the two votes makes them start again. And the replicas delete a row
  * one after the other: a sync between two of them brings the dead row back. In one datacenter, with entries that are
  * too old after seconds, the time to converge is enough for both.
  */

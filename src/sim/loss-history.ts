@@ -9,7 +9,7 @@ import { ALL_HINTS, partsOfHintKey } from "../core/replica/hint-index.js";
 import { ALL_ROWS, isSoundRecord, keyOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
 import { keyOf } from "./cells.js";
-import type { Losses } from "./checkers/owners.js";
+import type { Losses } from "./checkers/ownership.js";
 import { SIM_ROWS_MAX } from "./invariants.js";
 import type { SimCluster } from "./sim-cluster.js";
 
@@ -114,7 +114,7 @@ export class LossHistory implements Losses {
     return this.lastHintEra >= sinceEra || this.hasLostCopy(key, sinceEra);
   }
 
-  hasBlindOwner(key: number, sinceEra: number): boolean {
+  hasBlindReplica(key: number, sinceEra: number): boolean {
     return this.losses.some(
       ({ kind, lastEra, keys }) => kind === "unnoticed" && lastEra >= sinceEra && keys.has(this.nameOfKey(key)),
     );

@@ -59,15 +59,15 @@ export class Operator {
     if (leaderless !== undefined) return leaderless;
     if (dead !== undefined) return `${dead} is not removed yet (phase ${cluster.topology.phase})`;
     const topology = this.lagging?.state.topology ?? cluster.topology;
-    const { step, phase, leaving } = topology;
+    const { step: topologyVersion, phase, leaving } = topology;
     const concerned = nodesOf(topology);
     const behind = concerned.find((node) => {
       const known = cluster.member(node).ring.topology;
-      return known.step !== step || known.leaving.length > 0;
+      return known.step !== topologyVersion || known.leaving.length > 0;
     });
     if (phase === "stable" && leaving.length === 0) return behind && `${behind} has not learnt that the change is over`;
     const reports = concerned.map((node) => `${node} ${JSON.stringify(cluster.member(node).progress())}`);
-    return `the change of the layout stays in the phase ${phase} (step ${step}, leaving: ${leaving}; ${reports.join(", ")})`;
+    return `the change of the layout stays in the phase ${phase} (step ${topologyVersion}, leaving: ${leaving}; ${reports.join(", ")})`;
   }
 
   /** The command for an order that the node `asked` takes; undefined if `murmur layout` would refuse it. */

@@ -86,8 +86,8 @@ const METERED: readonly (readonly [probe: string, metric: string, labels?: Label
 
 /** Probes that compare the layout at the end of a run with the first one. */
 const MOVED: readonly (readonly [probe: string, isHit: (first: Layout, last: Layout) => boolean])[] = [
-  ["partitions moved to a new member", (first, last) => hasOwnerBeyond(last, first)],
-  ["partitions moved away from a former member", hasOwnerBeyond],
+  ["partitions moved to a new member", (first, last) => hasReplicaBeyond(last, first)],
+  ["partitions moved away from a former member", hasReplicaBeyond],
 ];
 
 const FAILURES: readonly Failure["kind"][] = [
@@ -144,9 +144,9 @@ export function probesOf(
   ];
 }
 
-/** Whether a layout has an owner that is no member of the other one. */
-function hasOwnerBeyond({ owners }: Layout, other: Layout): boolean {
-  return owners.flat(2).some((owner) => !other.members.some(({ id }) => id === owner));
+/** Whether a layout has a replica that is no member of the other one. */
+function hasReplicaBeyond({ owners: replicas }: Layout, other: Layout): boolean {
+  return replicas.flat(2).some((replica) => !other.members.some(({ id }) => id === replica));
 }
 
 function faultProbe(kind: string): string {

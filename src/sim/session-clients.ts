@@ -10,7 +10,7 @@ import type { ReadOutcome, ReadRequest, WriteRequest } from "../core/coordinator
 import { seenIn } from "../core/coordinator/sessions.js";
 import { type Context, EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";
-import { ALL_OWNERS, parseSeen, type Seen, seenText } from "../core/crdt/seen.js";
+import { ALL_REPLICAS, parseSeen, type Seen, seenText } from "../core/crdt/seen.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { happens, pick } from "../util/seeded-random.js";
@@ -55,7 +55,7 @@ const KEYS_KEPT = [2, KEYS.length, KEYS.length];
 /** No run lasts until a session forgets. */
 const TTL_MS = 7 * 24 * 3_600_000;
 const LEVELS: readonly Level[] = ["ONE", "ONE", "ONE", "LOCAL_ONE", "QUORUM"];
-const LAST_DEADLINE_MS = 5000;
+const LAST_TIMEOUT_MS = 5000;
 
 interface Session {
   readonly name: string;
@@ -67,16 +67,16 @@ interface Session {
 }
 
 /** One call of a session. */
-interface Call {
+interface SessionRequest {
   readonly name: string;
   readonly request: ReadRequest;
   /** What the session knew when the call began. */
   readonly before: Knowledge;
-  /** Checks an answer with `whyWrong`, and lets the session learn from it. */
-  onAnswer(check: Check, answer: Answer, whyWrong: string | undefined, learnt: Knowledge): void;
+  /** Checks a response with `whyWrong`, and lets the session learn from it. */
+  onResponse(check: Check, response: SessionResponse, whyWrong: string | undefined, learnt: Knowledge): void;
 }
 
-interface Answer {
+interface SessionResponse {
   readonly seen?: Seen;
   readonly isReset?: boolean | undefined;
 }
@@ -115,7 +115,7 @@ export class SessionClients {
       for (const key of this.keys) {
         const node = cluster.memberFor(index);
         const call = this.begin(session, key, node, index === 0 ? "ALL" : "ONE");
-        const outcome = cluster.read(node, { ...call.request, deadlineMs: LAST_DEADLINE_MS });
+        const outcome = cluster.read(node, { ...call.request, timeoutMs: LAST_TIMEOUT_MS });
         this.onRead(session, key, call, outcome);
         if (!outcome.ok) failure ??= failureText(call.name, outcome);
       }
@@ -127,60 +127,60 @@ export class SessionClients {
     return new SeenKeys(token, TTL_MS, () => this.host.cluster.clock.wallMs(), keysMax);
   }
 
-  private begin(session: Session, key: Key, node: NodeId, level: Level): Call {
+  private begin(session: Session, key: Key, node: NodeId, level: Level): SessionRequest {
     const { checks, violations, losses, hedge, say } = this.host;
     const { seenKeys, knowledge } = session;
     const { bucket, sort, number } = key;
     const inSession = seenKeys.begin({ bucket, key: String(number) });
     const seen = parseSeen(inSession.seen);
     const name = `call ${++this.calls} of ${session.name} on ${bucket} ${number} at ${node} ${level}`;
-    const onAnswer: Call["onAnswer"] = (check, answer, whyWrong, learnt) => {
-      say(`${name}: ${check}${answer.isReset ? ", reset" : ""}`);
+    const onResponse: SessionRequest["onResponse"] = (check, response, whyWrong, learnt) => {
+      say(`${name}: ${check}${response.isReset ? ", reset" : ""}`);
       const isLost = losses.hasLostCopy(number, 0);
-      const mayBeCollected = key.isDeleted && (answer.isReset === true || seen === ALL_OWNERS);
+      const mayBeCollected = key.isDeleted && (response.isReset === true || seen === ALL_REPLICAS);
       if (checks.count(check, isLost || mayBeCollected) && whyWrong !== undefined)
         violations.push(`${name}: ${whyWrong}`);
-      if (checks.count("sessionResets", isLost || key.isDeleted) && answer.isReset)
+      if (checks.count("sessionResets", isLost || key.isDeleted) && response.isReset)
         violations.push(`${name}: a reset, though no disk has lost the key`);
       // A token has only what the calls before it have seen.
       if (session.seenKeys !== seenKeys) return;
-      inSession.onAnswered(seenText(answer.seen ?? ALL_OWNERS));
+      inSession.onAnswered(seenText(response.seen ?? ALL_REPLICAS));
       knowledge.set(key, joinKnowledge(mayBeCollected ? NO_KNOWLEDGE : (knowledge.get(key) ?? NO_KNOWLEDGE), learnt));
     };
     const request = { ...requestFor(""), bucket, key: keyOf(number), sort, level, hedge, seen };
-    return { name, request, before: knowledge.get(key) ?? NO_KNOWLEDGE, onAnswer };
+    return { name, request, before: knowledge.get(key) ?? NO_KNOWLEDGE, onResponse };
   }
 
-  private onRead(session: Session, key: Key, call: Call, outcome: ReadOutcome): void {
+  private onRead(session: Session, key: Key, call: SessionRequest, outcome: ReadOutcome): void {
     if (!outcome.ok) return;
     const { view, isReset } = outcome;
     session.lastReads.set(key, { items: shownBy(key.type, view).items, context: view.context });
     this.onView(key, call, { seen: seenIn(view), isReset }, view, call.before);
   }
 
-  private onView(key: Key, call: Call, answer: Answer, view: View, expected: Knowledge): void {
+  private onView(key: Key, call: SessionRequest, response: SessionResponse, view: View, expected: Knowledge): void {
     const shown = shownBy(key.type, view);
     const gone = expected.items.filter((item) => !shown.items.includes(item));
     const learnt = { ...shown, gone: [...gone, ...expected.gone] };
-    call.onAnswer("sessionReads", answer, whyStale(expected, shown, this.removed), learnt);
+    call.onResponse("sessionReads", response, whyStale(expected, shown, this.removed), learnt);
   }
 
-  private write(session: Session, key: Key, node: NodeId, call: Call): void {
+  private write(session: Session, key: Key, node: NodeId, call: SessionRequest): void {
     const { before, request } = call;
     const { change, gone } = this.changeOf(session, key, call);
     for (const item of gone) this.removed.add(item);
-    const { bucket, sort, level, deadlineMs, seen } = request;
-    const asked = { bucket, key: request.key, sort, level, deadlineMs, seen, ...change };
+    const { bucket, sort, level, timeoutMs, seen } = request;
+    const asked = { bucket, key: request.key, sort, level, timeoutMs, seen, ...change };
     this.host.cluster.member(node).write(asked, (outcome) => {
       if (!outcome.ok) return;
       const isCounter = key.type === "counter";
       const written = isCounter ? { ...NO_KNOWLEDGE, rank: before.rank + 1n } : { rank: 0n, items: [call.name], gone };
       const { view } = outcome;
       if (view !== undefined) return this.onView(key, call, outcome, view, joinKnowledge(before, written));
-      if (key.type === "siblings") return call.onAnswer("sessionWrites", outcome, undefined, written);
+      if (key.type === "siblings") return call.onResponse("sessionWrites", outcome, undefined, written);
       const shown = shownBy(key.type, { contents: [], context: outcome.context });
       const whyWrong = shown.rank > before.rank ? undefined : "stamped below what the session has seen";
-      call.onAnswer("sessionWrites", outcome, whyWrong, shown);
+      call.onResponse("sessionWrites", outcome, whyWrong, shown);
     });
   }
 
@@ -188,7 +188,7 @@ export class SessionClients {
   private changeOf(
     session: Session,
     key: Key,
-    { name, before }: Call,
+    { name, before }: SessionRequest,
   ): { change: Pick<WriteRequest, "op" | "context">; gone: readonly string[] } {
     const removes = happens(this.host.random, 0.4);
     const blind = (op: WriteRequest["op"], gone: readonly string[] = []) => {

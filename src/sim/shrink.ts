@@ -71,12 +71,12 @@ function withPlainerShape(script: Script, fails: (script: Script) => boolean): S
  */
 function withFewerNodes(script: Script, fails: (script: Script) => boolean): Script {
   const { replication } = script.shape;
-  const owners =
+  const replicas =
     typeof replication === "number" ? replication : Object.values(replication).reduce((sum, each) => sum + each);
   // Nodes are dealt to the datacenters in turn, so each datacenter must have room for the largest number of replicas
   // in one.
   const { datacenters } = script.shape;
-  const least = typeof replication === "number" ? owners : datacenters * Math.max(...Object.values(replication));
+  const least = typeof replication === "number" ? replicas : datacenters * Math.max(...Object.values(replication));
   for (let nodes = least; nodes < script.shape.nodes; nodes++) {
     const candidate = { ...script, shape: { ...script.shape, nodes } };
     if (fails(candidate)) return candidate;

@@ -310,7 +310,7 @@ export class SimCluster {
     return this.outcomeOf((done) => this.member(at).clear(request, done));
   }
 
-  /** Runs until a request has its answer. */
+  /** Runs until a request has its response. */
   outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {
     let outcome: Outcome | undefined;
     ask((result) => {
@@ -387,12 +387,12 @@ function typeNamed(name: string, { coalesceMs }: SimClusterOptions): Partial<Buc
   return { type, cells: type === ROW ? cells : undefined, coalesceMs: type === "counter" ? coalesceMs : undefined };
 }
 
-/** How many owners a key has in each datacenter. */
+/** How many replicas a key has in each datacenter. */
 export function datacentersOf({ layout }: SimCluster, key: number): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
-  const owners = layout.owners[0]?.[partitionOf(layout.partitions, tokenOf(keyOf(key)))] ?? [];
-  for (const owner of owners) {
-    const datacenter = layout.members.find(({ id }) => id === owner)?.datacenter ?? "";
+  const replicas = layout.owners[0]?.[partitionOf(layout.partitions, tokenOf(keyOf(key)))] ?? [];
+  for (const replica of replicas) {
+    const datacenter = layout.members.find(({ id }) => id === replica)?.datacenter ?? "";
     counts.set(datacenter, (counts.get(datacenter) ?? 0) + 1);
   }
   return counts;

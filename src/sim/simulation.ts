@@ -1,9 +1,9 @@
 /**
  * One simulated run of a script.
  *
- * First safety: while faults happen, no answer may be wrong. Then all faults end, and liveness is checked: the
- * cluster's log has a leader, every owner is ready, all replicas are equal byte for byte, and every key can be read and has the right value. (The two
- * phases are TigerBeetle's.)
+ * First safety: while faults happen, no response may be wrong. Then all faults end, and liveness is checked: the
+ * cluster's log has a leader, every replica is ready, all replicas are equal byte for byte, and every key can be read
+ * and has the right value. (The two phases are TigerBeetle's.)
  */
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
@@ -17,7 +17,7 @@ import type { CheckCounts } from "./checkers/checks.js";
 import { ClearChecker } from "./checkers/clears.js";
 import { ClusterLogChecker } from "./checkers/cluster-log.js";
 import { missingEntry, unlistedKey } from "./checkers/listings.js";
-import { Owners } from "./checkers/owners.js";
+import { Ownership } from "./checkers/ownership.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
 import { type ClientHost, keepBeginning } from "./client-host.js";
@@ -86,7 +86,7 @@ const INDEX_MS_MAX = 60_000;
 const FEED_MS_MAX = 60_000;
 /** The time for the upkeep of agreed keys. It waits a minute to finish a transaction, and another to forget its tombstones. */
 const AGREED_MS_MAX = 180_000;
-const LAST_DEADLINE_MS = 2000;
+const LAST_TIMEOUT_MS = 2000;
 /** A key that no script uses. */
 const NEW_KEY = 1_000_000;
 
@@ -98,7 +98,7 @@ export function simulate(script: Script, say?: (line: string) => void): RunResul
 class Simulation {
   private readonly trace: Trace;
   private readonly cluster: SimCluster;
-  private readonly owners: Owners;
+  private readonly ownership: Ownership;
   private readonly checker: Checker;
   private readonly noted = new Set<string>();
   private readonly faults: Faults;
@@ -144,21 +144,21 @@ class Simulation {
     );
     const { clocks, losses } = this.faults;
     const isNumberOpen = hasOtherReplications(script);
-    // If the replication names no datacenters, a key that moves may get another number of owners in each.
+    // If the replication names no datacenters, a key that moves may get another number of replicas in each.
     const isSpreadKnown = shape.spares === undefined || (typeof shape.replication !== "number" && !isNumberOpen);
     const spreadOf = isSpreadKnown ? (key: number) => datacentersOf(this.cluster, key) : undefined;
-    this.owners = new Owners(shape.replication, losses, spreadOf);
+    this.ownership = new Ownership(shape.replication, losses, spreadOf);
     const nowMs = () => this.cluster.clock.wallMs();
     const { limits } = this.cluster.config;
     const time = { nowMs, clocksOffMs: (sinceMs: number) => clocks.offMs(sinceMs) };
     const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.carrierAgeMaxMs;
-    this.checker = new Checker(this.owners, forgets, clocks);
-    const { owners, noted } = this;
+    this.checker = new Checker(this.ownership, forgets, clocks);
+    const { ownership, noted } = this;
     const { violations, checks } = this.checker;
-    const models = modelsOf({ ...limits, ...time, owners, violations, checks, noted });
+    const models = modelsOf({ ...limits, ...time, ownership, violations, checks, noted });
     this.logChecker = new ClusterLogChecker(violations, noted, checks);
     this.rows = new RowChecker(script, this.checker, models, this.noted);
-    this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
+    this.modelledKeys = new ModelledKeys(script, this.cluster, this.ownership, models, LAST_TIMEOUT_MS);
     this.workload = new Workload({
       ...this.hostFor("workload"),
       checker: this.checker,
@@ -243,10 +243,10 @@ class Simulation {
   }
 
   private hostFor(clients: string): ClientHost {
-    const { cluster, script, owners, noted, faults } = this;
+    const { cluster, script, ownership, noted, faults } = this;
     return {
       cluster,
-      owners,
+      ownership,
       noted,
       random: new SimRandom(`${script.seed}/${clients}`),
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
@@ -267,10 +267,10 @@ class Simulation {
     return this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node);
   }
 
-  /** A clock that has gone far back judges expiry anew. A request from before may have met both times. */
+  /** A clock that has gone far back judges expiry again. A request from before may have met both times. */
   private judgeAt(node: NodeId): string | undefined {
     const backMs = this.faults.clocks.wentFarBackMs(node);
-    if (this.cluster.clock.wallMs() - backMs <= LAST_DEADLINE_MS) return undefined;
+    if (this.cluster.clock.wallMs() - backMs <= LAST_TIMEOUT_MS) return undefined;
     return `${node}/${this.cluster.startsOf(node)}/${backMs}`;
   }
 
@@ -288,7 +288,7 @@ class Simulation {
     else if ("change" in deed) this.workload.run(deed.change);
     else if ("layout" in deed) {
       this.say(`OPERATOR ${JSON.stringify(deed.layout)}`);
-      this.owners.isNumberOpen ||= hasOtherReplications({ ...this.script, steps: [step] });
+      this.ownership.isNumberOpen ||= hasOtherReplications({ ...this.script, steps: [step] });
       this.operator?.order(deed.layout);
     } else this.inject(deed.fault, deed.drawnFor);
   }
@@ -300,7 +300,7 @@ class Simulation {
   }
 
   /**
-   * Watches the log lines for a store that doubts its disk without a reason. That makes no answer wrong, so only the
+   * Watches the log lines for a store that doubts its disk without a reason. That makes no response wrong, so only the
    * log shows it.
    */
   private onLogLine(node: NodeId, sentence: string): void {
@@ -333,7 +333,7 @@ class Simulation {
     const { cluster, script } = this;
     const whyUnsettled = () =>
       this.operator?.whyUnsettled() ??
-      this.agreedClients?.whyUnreadable(LAST_DEADLINE_MS) ??
+      this.agreedClients?.whyUnreadable(LAST_TIMEOUT_MS) ??
       this.dropClients?.whyUnfinished();
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
@@ -359,7 +359,7 @@ class Simulation {
       this.failureAfter(
         fromMs,
         convergeMs + forgetMs,
-        () => this.whyNotConverged() ?? this.deadRow() ?? this.wrongAnswer(),
+        () => this.whyNotConverged() ?? this.deadRow() ?? this.wrongResponse(),
       );
     // An order from the time of the faults may be committed only now. The times then count from the end of its change.
     if (wrong !== undefined) return cluster.topology.step === step ? wrong : this.converge();
@@ -368,7 +368,7 @@ class Simulation {
     if (forgetMs > 0) this.checker.checks.count("collected");
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
     const wrongIndex = this.failureAfter(cluster.clock.nowMs(), INDEX_MS_MAX, () => this.indexClients?.whyWrong());
-    const whyUnfinished = () => this.agreedClients?.whyUnfinished(LAST_DEADLINE_MS);
+    const whyUnfinished = () => this.agreedClients?.whyUnfinished(LAST_TIMEOUT_MS);
     const unfinished = this.failureAfter(cluster.clock.nowMs(), AGREED_MS_MAX + forgetMs, whyUnfinished);
     const wrongMirror = this.wrongMirror();
     const failure = this.checker.violations[0] ?? wrongIndex ?? unfinished ?? wrongMirror ?? this.overBound();
@@ -429,17 +429,17 @@ class Simulation {
     return collectsWithinSeconds(this.script.shape) ? deadRowOf(this.cluster) : undefined;
   }
 
-  /** Reads and writes every key. Returns the first wrong answer, if any. */
-  private wrongAnswer(): string | undefined {
-    this.owners.isNumberOpen = false;
-    this.owners.areHintsDelivered = true;
+  /** Reads and writes every key. Returns the first wrong response, if any. */
+  private wrongResponse(): string | undefined {
+    this.ownership.isNumberOpen = false;
+    this.ownership.areHintsDelivered = true;
     return this.readAll() ?? this.writeAll() ?? this.readAll();
   }
 
   /** Reads every key at ALL; returns the first failure, if any. */
   private readAll(): string | undefined {
     const hedge = { after: this.script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT };
-    const options = { level: "ALL", deadlineMs: LAST_DEADLINE_MS, readRepair: true, hedge } as const;
+    const options = { level: "ALL", timeoutMs: LAST_TIMEOUT_MS, readRepair: true, hedge } as const;
     let failure: string | undefined;
     for (const key of this.keys) {
       const node = this.cluster.memberFor(key);
@@ -451,10 +451,10 @@ class Simulation {
     this.indexClients?.readAll();
     failure = this.sessionClients?.readAll() ?? failure;
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
-    this.agreedClients?.readAll(LAST_DEADLINE_MS);
+    this.agreedClients?.readAll(LAST_TIMEOUT_MS);
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so rows come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
-    return this.rows.readAll(this.cluster, hedge, LAST_DEADLINE_MS) ?? failure;
+    return this.rows.readAll(this.cluster, hedge, LAST_TIMEOUT_MS) ?? failure;
   }
 
   /**
@@ -470,7 +470,7 @@ class Simulation {
       checker.onAttempt(key, value, undefined);
       const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
       const request = { ...addressOf(key), op, context: EMPTY_CONTEXT };
-      const outcome = cluster.write(node, { ...request, level: "ALL", deadlineMs: LAST_DEADLINE_MS });
+      const outcome = cluster.write(node, { ...request, level: "ALL", timeoutMs: LAST_TIMEOUT_MS });
       if (!outcome.ok) return failureText(opStart.name, outcome);
       checker.onWritten(opStart, value, outcome.context, EMPTY_CONTEXT);
       const aheadMs = highestTimeUs(outcome.context) / 1000 - cluster.clock.wallMs();

@@ -1,6 +1,6 @@
 /**
  * The clients of a simulated cluster. A client sends a request to one node, and after a failure to the next one.
- * Every answer goes to the checkers.
+ * Every response goes to the checkers.
  */
 
 import type { Limits } from "../core/config/limits.js";
@@ -51,7 +51,7 @@ interface Pending {
   readonly onGone: () => void;
 }
 
-/** Probe: an owner never answered whether it had made an update. */
+/** Probe: a replica never answered whether it had made an update. */
 export const MINTER_SILENT = "a minter was silent";
 export const READ_FIRST = "a change read first what it acted on";
 
@@ -123,8 +123,8 @@ export class Workload {
   private read(operation: Operation, name: string, node: NodeId, tryNumber: number): void {
     const { cluster, checker, hedge } = this.host;
     const opStart = this.begin(operation, name, node);
-    const { level, deadlineMs } = operation;
-    const request = { ...addressOf(operation.key), level, deadlineMs, hedge, readRepair: operation.readRepair };
+    const { level, deadlineMs: timeoutMs } = operation;
+    const request = { ...addressOf(operation.key), level, timeoutMs, hedge, readRepair: operation.readRepair };
     const done = this.expect(operation, opStart.name, node, tryNumber);
     cluster.member(node).read(request, (outcome) => {
       if (outcome.ok) {
@@ -146,7 +146,7 @@ export class Workload {
     const value = operation.kind === "delete" ? undefined : `value ${name}`;
     const op = this.opOf(operation, value);
     if (op.kind === "put") checker.onAttempt(operation.key, `${value}`, op.expiresAtMs);
-    const { level, deadlineMs, isAware } = operation;
+    const { level, deadlineMs: timeoutMs, isAware } = operation;
     const seen = isAware ? this.seen.get(sessionOf(operation)) : undefined;
     const context = seen === undefined ? EMPTY_CONTEXT : contextUpTo(seen);
     // Half of the clients delete only what they have read, the others whatever is there.
@@ -155,11 +155,11 @@ export class Workload {
     const vanishing = isLasting
       ? undefined
       : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen, expiryOf(op));
-    const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, deadlineMs };
+    const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, timeoutMs };
     const done = this.expect(operation, opStart.name, node, tryNumber);
     const member = cluster.member(node);
     member.write(request, (outcome) => {
-      this.clocks.onAnswer(operation.client, member.clockForClient(attempt, !outcome.ok));
+      this.clocks.onResponse(operation.client, member.clockForClient(attempt, !outcome.ok));
       if (outcome.ok) {
         if (op.kind === "put") this.host.clears.onPut(opStart, node, attempt, lastStampOf(outcome.context) as Stamp);
         if (takesLatest) checker.onWritten(opStart, value, outcome.context, context);
@@ -179,7 +179,7 @@ export class Workload {
   private deliverLate(operation: Operation, request: WriteRequest, begunMs: number): void {
     const { cluster, checker } = this.host;
     const begunUs = request.attempt?.begunUs ?? 0;
-    const repeatedAtMs = begunMs + Math.max(LATE_MS_MIN, LATE_SHARE * request.deadlineMs);
+    const repeatedAtMs = begunMs + Math.max(LATE_MS_MIN, LATE_SHARE * request.timeoutMs);
     const delayMs = Math.max(0, repeatedAtMs - cluster.clock.wallMs()) + LATE_AFTER_MS * 2 ** operation.client;
     this.retrying++;
     cluster.clock.after(delayMs, () => {
@@ -203,11 +203,11 @@ export class Workload {
 
   private clear(clearing: Clearing, name: string, node: NodeId, tryNumber: number): void {
     const { cluster, rows, clears } = this.host;
-    const { key, level, deadlineMs } = clearing;
+    const { key, level, deadlineMs: timeoutMs } = clearing;
     const bounds = boundsOf(clearing);
     const onOutcome = clears.begin(rows.cellsIn({ key, ...bounds }), `${name} at ${node}`, node, level);
     const done = this.expect(clearing, `${name} at ${node}`, node, tryNumber);
-    cluster.member(node).clear({ ...addressOf(key), ...bounds, level, deadlineMs }, (outcome) => {
+    cluster.member(node).clear({ ...addressOf(key), ...bounds, level, timeoutMs }, (outcome) => {
       onOutcome(outcome);
       done(outcome);
     });
@@ -244,14 +244,14 @@ export class Workload {
 
   private readModelled(change: UpdateRequest, asked: ClientOperation, node: NodeId, tryNumber: number): void {
     const { cluster, models, hedge } = this.host;
-    const { type, key, level, deadlineMs, readRepair } = change;
+    const { type, key, level, deadlineMs: timeoutMs, readRepair } = change;
     const onView = models[type].read(asked, readRepair);
     const done = this.expect(change, asked.name, node, tryNumber);
     // The first client always reads whole values, which come from the disks.
     const isInParts = this.host.readsElements && change.client > 0;
     cluster
       .member(node)
-      .read({ ...addressOf(key, type), level, deadlineMs, hedge, readRepair, isInParts }, (outcome) => {
+      .read({ ...addressOf(key, type), level, timeoutMs, hedge, readRepair, isInParts }, (outcome) => {
         if (outcome.ok) onView(wholeViewOf(type, outcome.view));
         done(outcome);
       });
@@ -259,12 +259,12 @@ export class Workload {
 
   private change(change: UpdateRequest, asked: ClientOperation, node: NodeId, tryNumber: number): void {
     const { cluster, checker, models, noted } = this.host;
-    const { type, key, level, deadlineMs } = change;
+    const { type, key, level, deadlineMs: timeoutMs } = change;
     const attempt = models[type].change(asked, change);
     const { op, context } = attempt;
     const done = this.expect(change, asked.name, node, tryNumber);
     const id = change.isNamed ? changeIdOf(asked.operationId, op) : undefined;
-    const request = { ...addressOf(key, type), op, context, id, level, deadlineMs };
+    const request = { ...addressOf(key, type), op, context, id, level, timeoutMs };
     cluster.member(node).write(request, (outcome) => {
       if (outcome.ok) {
         if (latticeNamed(type)?.readsFirst(op, context)) noted.add(READ_FIRST);
@@ -278,14 +278,14 @@ export class Workload {
   }
 
   /**
-   * How many owners answer at the change's level, per datacenter; and the same for the read that may come before the
+   * How many replicas answer at the change's level, per datacenter; and the same for the read that may come before the
    * change.
    */
   private partsOf({ key, level }: UpdateRequest, node: NodeId): Pick<ClientOperation, "parts" | "firstParts"> {
-    const { cluster, owners } = this.host;
+    const { cluster, ownership } = this.host;
     const datacenter = cluster.member(node).ring.datacenterOf(node);
     const first = level === "LOCAL_ONE" || level === "LOCAL_QUORUM" ? "LOCAL_QUORUM" : "QUORUM";
-    return { parts: owners.partsOf(key, level, datacenter), firstParts: owners.partsOf(key, first, datacenter) };
+    return { parts: ownership.partsOf(key, level, datacenter), firstParts: ownership.partsOf(key, first, datacenter) };
   }
 
   private begin({ key, level }: Operation, name: string, node: NodeId): OperationStart {
@@ -388,8 +388,8 @@ class KeptIds {
   }
 
   /** Whether a retry at `atMs` will end before the id may be forgotten. */
-  mayAsk({ deadlineMs }: UpdateRequest, name: string, atMs: number): boolean {
+  mayAsk({ deadlineMs: timeoutMs }: UpdateRequest, name: string, atMs: number): boolean {
     const { idKeptMs, clockSkewMsMax } = this.limits;
-    return atMs - (this.firstMs.get(name) ?? atMs) + deadlineMs + clockSkewMsMax < idKeptMs;
+    return atMs - (this.firstMs.get(name) ?? atMs) + timeoutMs + clockSkewMsMax < idKeptMs;
   }
 }

@@ -4,7 +4,7 @@
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { BucketSettings } from "../core/config/bucket-settings.js";
-import { ownersCount, type Replication } from "../core/config/cluster.js";
+import { type Replication, replicationFactor } from "../core/config/cluster.js";
 import { loadClusterShape, mistakeLine } from "../server/cluster-file/cluster-file.js";
 import { fileNamed } from "../server/cluster-file/data-home.js";
 import type { ClusterOptions, ClusterSettings } from "./options.js";
@@ -46,5 +46,5 @@ function fitted(wanted: Replication | undefined, nodes: NonNullable<ClusterOptio
   const count = typeof nodes === "number" ? nodes : nodes.length;
   if (typeof wanted === "number") return Math.min(wanted, count);
   if (typeof nodes !== "number" && nodes.some(({ datacenter }) => datacenter !== undefined)) return wanted;
-  return Math.min(ownersCount(wanted), count);
+  return Math.min(replicationFactor(wanted), count);
 }

@@ -10,7 +10,7 @@ export interface Operator {
   /** The address of a running node that stays. */
   readonly url: string;
   readonly token: string | undefined;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   lastLines(): string;
 }
 
@@ -28,7 +28,7 @@ export async function changeMembers(operator: Operator, edit: string): Promise<L
     const { settled, waitsFor } = await ask(operator, "GET", "/v1/layout");
     return settled ? [] : ["the change is not done", ...waitsFor.map(({ node, reason }) => `${node}: ${reason}`)];
   };
-  await untilNone(operator.deadlineMs, missing, operator.lastLines);
+  await untilNone(operator.timeoutMs, missing, operator.lastLines);
   return ask(operator, "GET", "/v1/layout");
 }
 
@@ -58,17 +58,17 @@ export async function complaintsUntilFeedsAreOn(operator: Operator, names: reado
 
 /** Repeats the request while the cluster log has no leader. */
 async function ask<Report = LayoutReport>(operator: Operator, method: string, path: string): Promise<Report> {
-  const { url, token, deadlineMs, lastLines } = operator;
+  const { url, token, timeoutMs, lastLines } = operator;
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   let report: Report | undefined;
   const missing = async () => {
-    const response = await fetch(url + path, { method, headers, signal: AbortSignal.timeout(deadlineMs) });
-    const answer = (await response.json()) as Report & { readonly detail: string };
-    if (response.status === 503) return [answer.detail];
-    if (!response.ok) throw new Error(answer.detail);
-    report = answer;
+    const response = await fetch(url + path, { method, headers, signal: AbortSignal.timeout(timeoutMs) });
+    const received = (await response.json()) as Report & { readonly detail: string };
+    if (response.status === 503) return [received.detail];
+    if (!response.ok) throw new Error(received.detail);
+    report = received;
     return [];
   };
-  await untilNone(deadlineMs, missing, lastLines);
+  await untilNone(timeoutMs, missing, lastLines);
   return report as Report;
 }

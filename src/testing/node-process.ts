@@ -64,7 +64,7 @@ function execute(command: Numbered, running: RunningNode, transport: FaultTransp
   }
 }
 
-/** Reads the views from the node's own HTTP interface. Without an answer, there are none. */
+/** Reads the views from the node's own HTTP interface. Without a response, there are none. */
 function look(httpUrl: string, token: string | undefined, onViews: (views: readonly View[]) => void): void {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const request = get(`${httpUrl}/v1/cluster`, { headers }, (response) => {

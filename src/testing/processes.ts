@@ -26,15 +26,15 @@ const REPEAT_MS = 10;
  * it. The timer keeps this process alive while it waits; nothing else of a cluster does.
  */
 export async function within<Result>(
-  deadlineMs: number,
+  timeoutMs: number,
   work: Promise<Result>,
   complaint: () => string,
   lines: () => string = () => "",
 ): Promise<Result> {
   let timer: NodeJS.Timeout | undefined;
   const overdue = new Promise<never>((_, reject) => {
-    const onOverdue = () => reject(new Error(`${complaint()}: given up after ${deadlineMs} ms\n${lines()}`.trimEnd()));
-    timer = setTimeout(onOverdue, deadlineMs);
+    const onOverdue = () => reject(new Error(`${complaint()}: given up after ${timeoutMs} ms\n${lines()}`.trimEnd()));
+    timer = setTimeout(onOverdue, timeoutMs);
   });
   try {
     return await Promise.race([work, overdue]);
@@ -45,7 +45,7 @@ export async function within<Result>(
 
 /** Calls `ask` again and again until it returns no more complaints. */
 export async function untilNone(
-  deadlineMs: number,
+  timeoutMs: number,
   ask: () => Promise<readonly string[]>,
   lines: () => string,
 ): Promise<void> {
@@ -59,7 +59,7 @@ export async function untilNone(
     }
   };
   try {
-    await within(deadlineMs, asking(), () => complaints.join("; "), lines);
+    await within(timeoutMs, asking(), () => complaints.join("; "), lines);
   } finally {
     isOver = true;
   }
@@ -87,7 +87,7 @@ interface ForkOptions {
 
 const LINES_KEPT = 30;
 /** A killed process usually ends at once, but the system may be busy. */
-const END_DEADLINE_MS = 10_000;
+const END_TIMEOUT_MS = 10_000;
 
 /**
  * A child process, with the end of its log.
@@ -188,7 +188,7 @@ export class Forked {
   /** Kills the process, even if it is paused, and waits for its end. */
   async kill(): Promise<void> {
     this.signal("SIGKILL");
-    await within(END_DEADLINE_MS, this.ended, () => `process ${this.pid} does not end when killed`);
+    await within(END_TIMEOUT_MS, this.ended, () => `process ${this.pid} does not end when killed`);
   }
 
   /** Allows this process to end while the child still runs. The child then gets the event "disconnect". */

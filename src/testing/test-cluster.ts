@@ -58,7 +58,7 @@ export function lackingViews(
   return missing;
 }
 
-const DEADLINE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 const NODES = 3;
 
 /** One id or several. */
@@ -87,7 +87,7 @@ export class TestCluster implements AsyncDisposable {
   private constructor(
     private readonly folder: string,
     private readonly ports: number[],
-    private readonly deadlineMs: number,
+    private readonly timeoutMs: number,
     options: ClusterOptions,
   ) {
     const { nodes = NODES, log = () => {}, deadlineMs: _, distanceMs = 0, tokens: roles, ...settings } = options;
@@ -96,7 +96,7 @@ export class TestCluster implements AsyncDisposable {
     const { [OWN_TOKEN]: token, ...tokens } = written?.tokens ?? {};
     this.tokens = tokens;
     this.file = file;
-    this.shared = { config, token, deadlineMs, distanceMs, onLine: log, onPid: () => this.reportPids() };
+    this.shared = { config, token, timeoutMs, distanceMs, onLine: log, onPid: () => this.reportPids() };
     this.testNodes = config.nodes.map((node) => new TestNode(node, this.shared));
     this.lastNumber = config.nodes.length;
     this.settings = { ...settings, replication: settings.replication ?? defaultReplication(config.nodes.length) };
@@ -107,11 +107,11 @@ export class TestCluster implements AsyncDisposable {
   static async create(given: ClusterOptions): Promise<TestCluster> {
     checkOptions(given);
     const options = withConfigFile(given, NODES);
-    const { nodes = NODES, deadlineMs = DEADLINE_MS } = options;
+    const { nodes = NODES, deadlineMs: timeoutMs = TIMEOUT_MS } = options;
     const ports = await freePorts(2 * nodeOptions(nodes).length);
     const folder = mkdtempSync(join(tmpdir(), "murmur-testing-"));
     try {
-      return new TestCluster(folder, ports, deadlineMs, options);
+      return new TestCluster(folder, ports, timeoutMs, options);
     } catch (error) {
       rmSync(folder, { recursive: true, force: true });
       releasePorts(ports);
@@ -214,7 +214,7 @@ export class TestCluster implements AsyncDisposable {
     await this.applyFaults();
     await node.start();
     await untilNone(
-      this.deadlineMs,
+      this.timeoutMs,
       () => complaintsUntilSeen(id, this.operatorBesides([node])),
       () => node.lastLines,
     );
@@ -302,10 +302,10 @@ export class TestCluster implements AsyncDisposable {
     const node = this.testNodes.find((each) => each.state === "running" && !others.includes(each));
     if (node === undefined) throw new Error("this needs a running node that stays");
     const lastLines = () => this.testNodes.map((each) => each.lastLines).join("\n");
-    return { url: node.url, token: this.shared.token, deadlineMs: this.deadlineMs, lastLines };
+    return { url: node.url, token: this.shared.token, timeoutMs: this.timeoutMs, lastLines };
   }
 
-  /** Writes the cluster file anew, perhaps with one more node. */
+  /** Writes the cluster file again, perhaps with one more node. */
   private writeFile(added?: TestNodeOptions, addedPorts: readonly number[] = []): void {
     const { nodes, security } = this.shared.config;
     const kept = nodes.filter(({ id }) => this.testNodes.some((node) => node.id === id));
@@ -345,7 +345,7 @@ export class TestCluster implements AsyncDisposable {
       const lacking = lackingViews(views, hear, isWhole);
       return lacking.length > 0 || !isWhole ? lacking : this.lackingFeatures(members);
     };
-    await untilNone(this.deadlineMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));
+    await untilNone(this.timeoutMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));
   }
 
   /** What is missing until all members have the feeds and indexes that the buckets declare. */

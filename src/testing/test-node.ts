@@ -40,7 +40,7 @@ export interface Launch extends Pick<StartMessage, "wallOffsetMs" | "bootId"> {
 export interface Shared extends Pick<StartMessage, "token"> {
   /** The cluster file. It changes with the members, and a node reads it at its start. */
   config: StartMessage["config"];
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly distanceMs: number;
   readonly onLine: (line: string) => void;
   /** Called when a process has begun or ended. */
@@ -124,7 +124,7 @@ export class TestNode implements ClusterNode {
     forked.send({ ...message, ...changes });
     try {
       const complaint = () => `${this.id} does not get ready`;
-      const first = await within(this.shared.deadlineMs, forked.firstMessage<NodeMessage>(), complaint);
+      const first = await within(this.shared.timeoutMs, forked.firstMessage<NodeMessage>(), complaint);
       if (first === undefined) throw new Error(`${this.id} ended while it started: ${await forked.ended}`);
       if ("message" in first) throw new Error(`${this.id} cannot start: ${first.message}`);
     } catch (error) {
@@ -151,7 +151,7 @@ export class TestNode implements ClusterNode {
     const { forked } = this;
     if (forked === undefined) return null;
     const complaint = () => `${this.id} does not end`;
-    await within(this.shared.deadlineMs, forked.ended, complaint, () => forked.lastLines);
+    await within(this.shared.timeoutMs, forked.ended, complaint, () => forked.lastLines);
     return forked.exitCode;
   }
 
@@ -210,7 +210,7 @@ export class TestNode implements ClusterNode {
   private async ask(command: Command): Promise<readonly View[]> {
     const confirmed = (this.forked as Forked).command(command);
     const complaint = () => `${this.id} does not confirm a command`;
-    return within(this.shared.deadlineMs, confirmed, complaint, () => this.lastLines);
+    return within(this.shared.timeoutMs, confirmed, complaint, () => this.lastLines);
   }
 
   private expect(...states: readonly ClusterNode["state"][]): void {

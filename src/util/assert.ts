@@ -1,6 +1,6 @@
 /**
  * Assertions, which are always on. A failed assertion is a programmer's error:
- * the node crashes, because a wrong answer is worse than none, and restarts from
+ * the node crashes, because a wrong response is worse than none, and restarts from
  * its durable data. Operating errors are values, never assertions.
  */
 

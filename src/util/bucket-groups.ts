@@ -38,7 +38,7 @@ export class BucketGroups<Bucket extends Named> {
   }
 }
 
-/** Those of the buckets with the tag `known` that an answer with the tag `present` has left out. */
+/** Those of the buckets with the tag `known` that a response with the tag `present` has left out. */
 export function unchangedOf<Bucket extends Named>(
   buckets: readonly Bucket[],
   known: string,

@@ -7,7 +7,7 @@
  *     headers   count u8, then for each: its number in HEADERS u8 | value u16 + text
  *               one that has no number: 0 u8 | name u8 + text | value u16 + text
  *
- * `murmur/2` adds a second form of request for the direct path, and its responses (direct-answers.ts):
+ * `murmur/2` adds a second form of request for the direct path, and its responses (direct-responses.ts):
  *
  *     keyed     id u32 | 0x80 + method u8 | bucket u8 + text | key u16 + bytes | query u16 + text | headers | body
  *
@@ -29,7 +29,7 @@ export const FRAMES_PATH = "/v1/frames";
 export const REQUEST_BYTES_MAX = 64 * 1024;
 
 /**
- * The most requests of one connection that a node works on at once, because all their answers may be large. Clients
+ * The most requests of one connection that a node works on at once, because all their responses may be large. Clients
  * keep further ones back, so that those are not lost with the connection.
  */
 export const UNDER_WAY_MAX = 128;
@@ -87,7 +87,7 @@ export interface KeyedTarget {
 
 export type KeyedRequest = Omit<RequestMessage, "path"> & KeyedTarget;
 
-export interface AnswerMessage {
+export interface ResponseMessage {
   readonly id: number;
   readonly status: number;
   readonly headers: HeaderValues;
@@ -162,7 +162,7 @@ export function requestBytes(path: string, headers: readonly string[], body: Uin
   return 7 + path.length + headerBytes(headers) + body.length;
 }
 
-export function encodeAnswer(id: number, status: number, headers: readonly string[], body: Uint8Array): Buffer {
+export function encodeResponse(id: number, status: number, headers: readonly string[], body: Uint8Array): Buffer {
   const bytes = newBytes(6 + headerBytes(headers) + body.length);
   putWord(bytes, 0, id);
   bytes.writeUInt16BE(status, 4);
@@ -190,7 +190,7 @@ export function cancelledIn(payloads: readonly Uint8Array[]): Set<number> | unde
 }
 
 /** Decodes a response, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
-export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
+export function decodeResponse(payload: Uint8Array): ResponseMessage | undefined {
   return decodeMessage(payload, (reader, id) => {
     return { id, status: reader.u16(), headers: reader.headers(), body: reader.body() };
   });

@@ -15,7 +15,7 @@ export class RequestTime {
 
   constructor(
     private readonly clock: { nowMs(): number },
-    private readonly deadlineMs: number,
+    private readonly timeoutMs: number,
   ) {
     this.startedMs = clock.nowMs();
   }
@@ -25,11 +25,11 @@ export class RequestTime {
   }
 
   get remainingMs(): number {
-    return timeLeftMs(this.deadlineMs, this.elapsedMs);
+    return timeLeftMs(this.timeoutMs, this.elapsedMs);
   }
 
   /** Whether a request of many steps should answer now with what it has. */
   get isMostlyOver(): boolean {
-    return this.elapsedMs >= this.deadlineMs * WORKING_SHARE;
+    return this.elapsedMs >= this.timeoutMs * WORKING_SHARE;
   }
 }

@@ -4,7 +4,7 @@
  * The pages load a copy of this file (build.mjs), so it must import nothing and use nothing of Node.js.
  */
 
-export interface Call {
+export interface TimedCall {
   readonly node: string;
   /** When the replica was asked, in milliseconds since the request began. */
   readonly askedMs: number;
@@ -12,9 +12,9 @@ export interface Call {
   readonly tookMs: number | undefined;
   /** Why the replica was asked: first, hedge, self, late or hint. */
   readonly role: string;
-  /** What the replica's answer showed: same, behind, failed or pending. */
+  /** What the replica's response showed: same, behind, failed or pending. */
   readonly state: string;
-  /** The owner for which this node keeps the write. */
+  /** The replica for which this node keeps the write. */
   readonly hintFor: string | undefined;
 }
 
@@ -22,16 +22,16 @@ export interface Trace {
   /** The node that got the request. */
   readonly asked: string;
   readonly verb: "read" | "write";
-  /** How many owners had to answer, of how many. */
+  /** How many replicas had to answer, of how many. */
   readonly need: number;
   readonly copies: number;
-  readonly calls: readonly Call[];
+  readonly calls: readonly TimedCall[];
   /** Nodes that are known to be down. */
   readonly down?: readonly string[];
 }
 
-/** The calls in the header `Server-Timing` of an answer. Entries that a proxy has added are left out. */
-export function callsOf(serverTiming: string | null): Call[] {
+/** The calls in the header `Server-Timing` of a response. Entries that a proxy has added are left out. */
+export function callsOf(serverTiming: string | null): TimedCall[] {
   return (serverTiming ?? "").split(",").flatMap((entry) => {
     const [node = "", ...parameters] = entry.trim().split(";");
     const { start = "0", dur, desc = "", for: hintFor } = Object.fromEntries(parameters.map((each) => each.split("=")));

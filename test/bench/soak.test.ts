@@ -121,14 +121,14 @@ test("a count must have its acknowledged increments, and no refused one", async 
 });
 
 type ClosableLoad = Load & { close?(): Promise<void> };
-const users = (parts: LoadParts) => new Users(parts);
-const CASES: [name: string, loadOf: (parts: LoadParts) => ClosableLoad, loss: Loss, fault: RegExp][] = [
+const users = (deps: LoadParts) => new Users(deps);
+const CASES: [name: string, loadOf: (deps: LoadParts) => ClosableLoad, loss: Loss, fault: RegExp][] = [
   ["sessions", sessions, "put", /is missing/],
   ["sessions", sessions, "delete", /is back/],
   ["queues", queues, "put", /is missing/],
   ["queues", queues, "delete", /is back/],
   ["series", series, "put", /is missing/],
-  ["counters", (parts) => counters(parts, "counters", {}), "put", /should count/],
+  ["counters", (deps) => counters(deps, "counters", {}), "put", /should count/],
   ["writes of a hot key", hotKey, "put", /should have/],
   ["writes of a hot key", hotKey, "idempotency key", /^repeated calls: /],
   ["transfers", transfers, "put", /sum of the balances/],

@@ -8,7 +8,7 @@ import type { ServerResponse } from "node:http";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { disturb } from "../../src/cli/bench/own-cluster.js";
-import { ALL_OWNERS_TEXT } from "../../src/core/crdt/seen.js";
+import { ALL_REPLICAS_TEXT } from "../../src/core/crdt/seen.js";
 import { ClientSender } from "../../src/testing/load/client.js";
 import { scanStart } from "../../src/testing/load/mix.js";
 import type { LoadPlan } from "../../src/testing/load/plan.js";
@@ -72,12 +72,12 @@ test("in sessions, a read tells the node what the write of its key was answered"
   const told: unknown[] = [];
   node.instead = ({ path, query }, response) => {
     if (path.includes("/keys/")) told.push(query.get("seen"));
-    response.setHeader("Murmur-Seen", ALL_OWNERS_TEXT);
+    response.setHeader("Murmur-Seen", ALL_REPLICAS_TEXT);
     return false;
   };
   for (const value of [Buffer.from("v"), undefined])
     await new Promise((ended) => sender.ask({ target: 0, rank: 1, value }, 30_000, ended));
-  assert.deepEqual(told, ["", ALL_OWNERS_TEXT]);
+  assert.deepEqual(told, ["", ALL_REPLICAS_TEXT]);
 });
 
 test("--compare --json has both policies, the run's own hedges, and the floor; the warm-up does not count", async () => {

@@ -13,7 +13,7 @@ test("each owner's copy is shown with its writer, and stays as it is", () => {
     limits: { syncIntervalMs: 3_000_000, settleMs: 0, hintRowsMax: 0 },
   });
   cluster.startAll();
-  const key = { bucket: "b", key: utf8("ada"), deadlineMs: 200 };
+  const key = { bucket: "b", key: utf8("ada"), timeoutMs: 200 };
   const put = (at: string, value: string) => {
     const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
     assert.ok(cluster.write(at, { ...key, op, context: EMPTY_CONTEXT, level: "QUORUM" }).ok);

@@ -1,7 +1,7 @@
 /** `murmur bucket rewind` on real nodes: each type comes back, and a rewind that could do harm is refused. */
 import assert from "node:assert/strict";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { once } from "node:events";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";

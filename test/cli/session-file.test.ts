@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster } from "../../src/cli/connection/cluster.js";
 import { askAboutKey } from "../../src/cli/keys/session-file.js";
-import { ALL_OWNERS_TEXT } from "../../src/core/crdt/seen.js";
+import { ALL_REPLICAS_TEXT } from "../../src/core/crdt/seen.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
@@ -105,7 +105,7 @@ test("behind a proxy that removes Murmur-Seen, the next read asks all replicas",
   context.after(() => proxy.stop());
   proxy.instead = (_, response) => reply(response, 200, { v: 1 });
   const file = newFile();
-  for (const expected of ["", ALL_OWNERS_TEXT]) {
+  for (const expected of ["", ALL_REPLICAS_TEXT]) {
     await run("get plain k", file, proxy.url);
     assert.equal(proxy.last.query.get("seen"), expected);
   }

@@ -12,32 +12,32 @@ const newParts = () => ({ world: new SimWorld(), limits: {} as ClientLimits, cal
 const soon = (turn: Promise<boolean>) => Promise.race([turn, new Promise((end) => setImmediate(end, "waits"))]);
 
 test("calls that only read a common key do not wait for each other, but its writer does", async () => {
-  const parts = newParts();
-  const write = (key: string) => soon(new CallTurn(parts, undefined).beforeWrite(STOCK, keys(key)));
+  const deps = newParts();
+  const write = (key: string) => soon(new CallTurn(deps, undefined).beforeWrite(STOCK, keys(key)));
   assert.deepEqual(await Promise.all(["a", "b", "stock", "c"].map(write)), [true, true, "waits", "waits"]);
 });
 
 test("a function that does not return holds up the others for a second", async () => {
-  const parts = newParts();
-  const first = new CallTurn(parts, undefined);
+  const deps = newParts();
+  const first = new CallTurn(deps, undefined);
   await first.beforeWrite(STOCK, STOCK);
   await first.beforeNextRun(1);
-  const second = new CallTurn(parts, undefined).beforeWrite(STOCK, STOCK);
+  const second = new CallTurn(deps, undefined).beforeWrite(STOCK, STOCK);
   assert.equal(await soon(second), "waits");
-  assert.equal(await soon(parts.world.passing(1000, second)), true);
+  assert.equal(await soon(deps.world.passing(1000, second)), true);
 });
 
 test("a signal ends one wait, and an outage ends all", async () => {
-  const parts = newParts();
+  const deps = newParts();
   const controller = new AbortController();
-  const first = withTurn(parts, {}, async (turn) => {
+  const first = withTurn(deps, {}, async (turn) => {
     await turn.beforeWrite(STOCK, STOCK);
     controller.abort(new Error("no longer wanted"));
     await assert.rejects(aborted, /no longer wanted/);
     throw new MurmurError({ code: "timeout", detail: "no answer" });
   });
-  const aborted: Promise<boolean> = withTurn(parts, controller, (turn) => turn.beforeWrite(STOCK, STOCK));
-  const others = [1, 2].map(() => new CallTurn(parts, undefined).beforeWrite(STOCK, STOCK));
+  const aborted: Promise<boolean> = withTurn(deps, controller, (turn) => turn.beforeWrite(STOCK, STOCK));
+  const others = [1, 2].map(() => new CallTurn(deps, undefined).beforeWrite(STOCK, STOCK));
   await assert.rejects(first, { code: "timeout" });
   assert.deepEqual(await Promise.all(others.map(soon)), [true, true]);
 });

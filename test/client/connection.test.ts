@@ -60,10 +60,10 @@ test("answers name the step once the cluster has changed, over HTTP and in frame
   const pool = await framedPool();
   const stepOf = (outcome: HttpOutcome) => outcome.kind === "answer" && outcome.headers["murmur-step"];
   assert.equal(stepOf(await ask(pool, {})), undefined);
-  edge.store.step = 8;
+  edge.store.topologyVersion = 8;
   assert.equal(stepOf(await ask(pool, {})), "8");
   assert.equal(stepOf(await new Promise((resolve) => pool.sendBulk(GET, resolve))), "8");
-  edge.store.step = 1;
+  edge.store.topologyVersion = 1;
   pool.destroy();
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { ordinaryAnswer } from "../../src/client/connection/messages.js";
+import { ordinaryResponse } from "../../src/client/connection/messages.js";
 import { Contexts } from "../../src/client/contexts.js";
 import * as errors from "../../src/client/errors.js";
 import { failureOf } from "../../src/client/retry.js";
@@ -93,7 +93,7 @@ test("every error answer becomes an error of the right class, which says whether
   ];
   for (const [status, told, isWrite, name, code, mayHaveApplied] of table) {
     const body = Buffer.from(typeof told === "string" ? told : JSON.stringify(told));
-    const failure = failureOf(ordinaryAnswer(status, {}, body), isWrite, "http://n1");
+    const failure = failureOf(ordinaryResponse(status, {}, body), isWrite, "http://n1");
     const error = errors.errorOf(failure);
     assert.deepEqual([error.name, error.code, error.mayHaveApplied], [name, code, mayHaveApplied]);
     assert.ok(error instanceof errors.MurmurError);
@@ -110,7 +110,7 @@ test("an error has the fields of the node's answer, and Retry-After in milliseco
     alive: 3,
     mayHaveApplied: true,
   };
-  const answer = ordinaryAnswer(504, { "retry-after": "2" }, Buffer.from(JSON.stringify(told)));
+  const answer = ordinaryResponse(504, { "retry-after": "2" }, Buffer.from(JSON.stringify(told)));
   const failure = failureOf(answer, true, "http://n1");
   assert.equal(failure.retryAfterMs, 2000);
   const { message, level, required, received, alive, status, node } = errors.errorOf(failure);
@@ -138,9 +138,9 @@ test("the ring finds the owners of a key by the replication of its bucket", () =
   const view = new RingView(cluster, { partitions: 2, layout, placements }, (id) => id.toUpperCase());
   for (const key of ["ada", "bob", "é", "hello", "x"]) {
     const partition = partitionOf(2, tokenOf(Buffer.from(key)));
-    assert.deepEqual(view.ownersOf("any", key), [["N1"], ["N2"]][partition]);
+    assert.deepEqual(view.replicasOf("any", key), [["N1"], ["N2"]][partition]);
     assert.deepEqual(
-      view.ownersOf("wide", key),
+      view.replicasOf("wide", key),
       [
         ["N1", "N2"],
         ["N3", "N1"],

@@ -74,7 +74,7 @@ test("if the answers about cluster and ring do not fit together, the client keep
       .toAsk()
       .map(({ url }) => url)
       .sort(),
-    knownNodes.ownersOf("b", "k").map(({ url }) => url),
+    knownNodes.replicasOf("b", "k").map(({ url }) => url),
   ];
   assert.deepEqual(before, [undefined, ["http://h:1", "http://h:2"], ["http://h:2"]]);
   for (const [datacenter, http] of [
@@ -89,7 +89,7 @@ test("if the answers about cluster and ring do not fit together, the client keep
           .toAsk()
           .map(({ url }) => url)
           .sort(),
-        knownNodes.ownersOf("b", "k").map(({ url }) => url),
+        knownNodes.replicasOf("b", "k").map(({ url }) => url),
       ],
       before,
     );

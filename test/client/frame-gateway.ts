@@ -6,7 +6,7 @@ import { Agent, type IncomingMessage, request, type Server } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { FrameParser, packFrames } from "../../src/util/frames.js";
-import { CANCEL, decodeRequest, encodeAnswer, type RequestMessage } from "../../src/util/request-frames.js";
+import { CANCEL, decodeRequest, encodeResponse, type RequestMessage } from "../../src/util/request-frames.js";
 
 const BYTES_MAX = 1e6;
 /** Without it, each answer would say that the node closes the connection. */
@@ -52,7 +52,7 @@ function pass(server: Server, message: RequestMessage, socket: Socket, onOver: (
     response.on("data", (chunk: Buffer) => chunks.push(chunk));
     response.on("end", () => {
       onOver();
-      const answer = encodeAnswer(id, response.statusCode as number, pairsOf(response), Buffer.concat(chunks));
+      const answer = encodeResponse(id, response.statusCode as number, pairsOf(response), Buffer.concat(chunks));
       for (const frame of packFrames([answer])) socket.write(frame);
     });
     response.on("error", () => !isCancelled && socket.destroy());

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CircuitBreaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
 import { choose } from "../../src/client/nodes.js";
-import { backoffMs, failureOfAnswer, restMsAfter, retryRuleFor } from "../../src/client/retry.js";
+import { backoffMs, backoffMsAfter, failureOfResponse, retryRuleFor } from "../../src/client/retry.js";
 
 const HIGHEST = { u32: () => 2 ** 32 - 1 };
 const LOWEST = { u32: () => 0 };
@@ -38,7 +38,7 @@ test("a failed request is repeated only if that is safe, and costs a token only 
 
 test("the refusal of a level names the option that the caller gave", () => {
   const detailOf = (detail: string) =>
-    failureOfAnswer(400, undefined, Buffer.from(JSON.stringify({ code: "bad-request", detail })), false, "n1").detail;
+    failureOfResponse(400, undefined, Buffer.from(JSON.stringify({ code: "bad-request", detail })), false, "n1").detail;
   assert.equal(detailOf('w takes ANY, ONE, not "ON"'), 'consistency takes ANY, ONE, not "ON"');
   assert.equal(detailOf("ttl takes a duration"), "ttl takes a duration");
 });
@@ -56,9 +56,9 @@ test("a write with an unknown outcome is repeated if it counts once", () => {
 test("a busy node rests; a node that is not busy itself, but whose replicas are, does not", () => {
   const failure = { code: "overloaded", mayHaveApplied: false, retryAfterMs: 1000 };
   const limits = { unavailableRestMs: 200 };
-  assert.equal(restMsAfter(failure, limits), 1000);
-  assert.equal(restMsAfter({ ...failure, required: 2 }, limits), 0);
-  assert.equal(restMsAfter({ ...failure, code: "unavailable", retryAfterMs: undefined, required: 2 }, limits), 200);
+  assert.equal(backoffMsAfter(failure, limits), 1000);
+  assert.equal(backoffMsAfter({ ...failure, required: 2 }, limits), 0);
+  assert.equal(backoffMsAfter({ ...failure, code: "unavailable", retryAfterMs: undefined, required: 2 }, limits), 200);
 });
 
 test("waits before retries are random, and their bound doubles up to a limit", () => {
@@ -104,7 +104,7 @@ test("an open circuit breaker sends one probe at a time, less and less often, an
 });
 
 test("owners are preferred to other nodes, and healthy nodes to all others", () => {
-  const { ready, overdue, resting, out } = HEALTH;
+  const { ready, overdue, backingOff: resting, out } = HEALTH;
   const table: [owners: Health[], others: Health[], tried: string, chosen: string | undefined][] = [
     [[ready, ready], [ready], "", "o0"],
     [[overdue, ready], [ready], "", "o1"],

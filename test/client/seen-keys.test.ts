@@ -6,8 +6,8 @@ import { contextText } from "../../src/api/value-json.js";
 import { SeenKeys, type SessionKind } from "../../src/client/sessions/seen-keys.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, includes } from "../../src/core/crdt/causal-context.js";
 import {
-  ALL_OWNERS,
-  ALL_OWNERS_TEXT,
+  ALL_REPLICAS,
+  ALL_REPLICAS_TEXT,
   joinSeen,
   parseSeen,
   type Seen,
@@ -39,7 +39,7 @@ test("a token carries the newest keys, and stands for all owners of the others",
   use(keys, 1, 100);
   const next = open(keys.token());
   const seen = Array.from({ length: 100 }, (_, key) => next.begin(at(key)).seen);
-  assert.deepEqual(seen.slice(0, 70), Array(70).fill(ALL_OWNERS_TEXT));
+  assert.deepEqual(seen.slice(0, 70), Array(70).fill(ALL_REPLICAS_TEXT));
   assert.deepEqual(
     seen.slice(70),
     Array.from({ length: 30 }, (_, index) => stamped(71 + index)),
@@ -55,7 +55,7 @@ test("a token forgets its keys and its overflow when their time is over, and not
   clock.nowMs += 2 * HOUR_MS - 1;
   assert.deepEqual(
     [0, 99].map((key) => open(token).begin(at(key)).seen),
-    [ALL_OWNERS_TEXT, stamped(100)],
+    [ALL_REPLICAS_TEXT, stamped(100)],
   );
   clock.nowMs += 1;
   assert.deepEqual(
@@ -103,9 +103,9 @@ test("whatever the order in which calls end and keys are evicted, a call sends a
       const call = keys.begin(at(key));
       const sent = parseSeen(call.seen) as Seen;
       const earlier = answered.get(key) ?? [];
-      assert.ok(sent === ALL_OWNERS || earlier.every((context) => includes(sent, context)));
+      assert.ok(sent === ALL_REPLICAS || earlier.every((context) => includes(sent, context)));
       const own = contextUpTo({ timeUs: timeUs + 1, actor });
-      const answer = (sent === ALL_OWNERS ? earlier : [sent]).reduce<Seen>(joinSeen, own) as Context;
+      const answer = (sent === ALL_REPLICAS ? earlier : [sent]).reduce<Seen>(joinSeen, own) as Context;
       open.push(() => {
         call.onAnswered(seenText(answer));
         answered.set(key, [...(answered.get(key) ?? []), answer]);
@@ -131,7 +131,7 @@ test("a token of 0.5.0 opens, and has the levels of the session that opens it", 
     const keys = open(open(TOKEN_OF_0_5).token());
     assert.deepEqual(
       [0, 1, 2].map((key) => keys.begin(at(key)).seen),
-      [ALL_OWNERS_TEXT, stamped(2), ""],
+      [ALL_REPLICAS_TEXT, stamped(2), ""],
     );
     assert.equal(keys.begin(at(0)).isOnQuorum, kind !== "any");
   }
@@ -170,7 +170,7 @@ test("joined tokens have all that each had, and claim a quorum only for what was
       for (const { key } of answers) {
         const call = open(joined.token()).begin(at(key));
         const seen = parseSeen(call.seen) as Seen;
-        assert.ok(seen === ALL_OWNERS || includes(seen, contextUpTo({ timeUs: 1, actor: BigInt(index + 1) })));
+        assert.ok(seen === ALL_REPLICAS || includes(seen, contextUpTo({ timeUs: 1, actor: BigInt(index + 1) })));
         assert.equal(
           call.isOnQuorum,
           all.flat().every((each) => each.key !== key || each.isOnQuorum),

@@ -18,7 +18,7 @@ import { utf8 } from "../../src/util/bytes.js";
 import { Deadline } from "../eventually.js";
 
 const BUCKET = "locks";
-const PLACE = { bucket: BUCKET, deadlineMs: 2000, level: "QUORUM" } as const;
+const PLACE = { bucket: BUCKET, timeoutMs: 2000, level: "QUORUM" } as const;
 
 export class SimLocks {
   readonly cluster: SimCluster;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome } from "../../src/client/connection/messages.js";
-import { ordinaryAnswer } from "../../src/client/connection/messages.js";
+import { ordinaryResponse } from "../../src/client/connection/messages.js";
 import type { Pool } from "../../src/client/connection/pool.js";
 import { Drain } from "../../src/client/drain.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
@@ -21,7 +21,7 @@ const NODES = ["n1", "n2", "n3"];
 const USUAL_MS = 2;
 const SLOW_START_MS = 80;
 const STALL_MS = 150;
-const ANSWER: HttpOutcome = ordinaryAnswer(200, { "murmur-context": "AQ" }, Buffer.alloc(0));
+const ANSWER: HttpOutcome = ordinaryResponse(200, { "murmur-context": "AQ" }, Buffer.alloc(0));
 
 /** A plain get becomes an operation only when it is late, and must be hedged as if it had always been one. */
 const WAYS = ["operation", "plain get"] as const;
@@ -40,7 +40,7 @@ class Scene {
   readonly cancelled: string[] = [];
   private plainGets = 0;
   private readonly nodes: KnownNodes;
-  private readonly parts: Parameters<typeof begin>[0];
+  private readonly deps: Parameters<typeof begin>[0];
 
   constructor(
     context: TestContext,
@@ -73,7 +73,7 @@ class Scene {
       Object.assign((endpoint as unknown as { pool: Pool }).pool, { send, sendInFrame: send });
     }
     context.mock.method(this.nodes, "typeOf", () => "register");
-    this.parts = {
+    this.deps = {
       knownNodes: this.nodes,
       limits: CLIENT_LIMITS,
       nodeLimits: new NodeLimits(CLIENT_LIMITS, world),
@@ -105,7 +105,7 @@ class Scene {
   }
 
   useUpBudget(): void {
-    while (this.parts.hedges.spend());
+    while (this.deps.hedges.spend());
   }
 
   /** Reads once in each millisecond, at one first owner after the other. Returns the longest latency. */
@@ -115,18 +115,18 @@ class Scene {
     for (let index = 0; index < count; index++) {
       const askedMs = clock.nowMs();
       const first = index % NODES.length;
-      const owners = [...nodes.nodes.slice(first), ...nodes.nodes.slice(0, first)];
+      const replicas = [...nodes.nodes.slice(first), ...nodes.nodes.slice(0, first)];
       const request = () => ({ method: "GET", path: "/", headers: [], body: undefined }) as const;
       const take = () => latenciesMs.push(clock.nowMs() - askedMs) > 0;
       const what = { kind: "key", isWrite: false, mayHedge: true, isIdempotent: true, clock: undefined } as const;
-      const call = { ...what, owners, request, take, onFailed: assert.ifError };
-      nodes.ownersOf = () => owners;
-      const shared = { ...this.parts, contexts: { onSeen: take } as never };
+      const call = { ...what, replicas, request, take, onFailed: assert.ifError };
+      nodes.replicasOf = () => replicas;
+      const shared = { ...this.deps, contexts: { onSeen: take } as never };
       const resume: PlainBucket["resume"] = (_key, _options, first) =>
-        new Promise(() => begin(this.parts, call, { first }));
+        new Promise(() => begin(this.deps, call, { first }));
       const plain =
         this.way === "plain get" ? shared.plainGets.begin({ name: "b", shared, resume }, "k", {}) : undefined;
-      if (plain === undefined) begin(this.parts, call, {});
+      if (plain === undefined) begin(this.deps, call, {});
       else this.plainGets++;
       clock.runUntil(askedMs + 1);
     }
@@ -197,9 +197,9 @@ test("other calls avoid a node that asks for a pause only briefly, and for longe
   const { firstNode: node, clock } = new Scene(context);
   const avoidedMsAfterRefusal = () => {
     const refusedMs = clock.nowMs();
-    node.rest(refusedMs, 1000);
-    assert.equal(node.restMs(refusedMs), 1000);
-    while (node.health(clock.nowMs()) === HEALTH.resting) clock.runUntil(clock.nowMs() + 1);
+    node.backOff(refusedMs, 1000);
+    assert.equal(node.backoffMs(refusedMs), 1000);
+    while (node.health(clock.nowMs()) === HEALTH.backingOff) clock.runUntil(clock.nowMs() + 1);
     return clock.nowMs() - refusedMs;
   };
   assert.deepEqual(Array.from({ length: 6 }, avoidedMsAfterRefusal), [100, 200, 400, 800, 1000, 1000]);

@@ -20,7 +20,7 @@ import { BUCKET, IndexedCluster, NO_REPAIRS } from "./indexed-cluster.js";
 const VALUE = "x".repeat(1000);
 const TTL_MS = 1000;
 const PASSED = "murmur_dead_cells_passed_total";
-const ASKED = { level: "ALL", deadlineMs: 2000, hedge: DEFAULT_HEDGE } as const;
+const ASKED = { level: "ALL", timeoutMs: 2000, hedge: DEFAULT_HEDGE } as const;
 /** Under this limit no value expires for the collector within a test, so all stripping is that of the test. */
 const NO_COLLECTION = { clockSkewMsMax: 60_000 };
 
@@ -44,8 +44,8 @@ function strip(cluster: SimCluster): void {
     return state === undefined ? [] : [{ row, state, createdAtUs }];
   });
   for (const node of cluster.ids) {
-    const { parts } = cluster.member(node) as unknown as { parts: { local: { replica: Replica } } };
-    parts.local.replica.merge("sync", entries, () => {});
+    const { deps } = cluster.member(node) as unknown as { deps: { local: { replica: Replica } } };
+    deps.local.replica.merge("sync", entries, () => {});
   }
   cluster.run(1000);
   assert.ok(entries.length > 0 && !cluster.ids.some((node) => hasValueAt(cluster, node)));

@@ -12,7 +12,7 @@ import { SimCluster, type SimClusterOptions } from "../../src/sim/sim-cluster.js
 import { textOf, utf8 } from "../../src/util/bytes.js";
 
 export const BUCKET = "orders";
-const ASKED = { bucket: BUCKET, level: "QUORUM", deadlineMs: 2000 } as const;
+const ASKED = { bucket: BUCKET, level: "QUORUM", timeoutMs: 2000 } as const;
 
 /** Limits under which a replica that has missed a write stays behind. */
 export const NO_REPAIRS = { hintRowsMax: 0, syncIntervalMs: 3_600_000 };

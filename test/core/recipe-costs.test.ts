@@ -14,7 +14,7 @@ import { IndexedCluster, NO_REPAIRS, putOf } from "./indexed-cluster.js";
 
 const FEW = 200;
 const MANY = Number(process.env.MURMUR_RECIPE_MEMBERS ?? 2000);
-const ROW = { bucket: "row of set", key: utf8("ada"), level: "QUORUM", deadlineMs: 2000 } as const;
+const ROW = { bucket: "row of set", key: utf8("ada"), level: "QUORUM", timeoutMs: 2000 } as const;
 const READ = { ...ROW, hedge: DEFAULT_HEDGE, readRepair: true };
 const WRITE = { ...ROW, context: EMPTY_CONTEXT };
 

@@ -19,7 +19,7 @@ function filled(): SimCluster {
     op,
     context: EMPTY_CONTEXT,
     level: "ONE",
-    deadlineMs: 100,
+    timeoutMs: 100,
   } as const;
   assert.ok(cluster.write("n1", request).ok);
   return cluster;

@@ -48,25 +48,31 @@ function join({ answers, isStillDialling, cancelledFromRequest = Number.POSITIVE
   const asked: NodeId[] = [];
   for (const member of MEMBERS) {
     if (isStillDialling) network.lacking.set(member, ["log"]);
-    new Rpc(member, new Turn(worldOf(member)), STATE.topology, {
-      refusal: () => undefined,
-      onEnded() {},
-      waitForDisk: () => false,
-      onLaterStep() {},
-      onRequest(_from, _request, reply) {
-        asked.push(member);
-        if (answers(member, asked.length)) reply({ kind: "log-answer", body: encode({ state: STATE, first: LAYOUT }) });
+    new Rpc(
+      member,
+      new Turn(worldOf(member)),
+      { topologyVersion: STATE.topology.step },
+      {
+        refusal: () => undefined,
+        onEnded() {},
+        waitForDisk: () => false,
+        onLaterTopology() {},
+        onRequest(_from, _request, reply) {
+          asked.push(member);
+          if (answers(member, asked.length))
+            reply({ kind: "log-answer", body: encode({ state: STATE, first: LAYOUT }) });
+        },
+        onAnswered() {},
+        onUnanswered() {},
       },
-      onAnswered() {},
-      onUnanswered() {},
-    });
+    );
   }
   const world = worldOf("n3");
   const peerSettings = { self: "n3", peersWithState: () => MEMBERS } as PeerSettings;
   const isCancelled = () => asked.length >= cancelledFromRequest;
   let ends = 0;
-  const parts = { world, limits: DEFAULT_LIMITS, peerSettings, layout: LAYOUT, hasTriedAll: () => true, isCancelled };
-  askForState(parts, () => ends++);
+  const deps = { world, limits: DEFAULT_LIMITS, peerSettings, layout: LAYOUT, hasTriedAll: () => true, isCancelled };
+  askForState(deps, () => ends++);
   time.runUntil(60_000);
   return { asked, ends, hasState: readStateRecord(world.storage) !== undefined };
 }

@@ -9,7 +9,7 @@ import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
 
 const request = (bucket: string) =>
-  ({ bucket, key: utf8("ada"), level: "QUORUM", deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true }) as const;
+  ({ bucket, key: utf8("ada"), level: "QUORUM", timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true }) as const;
 const write = (bucket: string) => {
   const op = { kind: "put", contentType: "", value: utf8("book"), expiresAtMs: undefined } as const;
   return { ...request(bucket), op, context: EMPTY_CONTEXT };

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Level } from "../../src/core/config/limits.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
-import { Owners } from "../../src/sim/checkers/owners.js";
+import { Ownership } from "../../src/sim/checkers/ownership.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { utf8 } from "../../src/util/bytes.js";
 
@@ -15,7 +15,7 @@ const KEY = 1;
 
 /** Whether the checker reports a read that sees no earlier write. */
 function isWrong(wrote: readonly [Level, string], reads: readonly [Level, string]): boolean {
-  const checker = new Checker(new Owners({ dc1: 3, dc2: 3 }, undefined, () => OWNERS));
+  const checker = new Checker(new Ownership({ dc1: 3, dc2: 3 }, undefined, () => OWNERS));
   const stale = { timeUs: 1, actor: 1n };
   const written = { timeUs: 2, actor: 1n };
   for (const [value, stamp, level, at] of [
@@ -57,7 +57,7 @@ for (const [wrote, reads, mustSee] of TABLE) {
 }
 
 test("a value that has expired by one clock does not come back in a later read by the same clock", () => {
-  const checker = new Checker(new Owners(3));
+  const checker = new Checker(new Ownership(3));
   const context = contextUpTo({ timeUs: 2, actor: 1n });
   const contents = [{ contentType: "", value: utf8("written"), expiresAtMs: undefined }];
   const opStart = checker.begin(KEY, "put", "QUORUM");
@@ -76,7 +76,7 @@ test("a value that has expired by one clock does not come back in a later read b
 test("a delete may be answered with the stamp of a put only if that value may have expired", () => {
   const violationsOf = (deletedMs: number) => {
     let nowMs = 0;
-    const checker = new Checker(new Owners(3), undefined, {
+    const checker = new Checker(new Ownership(3), undefined, {
       nowMs: () => nowMs,
       offMs: () => 0,
       latestStampMs: (atMs) => atMs,

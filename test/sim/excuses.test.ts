@@ -10,7 +10,7 @@ import { addressOf } from "../../src/sim/cells.js";
 import { CHECKS, Checks } from "../../src/sim/checkers/checks.js";
 import { ClearChecker } from "../../src/sim/checkers/clears.js";
 import { mayExpire } from "../../src/sim/checkers/feed-expiry.js";
-import { Owners } from "../../src/sim/checkers/owners.js";
+import { Ownership } from "../../src/sim/checkers/ownership.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { Faults } from "../../src/sim/faults.js";
 import type { Fault } from "../../src/sim/script/script.js";
@@ -28,7 +28,7 @@ class Run {
     () => false,
     () => {},
   );
-  readonly checker = new Checker(new Owners(3, this.faults.losses), undefined, this.faults.clocks);
+  readonly checker = new Checker(new Ownership(3, this.faults.losses), undefined, this.faults.clocks);
   readonly owner = this.cluster.ids.findIndex((id) => this.cluster.layout.owners[0]?.[0]?.includes(id));
   readonly stranger = this.cluster.ids.findIndex((id) => !this.cluster.layout.owners[0]?.[0]?.includes(id));
 
@@ -64,7 +64,7 @@ class Run {
       op,
       context: EMPTY_CONTEXT,
       level,
-      deadlineMs: 1000,
+      timeoutMs: 1000,
     });
     assert.ok(outcome.ok);
     this.checker.onWritten(opStart, value, outcome.context, EMPTY_CONTEXT);
@@ -106,7 +106,7 @@ test("a quorum may miss a write during which a disk was lost and rebuilt, until 
   const { cluster, faults } = run;
   const [lost, coordinator] = [cluster.ids[run.owner], cluster.ids[run.stranger]] as [NodeId, NodeId];
   const [slow, unreached] = cluster.ids.filter((id) => id !== lost && id !== coordinator) as [NodeId, NodeId];
-  const request = { ...addressOf(1), level: "QUORUM", deadlineMs: 2000 } as const;
+  const request = { ...addressOf(1), level: "QUORUM", timeoutMs: 2000 } as const;
   const isMissed = () => {
     const outcome = cluster.read(lost, { ...request, hedge: DEFAULT_HEDGE, readRepair: true });
     assert.ok(outcome.ok);
@@ -123,10 +123,10 @@ test("a quorum may miss a write during which a disk was lost and rebuilt, until 
   assert.ok(cluster.write(coordinator, { ...request, op, context: EMPTY_CONTEXT }).ok);
   faults.losses.onAcknowledged(1, begunMs);
   cluster.network.cut(lost, slow);
-  assert.deepEqual([isMissed(), faults.losses.hasBlindOwner(1, faults.losses.era)], [true, true]);
+  assert.deepEqual([isMissed(), faults.losses.hasBlindReplica(1, faults.losses.era)], [true, true]);
   cluster.network.heal();
   run.pass(20_000);
-  assert.deepEqual([isMissed(), faults.losses.hasBlindOwner(1, faults.losses.era)], [false, false]);
+  assert.deepEqual([isMissed(), faults.losses.hasBlindReplica(1, faults.losses.era)], [false, false]);
 });
 
 test("a damaged key excuses a quorum only for that key, until it is repaired", () => {

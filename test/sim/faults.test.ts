@@ -13,7 +13,7 @@ import { utf8 } from "../../src/util/bytes.js";
 
 type Owned = Readonly<Record<"first" | "second" | "stranger", NodeId>>;
 
-const KEY = { bucket: "b", key: utf8("k"), sort: undefined, deadlineMs: 1000 };
+const KEY = { bucket: "b", key: utf8("k"), sort: undefined, timeoutMs: 1000 };
 
 /** A cluster in which two of three nodes own the key. */
 function open() {

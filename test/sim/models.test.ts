@@ -9,7 +9,7 @@ import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
 import { Checks } from "../../src/sim/checkers/checks.js";
 import { CounterModel } from "../../src/sim/checkers/counter-model.js";
 import type { Attempt, ClientOperation } from "../../src/sim/checkers/model.js";
-import { Owners } from "../../src/sim/checkers/owners.js";
+import { Ownership } from "../../src/sim/checkers/ownership.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { RowChecker } from "../../src/sim/checkers/row-checker.js";
 import type { FieldEdit, UpdatedType, UpdateRequest } from "../../src/sim/script/script.js";
@@ -40,10 +40,10 @@ class Clients {
 
   constructor(
     private readonly type: UpdatedType,
-    private readonly owners = new Owners(3),
+    private readonly owners = new Ownership(3),
   ) {
     this.models = modelsOf({
-      owners,
+      ownership: owners,
       violations: this.violations,
       noted: this.noted,
       nowMs: () => this.nowMs,
@@ -278,7 +278,7 @@ test("a read never has half an edit of a map, and the map's counters follow the 
 
 /** A row of three cells, in the order of their sort keys 0, 1 and 2. */
 class RowClients {
-  readonly checker = new Checker(new Owners(3));
+  readonly checker = new Checker(new Ownership(3));
   private readonly rows: RowChecker;
   private readonly counters: CounterModel;
   private timeUs = 0;
@@ -287,9 +287,9 @@ class RowClients {
     const rest = { kind: "put", client: 0, node: 0, retries: 0, level: "QUORUM", deadlineMs: 1 } as const;
     const operationOf = (key: number) => ({ ...rest, key, isAware: false, readRepair: true, ttlMs: undefined });
     const steps = this.cells.map((key) => ({ atMs: 0, deed: { operation: operationOf(key) } }));
-    const { violations, owners } = this.checker;
+    const { violations, ownership: owners } = this.checker;
     this.counters = new CounterModel({
-      owners,
+      ownership: owners,
       violations,
       noted: new Set(),
       nowMs: () => 0,
@@ -303,7 +303,7 @@ class RowClients {
 
   add(cell: number, by: number): void {
     const request = { client: 0, node: 0, retries: 0, key: cell, level: "QUORUM", deadlineMs: 1 } as const;
-    const parts = this.checker.owners.partsOf(cell, "QUORUM", undefined);
+    const parts = this.checker.ownership.partsOf(cell, "QUORUM", undefined);
     const asked = { name: "add", operationId: "add", key: cell, client: 0, parts, firstParts: parts };
     const change = { ...request, type: "counter", kind: "add", by, isAware: false, readRepair: true } as const;
     this.counters.change(asked, change).onAcknowledged(SEEN, undefined);
@@ -444,9 +444,9 @@ test("a retried change with an id may be answered by an owner that knows of its 
 });
 
 /** Three owners in each of two datacenters. */
-function twoDatacenters(): Owners {
+function twoDatacenters(): Ownership {
   const owners = { east: 3, west: 3 };
-  return new Owners(owners, undefined, () => new Map(Object.entries(owners)));
+  return new Ownership(owners, undefined, () => new Map(Object.entries(owners)));
 }
 
 test("a replaced sibling with an id may be read where it has another stamp, until both stamps have met", () => {

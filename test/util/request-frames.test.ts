@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { decodeAnswer, decodeRequest, encodeAnswer, encodeRequest } from "../../src/util/request-frames.js";
+import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from "../../src/util/request-frames.js";
 
 const latin1 = fc.string({ unit: fc.integer({ min: 0x20, max: 0xff }).map((code) => String.fromCharCode(code)) });
 const headers = fc.uniqueArray(
@@ -22,7 +22,7 @@ test("requests and answers are read as they were written", () => {
       );
       const given = pairs.map(([name, value]) => [name.toLowerCase(), value]);
       assert.deepEqual(Object.entries(read?.headers ?? {}).sort(), given.sort());
-      const answer = decodeAnswer(encodeAnswer(number, 412, pairs.flat(), bytes));
+      const answer = decodeResponse(encodeResponse(number, 412, pairs.flat(), bytes));
       assert.deepEqual([answer?.id, answer?.status, answer?.body], [number, 412, Buffer.from(bytes)]);
     }),
     { numRuns: 200 },

@@ -1,5 +1,5 @@
 /**
- * The answer of /v1/backup-hold.
+ * The response of /v1/backup-hold.
  */
 
 import { flag, report, type TypeOf, text, texts } from "./fields.js";

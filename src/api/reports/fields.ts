@@ -12,7 +12,7 @@ export const count = (description: string) =>
   z.number().meta({ type: "integer", format: "int64", minimum: 0, description });
 export const texts = (description: string) => z.array(z.string()).describe(description);
 
-/** An object in an answer. Later versions may add fields. Generated clients name its type after the title. */
+/** An object in a response. Later versions may add fields. Generated clients name its type after the title. */
 export function report<Fields extends z.ZodRawShape>(title: string, fields: Fields): z.ZodObject<Fields> {
   return z.object(fields).meta({ title });
 }

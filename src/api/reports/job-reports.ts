@@ -1,5 +1,5 @@
 /**
- * What a node reports of its background jobs: the answer of /v1/jobs.
+ * What a node reports of its background jobs: the response of /v1/jobs.
  */
 import { z } from "zod";
 import { JOB_NAMES } from "../../core/jobs/job.js";

@@ -1,5 +1,5 @@
 /**
- * The answers of the routes that publish and subscribe.
+ * The responses of the routes that publish and subscribe.
  */
 import { count, flag, report, text, texts } from "./fields.js";
 

@@ -1,6 +1,6 @@
 /**
  * `murmur bench`: measures the latency of the user's cluster, or of one like it with a slow replica. Requests are due
- * at a steady rate, like those of many independent clients, and do not wait for earlier answers. Latency counts from
+ * at a steady rate, like those of many independent clients, and do not wait for earlier responses. Latency counts from
  * the moment when a request was due, so a slow cluster cannot hide it (no coordinated omission).
  */
 

@@ -10,7 +10,6 @@ import { keyName, type LoadPlan } from "../../testing/load/plan.js";
 import type { TestCluster } from "../../testing/start-cluster.js";
 import { keyPath } from "../../util/network.js";
 import {
-  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
@@ -18,6 +17,7 @@ import {
   loadConfig,
   openCluster,
   problemFailure,
+  RESPONSE_TIMEOUT_MS,
   sourceOf,
   urlOf,
 } from "../connection/cluster.js";
@@ -81,7 +81,7 @@ export async function ownTarget({ bucket }: Settings, options: ClusterOptions): 
   const { consistency, hedge } = factsIn(config, bucket);
   const source = { name: sourceOf(path), nodes: config.nodes.length };
   const setup: Setup = { urls: own.urls, via: "client", replication: like.replication, consistency, hedge, source };
-  return { setup, access: {}, cluster: new Cluster(own.urls, ANSWER_TIMEOUT_MS), own };
+  return { setup, access: {}, cluster: new Cluster(own.urls, RESPONSE_TIMEOUT_MS), own };
 }
 
 function factsIn(config: ClusterConfig, bucket: string): BucketFacts {

@@ -6,9 +6,9 @@
  */
 
 import { createInterface } from "node:readline";
-import type { BatchAnswer, DeletedAnswer, KeyPageAnswer } from "../../api/answers.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { fixedCountOf, ownersCount, type Replication } from "../../core/config/cluster.js";
+import type { BatchResponse, DeletedResponse, KeyPageResponse } from "../../api/responses.js";
+import { fixedCountOf, type Replication, replicationFactor } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { partitionPath } from "../../util/network.js";
 import { positionIn } from "../../util/page-token.js";
@@ -75,16 +75,16 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
   return EXIT.ok;
 }
 
-/** Asks the question, and ends the command unless the answer is yes. */
+/** Asks the question, and ends the command unless the response is yes. */
 export async function confirm(question: string, verb = "deleted"): Promise<void> {
   const { stdin, stderr } = invocation();
   stderr.write(`${question} [y/N] `);
   const lines = createInterface({ input: stdin });
-  const { value: answer } = (await lines[Symbol.asyncIterator]().next()) as { value: string | undefined };
+  const { value: response } = (await lines[Symbol.asyncIterator]().next()) as { value: string | undefined };
   lines.close();
-  if (!stdin.isTTY || answer === undefined) stderr.write("\n");
-  if (answer === undefined) throw usage(`nothing was ${verb}, because no answer came; in a script, give --yes`);
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure(EXIT.failure, `nothing was ${verb}`);
+  if (!stdin.isTTY || response === undefined) stderr.write("\n");
+  if (response === undefined) throw usage(`nothing was ${verb}, because no answer came; in a script, give --yes`);
+  if (!/^y(es)?$/i.test(response.trim())) throw new CommandFailure(EXIT.failure, `nothing was ${verb}`);
 }
 
 /** The level of a command that must find every acknowledged write of a bucket, and replace it. */
@@ -101,13 +101,13 @@ function hasMajorityWrites({ writes, consistency, replication }: ClusterStatus["
   if (writes === "agreed" || level === "QUORUM" || level === "EACH_QUORUM" || level === "ALL") return true;
   if (level === "LOCAL_QUORUM")
     return typeof replication !== "number" && Object.keys(replication as object).length === 1;
-  return 2 * (fixedCountOf(level) ?? 0) >= ownersCount(replication as Replication);
+  return 2 * (fixedCountOf(level) ?? 0) >= replicationFactor(replication as Replication);
 }
 
 function isBelowQuorum(typed: string, { replication }: ClusterStatus["defaults"]): boolean {
   const level = /^[1-9]\d*$/.test(typed) ? Number(typed) : (typed.toUpperCase() as Level);
   const count = fixedCountOf(level);
-  return count !== undefined && 2 * count <= ownersCount(replication as Replication);
+  return count !== undefined && 2 * count <= replicationFactor(replication as Replication);
 }
 
 class Clearing {
@@ -137,11 +137,11 @@ class Clearing {
     }
   }
 
-  private keyPages(after: string | undefined): AsyncGenerator<KeyPageAnswer> {
+  private keyPages(after: string | undefined): AsyncGenerator<KeyPageResponse> {
     return pagesFrom(after, (next) => this.requests.keys(this.bucket, next, this.level));
   }
 
-  private async clearPage(after: string | undefined, page: KeyPageAnswer): Promise<void> {
+  private async clearPage(after: string | undefined, page: KeyPageResponse): Promise<void> {
     let keys = keysOf(page);
     for (let idleTries = 0; keys.length > 0; ) {
       const failure = await (this.hasCells ? this.deleteRows(keys) : this.deleteKeys(keys));
@@ -191,7 +191,7 @@ class Clearing {
         const writes = some.map((key) => ({ bucket, ...key, delete: true }));
         return repeatablePost("/v1/batch", { writes, w: level, return: "minimal" });
       };
-      const { results } = await this.requests.ask<BatchAnswer>(request, "batchItemsMax");
+      const { results } = await this.requests.ask<BatchResponse>(request, "batchItemsMax");
       const unserved = results.find(({ status }) => status >= 500);
       if (unserved !== undefined) {
         const sent = Math.min(results.length, this.batchDeletes);
@@ -230,11 +230,11 @@ class Clearing {
         const query = { from, limit: String(Math.min(items, BATCH_DELETES_MAX)), w: this.level };
         return { method: "DELETE", path, query, isRepeatable: true } as const;
       };
-      from = (await this.requests.ask<DeletedAnswer>(request, "rangeItemsMax")).next ?? undefined;
+      from = (await this.requests.ask<DeletedResponse>(request, "rangeItemsMax")).next ?? undefined;
     } while (from !== undefined);
   }
 }
 
-function keysOf({ keys, keys64 = [] }: KeyPageAnswer): readonly Key[] {
+function keysOf({ keys, keys64 = [] }: KeyPageResponse): readonly Key[] {
   return [...keys.map((key) => ({ key })), ...keys64.map((key64) => ({ key64 }))];
 }

@@ -6,7 +6,7 @@
 
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChangeAnswer, ChangePageAnswer } from "../../api/answers.js";
+import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js";
 import { PageGrowth } from "../../util/page-growth.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
@@ -27,7 +27,7 @@ interface ChangesOptions extends ClusterOptions {
 
 /** How long a node holds back an empty page. Ctrl-C ends the command after this time at the latest. */
 const WAIT_MS = 1000;
-const ANSWER_TIMEOUT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 const RETRY_MS = 500;
 /** How often a request is tried without `--follow`. */
 const ATTEMPTS_MAX = 20;
@@ -36,7 +36,7 @@ export async function printChanges(name: string, options: ChangesOptions): Promi
   const bucket = await bucketNamed(name, options);
   const { cursorFile, follow } = options;
   let after = (cursorFile === undefined ? undefined : savedCursor(cursorFile)) ?? options.after ?? "start";
-  const reader = new PageReader(await openCluster(options, ANSWER_TIMEOUT_MS), bucket, options);
+  const reader = new PageReader(await openCluster(options, RESPONSE_TIMEOUT_MS), bucket, options);
   const offSignals = onStopSignals(() => reader.stop());
   try {
     for (let page = await reader.read(after); page !== undefined; page = await reader.read(after)) {
@@ -68,7 +68,7 @@ class PageReader {
   }
 
   /** Reads the page after a cursor, and repeats the request during an outage. Returns undefined after Ctrl-C. */
-  async read(after: string): Promise<ChangePageAnswer | undefined> {
+  async read(after: string): Promise<ChangePageResponse | undefined> {
     for (let attempt = 1; !this.isStopped; attempt++) {
       try {
         const page = await this.ask(after);
@@ -85,26 +85,26 @@ class PageReader {
     return undefined;
   }
 
-  private async ask(after: string): Promise<ChangePageAnswer> {
+  private async ask(after: string): Promise<ChangePageResponse> {
     const { prefix, key, follow, reset } = this.options;
     const query = { after, prefix, key, limit: String(this.growth.limit), wait: follow ? `${WAIT_MS}ms` : undefined };
-    const answer = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
+    const response = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
     this.hasReachedCluster = true;
-    if (answer.status === 200) return jsonOf(answer) as ChangePageAnswer;
-    if (answer.status === 404) {
-      throw new CommandFailure(EXIT.failure, `${answer.url} has no feeds: it needs release 0.3.0 or later`);
+    if (response.status === 200) return jsonOf(response) as ChangePageResponse;
+    if (response.status === 404) {
+      throw new CommandFailure(EXIT.failure, `${response.url} has no feeds: it needs release 0.3.0 or later`);
     }
-    const failure = problemFailure(answer);
-    if (answer.status !== 410 || !reset || after === "start") throw failure;
+    const failure = problemFailure(response);
+    if (response.status !== 410 || !reset || after === "start") throw failure;
     say(`${failure.message}; beginning again with a reset and all keys`);
     return this.ask("start");
   }
 }
 
-function lineOf({ kind, key, key64, sort, from, to, siblings, ...single }: ChangeAnswer): string {
+function lineOf({ kind, key, key64, sort, from, to, siblings, ...single }: ChangeResponse): string {
   const head = jsonLine({ kind, key, key64, sort, from, to });
   if (kind !== "put") return head;
-  const membersOf = ({ value = "", contentType = "", expiresAt }: Partial<ChangeAnswer>) =>
+  const membersOf = ({ value = "", contentType = "", expiresAt }: Partial<ChangeResponse>) =>
     valueMembers({ value: Buffer.from(value, "base64"), contentType, expiresAt });
   const values = siblings && `"siblings":[${siblings.map((each) => `{${membersOf(each)}}`).join(",")}]`;
   return `${head.slice(0, -1)},${values ?? membersOf(single)}}`;

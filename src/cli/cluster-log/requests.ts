@@ -13,30 +13,30 @@ import {
 import { CommandFailure, EXIT } from "../exit.js";
 
 /** The timeout is long, because a node waits for a Raft election before it gives up. */
-const ANSWER_TIMEOUT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 /** A change of a bucket may wait behind many others, as when a script creates all its buckets at once. */
 export const QUEUED_TIMEOUT_MS = 60_000;
 
 export interface AskClusterLog {
   <Report>(method: ClusterRequest["method"], path: string, query?: ClusterRequest["query"]): Promise<Report>;
-  /** How long a request waits for its answer at least. */
+  /** How long a request waits for its response at least. */
   readonly timeoutMs: number;
 }
 
 /** The node that has answered does not have the route. */
 export class EarlierRelease extends CommandFailure {}
 
-export async function openClusterLog(options: ClusterOptions, timeoutMs = ANSWER_TIMEOUT_MS): Promise<AskClusterLog> {
+export async function openClusterLog(options: ClusterOptions, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<AskClusterLog> {
   const cluster = await openCluster(options, timeoutMs);
   const ask = async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
-    const answer = await cluster.ask({ method, path, query });
-    if (answer.status === 200) return jsonOf(answer) as Report;
-    const problem = parsedProblem(answer.body);
+    const response = await cluster.ask({ method, path, query });
+    if (response.status === 200) return jsonOf(response) as Report;
+    const problem = parsedProblem(response.body);
     const hasRoute = problem.code === "no-such-index" || problemSubjectOf(problem).missing === "bucket";
-    if (hasRoute || ![404, 405].includes(answer.status)) throw problemFailure(answer);
+    if (hasRoute || ![404, 405].includes(response.status)) throw problemFailure(response);
     throw new EarlierRelease(
       EXIT.failure,
-      `${answer.url} runs a version without this command: upgrade all nodes first`,
+      `${response.url} runs a version without this command: upgrade all nodes first`,
     );
   };
   return Object.assign(ask, { timeoutMs });

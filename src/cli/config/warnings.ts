@@ -1,7 +1,12 @@
 /**
  * The warnings of `murmur config check`, about settings that are valid but rarely intended.
  */
-import { type BucketConfig, type ClusterConfig, ownersCount, type Replication } from "../../core/config/cluster.js";
+import {
+  type BucketConfig,
+  type ClusterConfig,
+  type Replication,
+  replicationFactor,
+} from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import { rackWarningsOf, replicaGroupsOf } from "../../core/ring/racks.js";
@@ -32,7 +37,7 @@ export function warningsOf(config: ClusterConfig): ConfigWarning[] {
 
 /** R + W <= N: the replicas that a read asks need not include one that has the latest write. */
 function staleReads({ consistency: { read, write }, replication }: BucketConfig): string | undefined {
-  const replicas = ownersCount(replication);
+  const replicas = replicationFactor(replication);
   const asked = neededFor(read, replicas);
   const written = neededFor(write, replicas);
   if (asked + written > replicas) return undefined;
@@ -41,7 +46,7 @@ function staleReads({ consistency: { read, write }, replication }: BucketConfig)
 
 function pairOfReplicas({ consistency, replication }: BucketConfig): string | undefined {
   const isPair = (level: Level) =>
-    (level === "QUORUM" && ownersCount(replication) === 2) ||
+    (level === "QUORUM" && replicationFactor(replication) === 2) ||
     ((level === "LOCAL_QUORUM" || level === "EACH_QUORUM") && groupsOf(replication).some((count) => count === 2));
   const level = [consistency.read, consistency.write].find(isPair);
   if (level === undefined) return undefined;

@@ -8,7 +8,7 @@ import { nearestName } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import { ignoreFailure } from "../exit.js";
 import { say } from "../output/terminal.js";
-import { ANSWER_TIMEOUT_MS, askJson, Cluster, type ClusterOptions, openCluster, urlOf } from "./cluster.js";
+import { askJson, Cluster, type ClusterOptions, openCluster, RESPONSE_TIMEOUT_MS, urlOf } from "./cluster.js";
 
 /** The settings of a bucket; one that the cluster file does not name has the default ones. */
 export function bucketSettingsIn({ buckets, defaults }: ClusterStatus, bucket: string): ClusterStatus["defaults"] {
@@ -54,7 +54,7 @@ async function knownBuckets(options: ClusterOptions): Promise<ReadonlySet<string
     const { nodes, buckets } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
     const known = new Set(buckets.map(({ bucket }) => bucket));
     const each = nodes.map((node) =>
-      askJson<ClusterStatus>(new Cluster([urlOf(node)], ANSWER_TIMEOUT_MS), "/v1/cluster"),
+      askJson<ClusterStatus>(new Cluster([urlOf(node)], RESPONSE_TIMEOUT_MS), "/v1/cluster"),
     );
     for (const { storedBuckets } of await Promise.all(each)) {
       if (storedBuckets === undefined) return undefined;

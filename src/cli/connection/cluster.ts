@@ -8,9 +8,9 @@ import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
-import type { ItemAnswer } from "../../api/answers.js";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
+import type { ItemResponse } from "../../api/responses.js";
 import { lackOfRelease, problemSubjectOf } from "../../client/earlier-releases.js";
 import { isGatewayError } from "../../client/retry.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
@@ -49,7 +49,7 @@ export interface ClusterOptions {
 
 export interface ClusterRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";
-  /** The request is idempotent, although it is no GET: it may be sent to another node after no answer. */
+  /** The request is idempotent, although it is no GET: it may be sent to another node after no response. */
   readonly isRepeatable?: boolean;
   readonly path: string;
   readonly query?: Readonly<Record<string, string | undefined>>;
@@ -67,12 +67,12 @@ export interface ClusterResponse {
 
 /** A node waits for its replicas until the deadline of a request. After this much more it counts as silent. */
 const BEYOND_DEADLINE_MS = 1000;
-export const ANSWER_TIMEOUT_MS = 5000;
+export const RESPONSE_TIMEOUT_MS = 5000;
 
 /**
  * Sends requests to the first node that answers. The next node is tried when the
  * request was certainly not sent, when the node refuses what another may take, or when
- * sending it twice does no harm. A write that was sent and got no answer may have been
+ * sending it twice does no harm. A write that was sent and got no response may have been
  * applied: that is reported, and the write is not sent again.
  */
 export class Cluster {
@@ -90,7 +90,7 @@ export class Cluster {
     this.agent = keepAliveAgent(urls[0] ?? "");
   }
 
-  /** The answer of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
+  /** The response of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
   async ask(request: ClusterRequest): Promise<ClusterResponse> {
     const axios = loadAxios();
     const failures: string[] = [];
@@ -109,10 +109,10 @@ export class Cluster {
       const started = performance.now();
       try {
         const response = await this.send(axios, url, request);
-        const answer = answerOf(url, response, performance.now() - started);
-        if (isGatewayError(answer)) onUnanswered(url, `its proxy answered ${answer.status}`, true, answer.status);
-        else if (isRefusalOfNode(answer)) refusal ??= answer;
-        else return answer;
+        const received = responseOf(url, response, performance.now() - started);
+        if (isGatewayError(received)) onUnanswered(url, `its proxy answered ${received.status}`, true, received.status);
+        else if (isRefusalOfNode(received)) refusal ??= received;
+        else return received;
       } catch (error) {
         if (error instanceof OtherCluster) {
           otherCluster ??= error;
@@ -183,7 +183,7 @@ export async function openCluster(options: ClusterOptions, timeoutMs?: number): 
   if (options.node !== undefined) {
     return new Cluster(
       [nodeUrl(options.node, options.config)],
-      timeoutMs === undefined ? ANSWER_TIMEOUT_MS : beyond(timeoutMs),
+      timeoutMs === undefined ? RESPONSE_TIMEOUT_MS : beyond(timeoutMs),
     );
   }
   const { config, expected } = await configOf(options);
@@ -215,12 +215,12 @@ export async function targetsOf(options: ClusterOptions, withOthers = false): Pr
   return [...kept, ...added.map((member) => ({ node: member.node, url: urlOf(member), expected }))];
 }
 
-const MEMBERS_ANSWER_TIMEOUT_MS = 1000;
+const MEMBERS_RESPONSE_TIMEOUT_MS = 1000;
 
 /** The members as the best informed node knows them, or undefined if no node says that they have ever changed. */
 async function changedMembers(listed: readonly Target[]): Promise<MembersReport["nodes"] | undefined> {
   const asked = listed.map(({ url, expected }) =>
-    askJson<MembersReport>(new Cluster([url], MEMBERS_ANSWER_TIMEOUT_MS, expected), "/v1/members"),
+    askJson<MembersReport>(new Cluster([url], MEMBERS_RESPONSE_TIMEOUT_MS, expected), "/v1/members"),
   );
   const reports = (await Promise.allSettled(asked)).flatMap((each) => (each.status === "fulfilled" ? each.value : []));
   return reports.filter((report) => report?.step > 1).sort((a, b) => b.step - a.step)[0]?.nodes;
@@ -278,19 +278,19 @@ function trustAsListed({ host }: URL, path: string | undefined): void {
   if (ports.some(({ host: name, port }) => port !== undefined && authority(name, port) === host)) useSecurityOf(config);
 }
 
-/** The JSON of an answer. Anything else does not come from a MurmurDB node. */
-export function jsonOf(answer: ClusterResponse): unknown {
+/** The JSON of a response. Anything else does not come from a MurmurDB node. */
+export function jsonOf(response: ClusterResponse): unknown {
   try {
-    return JSON.parse(answer.body.toString("utf8"));
+    return JSON.parse(response.body.toString("utf8"));
   } catch {
-    throw failure(`${answer.url} answered ${answer.status} without JSON: is it a murmur node?`);
+    throw failure(`${response.url} answered ${response.status} without JSON: is it a murmur node?`);
   }
 }
 
-/** The JSON of an answer with status 200. Any other status ends the command with the node's reason. */
-export function successOf<Body>(answer: ClusterResponse): Body {
-  if (answer.status !== 200) throw problemFailure(answer);
-  return jsonOf(answer) as Body;
+/** The JSON of a response with status 200. Any other status ends the command with the node's reason. */
+export function successOf<Body>(response: ClusterResponse): Body {
+  if (response.status !== 200) throw problemFailure(response);
+  return jsonOf(response) as Body;
 }
 
 export async function askJson<Status>(cluster: Cluster, request: string | ClusterRequest): Promise<Status> {
@@ -332,7 +332,7 @@ function urlIn(tried: string): string {
 }
 
 /** A problem, or an item of a batch that has failed. */
-type Problem = Omit<ItemAnswer, "status"> & ProblemSubject;
+type Problem = Omit<ItemResponse, "status"> & ProblemSubject;
 
 /** The codes of problems that lie in the cluster, not in the request. The same command may succeed later. */
 const LEVEL_NOT_MET: ReadonlySet<string> = new Set<ProblemCode>([
@@ -349,11 +349,11 @@ const LEVEL_NOT_MET: ReadonlySet<string> = new Set<ProblemCode>([
 /** The codes with which one node refuses all requests. The node has then changed nothing. */
 const REFUSES_ALL: ReadonlySet<string> = new Set<ProblemCode>(["draining", "clock-skew"]);
 
-/** The failure that ends the command, from an answer that reports a problem. */
-export function problemFailure(answer: ClusterResponse): CommandFailure {
-  const problem = jsonOf(answer) as Problem;
-  const detail = lackOfRelease(answer.url, problem.detail);
-  return failureOf(detail ? { code: "unavailable", detail, mayHaveApplied: false } : problem, answer.status);
+/** The failure that ends the command, from a response that reports a problem. */
+export function problemFailure(response: ClusterResponse): CommandFailure {
+  const problem = jsonOf(response) as Problem;
+  const detail = lackOfRelease(response.url, problem.detail);
+  return failureOf(detail ? { code: "unavailable", detail, mayHaveApplied: false } : problem, response.status);
 }
 
 export function failureOf(problem: Problem, status?: number): CommandFailure {
@@ -407,7 +407,7 @@ function isRefusalOfNode({ status, url, body }: ClusterResponse): boolean {
   return REFUSES_ALL.has(code) || lackOfRelease(url, detail) !== undefined;
 }
 
-function answerOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {
+function responseOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {
   return {
     url,
     status: response.status,
@@ -453,7 +453,7 @@ export function expectedOf({ cluster }: ClusterConfig, path: string | undefined)
 
 /** The name of the node's cluster, which nodes of every release tell at `/`. */
 async function clusterAt(url: string): Promise<string> {
-  const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], ANSWER_TIMEOUT_MS), "/");
+  const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/");
   if (typeof index?.cluster === "string") return index.cluster;
   throw failure(`${url} does not say which cluster it belongs to`);
 }
@@ -464,13 +464,13 @@ export function sourceOf(path: string | undefined): string {
 }
 
 /**
- * The limit `name`, from the answer of a node that has refused a request because of it; undefined for any other answer.
- * If the command has chosen the size of the request, it sends a smaller one. If the user has, the request stays
+ * The limit `name`, from the response of a node that has refused a request because of it; undefined for any other
+ * answer. If the command has chosen the size of the request, it sends a smaller one. If the user has, the request stays
  * refused.
  */
-export function limitFromRefusal(answer: ClusterResponse, name: string): number | undefined {
-  if (answer.status !== 400 && answer.status !== 413) return undefined;
-  const { limits } = jsonOf(answer) as { limits?: Readonly<Record<string, unknown>> };
+export function limitFromRefusal(response: ClusterResponse, name: string): number | undefined {
+  if (response.status !== 400 && response.status !== 413) return undefined;
+  const { limits } = jsonOf(response) as { limits?: Readonly<Record<string, unknown>> };
   const value = limits?.[name];
   return typeof value === "number" && value >= 1 ? value : undefined;
 }

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { fixedCountOf, ownersCount, type Replication } from "../../core/config/cluster.js";
+import { fixedCountOf, type Replication, replicationFactor } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import { bucketSettingsIn } from "./bucket-names.js";
@@ -15,7 +15,7 @@ export function atLeastQuorum(status: ClusterStatus, bucket: string, uses: reado
   if (consistency === undefined) return "QUORUM";
   const levels: readonly Level[] = uses.map((use) => consistency[use]);
   const count = Math.max(...levels.map((level) => fixedCountOf(level) ?? 0));
-  const exceedsQuorum = count > quorumOf(ownersCount(replication as Replication));
+  const exceedsQuorum = count > quorumOf(replicationFactor(replication as Replication));
   // A majority of all replicas may lack a majority of one datacenter, and a command may go through a node of any.
   const needsEach =
     levels.some((level) => level === "LOCAL_QUORUM" || level === "EACH_QUORUM") &&

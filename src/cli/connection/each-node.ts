@@ -8,12 +8,12 @@ import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
 import {
-  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   type ClusterRequest,
   openCluster,
+  RESPONSE_TIMEOUT_MS,
   type Target,
   targetsOf,
   Unanswered,
@@ -21,8 +21,8 @@ import {
 } from "./cluster.js";
 import { OtherCluster } from "./expected-cluster.js";
 
-/** The answer of one node, or the reason why there is none. */
-export interface NodeAnswer<Status> {
+/** The response of one node, or the reason why there is none. */
+export interface ResponseOfNode<Status> {
   readonly target: Target;
   readonly status?: Status;
   readonly failure?: CommandFailure;
@@ -32,7 +32,7 @@ export interface NodeAnswer<Status> {
 export function askEach<Status>(
   options: ClusterOptions,
   request: string | ClusterRequest,
-): Promise<readonly NodeAnswer<Status>[]> {
+): Promise<readonly ResponseOfNode<Status>[]> {
   return eachNode(options, 0, (node) => askJson<Status>(node, request));
 }
 
@@ -44,7 +44,7 @@ export async function eachNode<Status>(
   options: ClusterOptions,
   waitMs: number,
   ask: (node: Cluster) => Promise<Status>,
-): Promise<readonly NodeAnswer<Status>[]> {
+): Promise<readonly ResponseOfNode<Status>[]> {
   return askTargets(await targetsOf(options), waitMs, ask);
 }
 
@@ -53,9 +53,9 @@ export async function askTargets<Status>(
   targets: readonly Target[],
   waitMs: number,
   ask: (node: Cluster) => Promise<Status>,
-): Promise<readonly NodeAnswer<Status>[]> {
-  const timeoutMs = waitMs + ANSWER_TIMEOUT_MS;
-  const pending = targets.map(async (target): Promise<NodeAnswer<Status>> => {
+): Promise<readonly ResponseOfNode<Status>[]> {
+  const timeoutMs = waitMs + RESPONSE_TIMEOUT_MS;
+  const pending = targets.map(async (target): Promise<ResponseOfNode<Status>> => {
     try {
       return { target, status: await ask(new Cluster([target.url], timeoutMs, target.expected)) };
     } catch (error) {
@@ -63,10 +63,10 @@ export async function askTargets<Status>(
       return { target, failure: error };
     }
   });
-  const answers = await Promise.all(pending);
-  const failures = answers.flatMap(({ failure }) => failure ?? []);
+  const responses = await Promise.all(pending);
+  const failures = responses.flatMap(({ failure }) => failure ?? []);
   const [first] = failures;
-  if (first === undefined || failures.length < answers.length) return answers.map(withoutAdvice);
+  if (first === undefined || failures.length < responses.length) return responses.map(withoutAdvice);
   const otherCluster = failures.find((failure) => failure instanceof OtherCluster);
   if (otherCluster !== undefined) throw otherCluster;
   const silent = failures.flatMap((failure) => (failure instanceof Unanswered ? failure : []));
@@ -80,9 +80,9 @@ export async function askTargets<Status>(
 }
 
 /** Other nodes have answered, so the advice to start the cluster is left out. */
-function withoutAdvice<Status>(answer: NodeAnswer<Status>): NodeAnswer<Status> {
-  const { target, failure } = answer;
-  if (!(failure instanceof Unanswered)) return answer;
+function withoutAdvice<Status>(response: ResponseOfNode<Status>): ResponseOfNode<Status> {
+  const { target, failure } = response;
+  if (!(failure instanceof Unanswered)) return response;
   const sentence = `does not answer: ${failure.tried.join(", ")}`;
   return { target, failure: new CommandFailure(failure.exitCode, sentence, failure.data) };
 }
@@ -101,23 +101,23 @@ async function memberTargets(options: ClusterOptions): Promise<readonly Target[]
 }
 
 /** What `--json` prints for a node. */
-export function reportOf<Status>({ target, status, failure }: NodeAnswer<Status>): unknown {
+export function reportOf<Status>({ target, status, failure }: ResponseOfNode<Status>): unknown {
   return status ?? { node: target.node, failure: failure?.message };
 }
 
 /** The nodes that have not answered. */
-export function silentOf(answers: readonly NodeAnswer<unknown>[]): readonly string[] {
-  return answers.flatMap(({ target, failure }) => (failure === undefined ? [] : target.node));
+export function silentOf(responses: readonly ResponseOfNode<unknown>[]): readonly string[] {
+  return responses.flatMap(({ target, failure }) => (failure === undefined ? [] : target.node));
 }
 
-export function sayFailures(answers: readonly NodeAnswer<unknown>[]): void {
-  for (const { target, failure } of answers)
+export function sayFailures(responses: readonly ResponseOfNode<unknown>[]): void {
+  for (const { target, failure } of responses)
     if (failure !== undefined) say(`${target.node}: ${visible(failure.message)}`);
 }
 
 /**
  * The exit code is 0 only if all nodes have answered: a script may look for something that only the silent node knows.
  */
-export function exitCodeOfAll(answers: readonly NodeAnswer<unknown>[]): ExitCode {
-  return silentOf(answers).length === 0 ? EXIT.ok : EXIT.failure;
+export function exitCodeOfAll(responses: readonly ResponseOfNode<unknown>[]): ExitCode {
+  return silentOf(responses).length === 0 ? EXIT.ok : EXIT.failure;
 }

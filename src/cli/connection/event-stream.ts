@@ -3,7 +3,7 @@
  */
 
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
-import type { ProblemAnswer } from "../../api/answers.js";
+import type { ProblemResponse } from "../../api/responses.js";
 import { isGatewayError } from "../../client/retry.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
@@ -17,7 +17,7 @@ import { tokenHeaders } from "./token.js";
 export interface Loss {
   readonly reason: string;
   /** A server answered, but not with a stream of events. */
-  readonly isAnswer: boolean;
+  readonly isResponse: boolean;
 }
 
 interface EventFollowerHost {
@@ -65,12 +65,12 @@ export class EventFollower {
     const { url, expected } = this.target;
     const headers = { ...tokenHeaders(url), ...expected?.headersFor(url) };
     const sent = request(`${url}/v1/events`, { agent: nodeAgent(url), timeout: SILENCE_MS_MAX, headers });
-    sent.on("timeout", () => lose({ reason: "silent", isAnswer: false }));
-    sent.on("error", (error: NodeJS.ErrnoException) => lose({ reason: reasonOf(error), isAnswer: false }));
+    sent.on("timeout", () => lose({ reason: "silent", isResponse: false }));
+    sent.on("error", (error: NodeJS.ErrnoException) => lose({ reason: reasonOf(error), isResponse: false }));
     sent.on("response", (response) => {
       if (isStream(response)) this.read(response, lose);
       else if (response.statusCode === EXPECTATION_FAILED && expected !== undefined) {
-        const onOther = (error: Error) => lose({ reason: otherClusterReason(error), isAnswer: true });
+        const onOther = (error: Error) => lose({ reason: otherClusterReason(error), isResponse: true });
         expected.confirm(url).then(startAgain, onOther);
       } else readRefusal(response, lose);
     });
@@ -89,14 +89,14 @@ export class EventFollower {
     this.host.onOpen();
     const parser = new EventParser((name, data) => {
       const event = parsed(data);
-      if (event === undefined) lose({ reason: "its events are not JSON", isAnswer: true });
+      if (event === undefined) lose({ reason: "its events are not JSON", isResponse: true });
       else if (!this.isStopped) this.host.onEvent(name, event);
     });
     response.setEncoding("utf8").on("data", (text: string) => {
       parser.push(text);
-      if (parser.pending > EVENT_CHARACTERS_MAX) lose({ reason: "its event has no end", isAnswer: true });
+      if (parser.pending > EVENT_CHARACTERS_MAX) lose({ reason: "its event has no end", isResponse: true });
     });
-    const onEnd = () => lose({ reason: "hung up", isAnswer: false });
+    const onEnd = () => lose({ reason: "hung up", isResponse: false });
     response.on("error", onEnd).on("close", onEnd);
   }
 
@@ -122,10 +122,10 @@ function readRefusal(response: IncomingMessage, lose: (loss: Loss) => void): voi
     if (body.length < REFUSAL_CHARACTERS_MAX) body += text;
   });
   response.on("close", () => {
-    const { code, detail } = (parsed(body) ?? {}) as Partial<ProblemAnswer>;
+    const { code, detail } = (parsed(body) ?? {}) as Partial<ProblemResponse>;
     const { statusCode: status = 0 } = response;
     const reason = code === undefined ? `status ${status} and no events` : `${code}: ${detail}`;
-    lose({ reason, isAnswer: !isGatewayError({ status, body: Buffer.from(body) }) });
+    lose({ reason, isResponse: !isGatewayError({ status, body: Buffer.from(body) }) });
   });
 }
 

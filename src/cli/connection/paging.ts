@@ -1,5 +1,5 @@
 /**
- * Work that needs several requests: following the pages of an answer, and keeping each request within a node's limit.
+ * Work that needs several requests: following the pages of a response, and keeping each request within a node's limit.
  */
 
 import { type Cluster, type ClusterRequest, type ClusterResponse, limitFromRefusal } from "./cluster.js";
@@ -33,9 +33,9 @@ export class SizedRequests {
     wanted: number = ITEMS_MAX,
   ): Promise<ClusterResponse> {
     const items = Math.min(wanted, this.itemsMax);
-    const answer = await this.cluster.ask(request(items));
-    const nodeLimit = limitFromRefusal(answer, limitName);
-    if (nodeLimit === undefined || nodeLimit >= items) return answer;
+    const response = await this.cluster.ask(request(items));
+    const nodeLimit = limitFromRefusal(response, limitName);
+    if (nodeLimit === undefined || nodeLimit >= items) return response;
     this.itemsMax = Math.min(this.itemsMax, nodeLimit);
     return this.ask(request, limitName, wanted);
   }

@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { KeyPageAnswer } from "../../api/answers.js";
+import type { KeyPageResponse } from "../../api/responses.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, type ClusterRequest, successOf } from "./cluster.js";
@@ -20,12 +20,12 @@ export class PatientRequests {
     this.sized = new SizedRequests(cluster);
   }
 
-  /** Like `SizedRequests.ask`, but returns the JSON of the answer. */
+  /** Like `SizedRequests.ask`, but returns the JSON of the response. */
   async ask<Body>(request: (items: number) => ClusterRequest, limitName: string): Promise<Body> {
     for (let attempt = 1; ; attempt++) {
       try {
-        const answer = await this.sized.ask(request, limitName);
-        return successOf<Body>(answer);
+        const response = await this.sized.ask(request, limitName);
+        return successOf<Body>(response);
       } catch (error) {
         const isTransient =
           error instanceof CommandFailure &&
@@ -36,7 +36,12 @@ export class PatientRequests {
     }
   }
 
-  keys(bucket: string, after: string | undefined, level: string | undefined, prefix?: string): Promise<KeyPageAnswer> {
+  keys(
+    bucket: string,
+    after: string | undefined,
+    level: string | undefined,
+    prefix?: string,
+  ): Promise<KeyPageResponse> {
     const path = `/v1/buckets/${bucket}/keys`;
     return this.ask(
       (items) => ({ method: "GET", path, query: { limit: String(items), after, prefix, r: level } }),

@@ -1,5 +1,5 @@
 /**
- * The answer of a node's `/health/ready`, and why a node is not ready.
+ * The response of a node's `/health/ready`, and why a node is not ready.
  */
 import { type Cluster, jsonOf } from "./cluster.js";
 

@@ -10,7 +10,7 @@ import { failure, usage } from "../exit.js";
 import { commandLine, counted, grouped, say, shellWord } from "../output/terminal.js";
 import { partitionsText, restoredMembers } from "../stores/backup-fit.js";
 
-/** The most groups of owners that a message lists. */
+/** The most groups of replicas that a message lists. */
 const GROUPS_NAMED_MAX = 10;
 
 /** The backups up to `at`, of which there is at least one. */
@@ -75,8 +75,8 @@ export function checkCoverage(coverage: Coverage, placement: number, onLoss: (se
   const absent = new Set<string>();
   const thin: number[] = [];
   for (let partition = 0; partition < coverage.partitions; partition++) {
-    const { owners, whole } = coverage.of(placement, partition);
-    const lacking = owners.filter((node) => !whole.some(({ part }) => part.node === node)).sort();
+    const { replicas, whole } = coverage.of(placement, partition);
+    const lacking = replicas.filter((node) => !whole.some(({ part }) => part.node === node)).sort();
     if (whole.length === 0) {
       const reasons = lacking.map((node) => reasonFor(coverage, node)).join("; ");
       if (!uncovered.has(reasons)) uncovered.set(reasons, []);

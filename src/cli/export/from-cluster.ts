@@ -6,9 +6,15 @@
  * deleted before that is missing.
  */
 
-import type { BatchAnswer, CellPageAnswer, ItemAnswer, KeyPageAnswer, ValueAnswer } from "../../api/answers.js";
 import type { BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import type {
+  BatchResponse,
+  CellPageResponse,
+  ItemResponse,
+  KeyPageResponse,
+  ValueResponse,
+} from "../../api/responses.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -63,10 +69,12 @@ export async function clusterSource(
 }
 
 async function sayBucket(cluster: Cluster, bucket: string, records: number, options: ClusterOptions): Promise<void> {
-  const answer = await cluster.ask({ method: "GET", path: "/v1/buckets" });
-  if (![200, 404, 405].includes(answer.status)) throw problemFailure(answer);
-  const { buckets, defaults = {} }: Partial<BucketsReport> = answer.status === 200 ? (jsonOf(answer) as object) : {};
-  if (buckets === undefined) return sayUnknownSettings(bucket, `${answer.url} runs a version that does not list them`);
+  const response = await cluster.ask({ method: "GET", path: "/v1/buckets" });
+  if (![200, 404, 405].includes(response.status)) throw problemFailure(response);
+  const { buckets, defaults = {} }: Partial<BucketsReport> =
+    response.status === 200 ? (jsonOf(response) as object) : {};
+  if (buckets === undefined)
+    return sayUnknownSettings(bucket, `${response.url} runs a version that does not list them`);
   const settings = buckets.find((each) => each.bucket === bucket)?.settings;
   // An empty bucket that the cluster does not know is probably misspelt.
   if (settings !== undefined || records > 0)
@@ -146,7 +154,7 @@ export class BucketReader {
     this.type = this.hasCells ? (cells ?? "") : type;
   }
 
-  keys(after: string | undefined, prefix?: string): Promise<KeyPageAnswer> {
+  keys(after: string | undefined, prefix?: string): Promise<KeyPageResponse> {
     return this.requests.keys(this.bucket, after, this.level, prefix);
   }
 
@@ -177,7 +185,7 @@ export class BucketReader {
     const path = partitionPath(this.bucket, key);
     const request = (items: number) =>
       ({ method: "GET", path, query: { limit: String(items), from, r: this.level } }) as const;
-    return this.requests.ask<CellPageAnswer>(request, "rangeItemsMax");
+    return this.requests.ask<CellPageResponse>(request, "rangeItemsMax");
   }
 
   async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
@@ -192,16 +200,17 @@ export class BucketReader {
     while (left.length > 0) {
       const request = (items: number) =>
         repeatablePost("/v1/batch", { reads: left.slice(0, items), r: this.level, merge: "never", details: true });
-      const { results } = await this.requests.ask<BatchAnswer>(request, "batchItemsMax");
+      const { results } = await this.requests.ask<BatchResponse>(request, "batchItemsMax");
       const again: Address[] = [];
       for (const [index, result] of results.entries()) {
         const address = left[index] as Address;
-        // Values that did not fit into the answer, and keys whose owners were too slow, are read with the next ones.
+        // Values that did not fit into the response, and keys whose replicas were too slow, are read with the next
+        // ones.
         if (result.status === 413 || result.status >= 500) again.push(address);
         else yield { address, writes: [...writesOf(address, result, this.type)], context: result.context };
       }
       if (again.length === results.length) {
-        const { code, detail } = results[0] as ItemAnswer;
+        const { code, detail } = results[0] as ItemResponse;
         throw new CommandFailure(EXIT.levelNotMet, `${code}: ${detail}`);
       }
       left = [...again, ...left.slice(results.length)];
@@ -209,10 +218,10 @@ export class BucketReader {
   }
 }
 
-function* writesOf({ key = "", key64, sort }: Address, result: ItemAnswer, type: string): Generator<Write> {
+function* writesOf({ key = "", key64, sort }: Address, result: ItemResponse, type: string): Generator<Write> {
   if (result.status === 404) return;
   if (result.status >= 400) throw failure(`${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
-  const values = result.status === 300 ? (result.siblings ?? []) : [result as ValueAnswer];
+  const values = result.status === 300 ? (result.siblings ?? []) : [result as ValueResponse];
   for (const { value, contentType, expiresAt } of values) {
     const put = { value: Buffer.from(value, "base64"), contentType, expiresAt };
     yield { key, key64, sort, content: exportedContent(type, put, result.op) };

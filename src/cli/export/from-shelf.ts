@@ -20,15 +20,15 @@ import { writesOfCell } from "./stored-cells.js";
 const PAGE_CELLS = 100;
 
 export async function shelfSource(bucket: string, options: ClusterOptions): Promise<ExportSource> {
-  const answers = await eachNode(options, 0, async (node) => ({
+  const responses = await eachNode(options, 0, async (node) => ({
     node,
     ...(await askJson<ClusterStatus>(node, "/v1/cluster")),
   }));
-  if (silentOf(answers).length > 0) {
-    sayFailures(answers);
+  if (silentOf(responses).length > 0) {
+    sayFailures(responses);
     throw failure("each node has its own shelf: start all nodes, or read a single one with --node");
   }
-  const reached = answers.flatMap(({ status }) => status ?? []);
+  const reached = responses.flatMap(({ status }) => status ?? []);
   const types = new Set<string>();
   let unreadable = 0;
 

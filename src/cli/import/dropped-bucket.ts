@@ -21,6 +21,6 @@ export function droppedFailure(bucket: string): CommandFailure {
  */
 export async function refuseIfDropped(cluster: Cluster, status: ClusterStatus, bucket: string): Promise<void> {
   if (status.storedBuckets === undefined || status.buckets.some((each) => each.bucket === bucket)) return;
-  const answer = await cluster.ask({ method: "GET", path: keyPath(bucket, "any"), query: { r: "ONE" } });
-  if (answer.status === GONE) throw droppedFailure(bucket);
+  const response = await cluster.ask({ method: "GET", path: keyPath(bucket, "any"), query: { r: "ONE" } });
+  if (response.status === GONE) throw droppedFailure(bucket);
 }

@@ -2,7 +2,7 @@
  * `murmur import`: stores the records of a file in a bucket, in batches. When it
  * ends early, it leaves a checkpoint from which `--resume` continues.
  *
- * A write without an answer is sent again, and so are some records after a crash. That does no
+ * A write without a response is sent again, and so are some records after a crash. That does no
  * harm except where a repeated write counts twice, as in a counter or among siblings. There each write
  * has an idempotency key, made of the import's name and the line of the record, and the name
  * is saved in the checkpoint before the first write.
@@ -59,7 +59,7 @@ interface ImportPlan extends BatchPlan {
   readonly window: number | undefined;
 }
 
-/** How many records may be sent after the first one without an answer. */
+/** How many records may be sent after the first one without a response. */
 const AHEAD_MAX = 16_384;
 const FAILURES_SHOWN_MAX = 20;
 /** If the first so many records all fail, the reason is not in the records, and the import ends. */

@@ -3,7 +3,7 @@
  * before release 0.5.0 refuse. An import that has begun would then store only a part of its file, so it asks first.
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { ANSWER_TIMEOUT_MS, askJson, Cluster } from "../connection/cluster.js";
+import { askJson, Cluster, RESPONSE_TIMEOUT_MS } from "../connection/cluster.js";
 import { type CommandFailure, failure } from "../exit.js";
 import type { OpBody, Put } from "../export/exported.js";
 import type { ImportRecord } from "./records.js";
@@ -58,7 +58,7 @@ async function* withoutExportedValues(records: Records, refusal: CommandFailure)
  */
 async function oldNodesOf({ urls, expected }: Cluster): Promise<string[]> {
   const asked = urls.map((url) =>
-    askJson<ClusterStatus>(new Cluster([url], ANSWER_TIMEOUT_MS, expected), "/v1/cluster"),
+    askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS, expected), "/v1/cluster"),
   );
   const reports = (await Promise.allSettled(asked)).flatMap((each) => (each.status === "fulfilled" ? each.value : []));
   return reports.filter(({ version }) => /^0\.[0-4]\./.test(version)).map(({ self }) => self);

@@ -1,7 +1,7 @@
 /**
  * `murmur find`: prints the keys whose values match a query of an index, with their values.
  */
-import type { FoundAnswer } from "../../api/answers.js";
+import type { FoundResponse } from "../../api/responses.js";
 import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../../util/field-words.js";
 import { checkBucket } from "../arguments.js";
 import type { ExitCode } from "../exit.js";
@@ -30,7 +30,7 @@ export async function find(
   const typed = { equal, from, to, prefix };
   const path = `/v1/buckets/${bucket}/indexes/${index}?${new URLSearchParams(parametersOfTyped(typed))}`;
   const reverse = options.reverse ? "true" : undefined;
-  return printPages<FoundAnswer>(await openForKeys(options), {
+  return printPages<FoundResponse>(await openForKeys(options), {
     items: "items",
     limitName: "listKeysMax",
     limit: options.limit,
@@ -42,7 +42,7 @@ export async function find(
   });
 }
 
-function lineOf({ key, key64, sort, value = "", siblings }: FoundAnswer): string {
+function lineOf({ key, key64, sort, value = "", siblings }: FoundResponse): string {
   const address = [key === undefined ? `base64url:${key64}` : keyLine(key), ...(sort ? [sortLine(sort)] : [])];
   const content = siblings === undefined ? contentLine(Buffer.from(value, "base64")) : `(${siblings.length} siblings)`;
   return [...address, content].join("\t");

@@ -1,6 +1,6 @@
 /**
  * `murmur add`, `murmur set` and `murmur map`: one update of a counter, a set or a
- * map. It is sent only once, because an increment without an answer may have been applied.
+ * map. It is sent only once, because an increment without a response may have been applied.
  *
  * `add` prints the new value. Sets and maps may be large: only their size is printed, and
  * `--json` prints all of them. With `--return minimal` they are not fetched at all.
@@ -20,7 +20,7 @@ interface EditOptions extends WriteOptions {
   readonly return?: "minimal" | "representation";
 }
 
-/** The answer to an update. It has no value with `--return minimal`. */
+/** The response to an update. It has no value with `--return minimal`. */
 interface Updated {
   readonly value: unknown;
   readonly context: string;
@@ -101,7 +101,7 @@ async function update(
 ): Promise<Updated & { readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const isMinimal = options.return === "minimal";
-  const answer = await askAboutKey(cluster, bucket, key, options, {
+  const response = await askAboutKey(cluster, bucket, key, options, {
     method: "POST",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, sort: options.sort },
@@ -112,15 +112,15 @@ async function update(
     },
     body: Buffer.from(json),
   });
-  if (options.trace) traceHeader(`change ${name}`, answer);
-  if (answer.status === 400) await expectType(type, cluster, bucket);
-  if (answer.status !== 200 && !(isMinimal && answer.status === 204)) throw problemFailure(answer);
+  if (options.trace) traceHeader(`change ${name}`, response);
+  if (response.status === 400) await expectType(type, cluster, bucket);
+  if (response.status !== 200 && !(isMinimal && response.status === 204)) throw problemFailure(response);
   const { value, context } = isMinimal
-    ? { value: undefined, context: answer.header("murmur-context") }
-    : (jsonOf(answer) as Updated);
-  // The value is taken from the text of the answer, where the numbers of a map have all their digits.
-  const exact = () => (isMinimal ? "" : `"value":${inJsonLine(jsonAt(answer.body.toString(), ["value"]))},`);
-  if (options.json) print(`{"ok":true,${exact()}${jsonLine({ ...factsOf(answer), context }).slice(1)}`);
+    ? { value: undefined, context: response.header("murmur-context") }
+    : (jsonOf(response) as Updated);
+  // The value is taken from the text of the response, where the numbers of a map have all their digits.
+  const exact = () => (isMinimal ? "" : `"value":${inJsonLine(jsonAt(response.body.toString(), ["value"]))},`);
+  if (options.json) print(`{"ok":true,${exact()}${jsonLine({ ...factsOf(response), context }).slice(1)}`);
   else if (options.context !== undefined) say(`context: ${context}`);
   return { value, context, name };
 }

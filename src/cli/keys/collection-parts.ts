@@ -24,9 +24,9 @@ export async function has(
     items.map((item) => ["has", item]),
     options,
   );
-  const answers = JSON.parse(json as string) as boolean[];
-  if (!options.json) for (const answer of answers) print(String(answer));
-  return answers.includes(false) ? EXIT.notFound : EXIT.ok;
+  const responses = JSON.parse(json as string) as boolean[];
+  if (!options.json) for (const response of responses) print(String(response));
+  return responses.includes(false) ? EXIT.notFound : EXIT.ok;
 }
 
 export async function size(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
@@ -46,7 +46,10 @@ export async function field(bucket: string, key: string, fieldName: string, opti
   return EXIT.ok;
 }
 
-/** Asks for a part, and prints the answer if `--json` is given. `json` is its value, in which numbers have all their digits. */
+/**
+ * Asks for a part, and prints the response if `--json` is given. `json` is its value, in which numbers have all their
+ * digits.
+ */
 async function readPart(
   bucket: string,
   key: string,
@@ -55,14 +58,14 @@ async function readPart(
 ): Promise<{ readonly json: string | undefined; readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const question = parameters.map(([parameter, value]) => `${parameter}=${encodeURIComponent(value)}`).join("&");
-  const answer = await askAboutKey(cluster, bucket, key, options, {
+  const response = await askAboutKey(cluster, bucket, key, options, {
     method: "GET",
     path: `${keyPath(bucket, key)}?${question}`,
     query: { r: options.consistency, timeout: options.timeout, sort: options.sort },
   });
-  const { found, value } = successOf<{ found: boolean; value?: unknown }>(answer);
-  const json = value === undefined ? undefined : inJsonLine(jsonAt(answer.body.toString(), ["value"]));
-  const rest = jsonLine(factsOf(answer)).slice(1);
+  const { found, value } = successOf<{ found: boolean; value?: unknown }>(response);
+  const json = value === undefined ? undefined : inJsonLine(jsonAt(response.body.toString(), ["value"]));
+  const rest = jsonLine(factsOf(response)).slice(1);
   if (options.json) print(`{"found":${found},${json === undefined ? "" : `"value":${json},`}${rest}`);
   return { json, name };
 }

@@ -2,7 +2,7 @@
  * `murmur delete`: one key or cell, many keys, or all cells of a key.
  */
 
-import type { DeletedAnswer } from "../../api/answers.js";
+import type { DeletedResponse } from "../../api/responses.js";
 import { keyPath, partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type Cluster, problemFailure } from "../connection/cluster.js";
@@ -41,14 +41,14 @@ export function remove(bucket: string, words: readonly string[], options: Delete
 
 async function removeOne(bucket: string, key: string, options: WriteOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
-  const answer = await askAboutKey(cluster, bucket, key, options, {
+  const response = await askAboutKey(cluster, bucket, key, options, {
     method: "DELETE",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, fence: options.fence, sort: options.sort },
     headers: { ...changeHeaders(options), ...conditionHeaders(options) },
   });
   return reportWrite(
-    answer,
+    response,
     `delete ${name}`,
     `${name}: deleted${options.context === undefined ? "" : " what the context covers"}`,
     options,
@@ -95,8 +95,8 @@ async function removeMany(bucket: string, words: readonly string[], options: Del
 
 async function removeKey(cluster: Cluster, bucket: string, key: string, options: KeyOptions): Promise<void> {
   const { consistency: w, timeout } = options;
-  const answer = await cluster.ask({ method: "DELETE", path: keyPath(bucket, key), query: { w, timeout } });
-  if (answer.status >= 300) throw problemFailure(answer);
+  const response = await cluster.ask({ method: "DELETE", path: keyPath(bucket, key), query: { w, timeout } });
+  if (response.status >= 300) throw problemFailure(response);
 }
 
 async function removeAllCells(bucket: string, key: string, options: DeleteOptions): Promise<ExitCode> {
@@ -115,7 +115,7 @@ async function removeCells(cluster: Cluster, bucket: string, key: string, option
   const { to, prefix, consistency: w, timeout } = options;
   const request = { method: "DELETE", isRepeatable: true, path: partitionPath(bucket, key) } as const;
   let deleted = 0;
-  const deletePage = (from: string | undefined): Promise<DeletedAnswer & { deleted: number }> =>
+  const deletePage = (from: string | undefined): Promise<DeletedResponse & { deleted: number }> =>
     askJson(cluster, { ...request, query: { from, to, prefix, w, timeout } });
   try {
     for await (const page of pagesFrom(options.from, deletePage)) deleted += page.deleted;

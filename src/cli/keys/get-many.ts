@@ -5,8 +5,8 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import type { BatchAnswer, ItemAnswer } from "../../api/answers.js";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
+import type { BatchResponse, ItemResponse } from "../../api/responses.js";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
@@ -27,7 +27,7 @@ import { print, printJson, say, shown } from "../output/terminal.js";
 import { isTextType, openForKeys, type ReadOptions } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
 
-/** The status of a value that did not fit into the answer of the batch. */
+/** The status of a value that did not fit into the response of the batch. */
 const TOO_LARGE = 413;
 
 /** The node refuses all requests at present. A read of the single key goes to the next node. */
@@ -50,7 +50,7 @@ export async function getMany(bucket: string, words: readonly string[], options:
   for await (const keys of keyBatchesOf(keysOf(words), requests)) {
     const results = await readBatch(requests, bucket, keys, options);
     for (const [index, key] of keys.entries()) {
-      let result = results[index] as ItemAnswer;
+      let result = results[index] as ItemResponse;
       if (result.status === TOO_LARGE || result.code === CLOCK_SKEW)
         result = await readOne(cluster, bucket, key, options);
       printResult(bucket, key, result, options.json === true);
@@ -68,16 +68,16 @@ async function readBatch(
   bucket: string,
   keys: readonly string[],
   options: ReadOptions,
-): Promise<readonly ItemAnswer[]> {
-  const results: ItemAnswer[] = [];
+): Promise<readonly ItemResponse[]> {
+  const results: ItemResponse[] = [];
   while (results.length < keys.length) {
     const left = keys.slice(results.length);
-    const answer = await requests.ask(
+    const response = await requests.ask(
       (items) => batchOf(bucket, left.slice(0, items), options),
       "batchItemsMax",
       left.length,
     );
-    results.push(...resultsOf(answer, Math.min(left.length, requests.itemsMax)));
+    results.push(...resultsOf(response, Math.min(left.length, requests.itemsMax)));
   }
   return results;
 }
@@ -89,32 +89,32 @@ function batchOf(bucket: string, keys: readonly string[], options: ReadOptions):
   return repeatablePost("/v1/batch", { timeoutMs, partial: true, r, hedge, merge, reads });
 }
 
-function resultsOf(answer: ClusterResponse, count: number): readonly ItemAnswer[] {
-  const { results } = successOf<Partial<BatchAnswer>>(answer);
+function resultsOf(response: ClusterResponse, count: number): readonly ItemResponse[] {
+  const { results } = successOf<Partial<BatchResponse>>(response);
   if (results?.length === count) return results;
-  const sentence = `${answer.url} answered ${results?.length ?? "no"} results for ${count} keys`;
+  const sentence = `${response.url} answered ${results?.length ?? "no"} results for ${count} keys`;
   throw failure(sentence);
 }
 
-async function readOne(cluster: Cluster, bucket: string, key: string, options: ReadOptions): Promise<ItemAnswer> {
+async function readOne(cluster: Cluster, bucket: string, key: string, options: ReadOptions): Promise<ItemResponse> {
   const { consistency: r, timeout, hedge, merge } = options;
   const headers = { Accept: ENVELOPE_TYPE };
-  const answer = await cluster.ask({
+  const response = await cluster.ask({
     method: "GET",
     path: keyPath(bucket, key),
     query: { r, timeout, hedge, merge },
     headers,
   });
-  return { ...(jsonOf(answer) as Omit<ItemAnswer, "status">), status: answer.status };
+  return { ...(jsonOf(response) as Omit<ItemResponse, "status">), status: response.status };
 }
 
-function exitOf({ status, code }: ItemAnswer): ExitCode {
+function exitOf({ status, code }: ItemResponse): ExitCode {
   if (status === 200) return EXIT.ok;
   if (status === 300) return EXIT.siblings;
   return status === 404 ? EXIT.notFound : exitCodeOf(code ?? "");
 }
 
-function printResult(bucket: string, key: string, result: ItemAnswer, json: boolean): void {
+function printResult(bucket: string, key: string, result: ItemResponse, json: boolean): void {
   const { status, value, contentType, siblings, context, code, detail } = result;
   const name = `${bucket}/${shown(key)}`;
   const found = status === 200 || status === 300;

@@ -6,8 +6,8 @@
 
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
-import type { EnvelopeAnswer, ProblemAnswer } from "../../api/answers.js";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
+import type { EnvelopeResponse, ProblemResponse } from "../../api/responses.js";
 import { bareVersion } from "../../util/etag.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
@@ -90,8 +90,8 @@ export async function readEnvelope(
   bucket: string,
   key: string,
   options: ReadOptions,
-): Promise<EnvelopeAnswer> {
-  const answer = await askAboutKey(cluster, bucket, key, options, {
+): Promise<EnvelopeResponse> {
+  const response = await askAboutKey(cluster, bucket, key, options, {
     method: "GET",
     path: keyPath(bucket, key),
     query: {
@@ -104,13 +104,13 @@ export async function readEnvelope(
     headers: { Accept: ENVELOPE_TYPE },
   });
   const title = `get ${bucket}/${shown(key)}`;
-  if (answer.status !== 200 && answer.status !== 300 && !isNotFound(answer)) {
-    if (options.trace) traceHeader(title, answer);
-    throw problemFailure(answer);
+  if (response.status !== 200 && response.status !== 300 && !isNotFound(response)) {
+    if (options.trace) traceHeader(title, response);
+    throw problemFailure(response);
   }
-  const envelope = jsonOf(answer) as EnvelopeAnswer;
+  const envelope = jsonOf(response) as EnvelopeResponse;
   if (options.trace) {
-    drawTrace(`${title} at ${envelope.level} through ${answer.url}`, answer.elapsedMs, linesOf(envelope));
+    drawTrace(`${title} at ${envelope.level} through ${response.url}`, response.elapsedMs, linesOf(envelope));
   }
   const { siblings = [] } = envelope;
   return { ...envelope, siblings: siblings.length > 1 ? siblings : [] };
@@ -120,7 +120,7 @@ export async function readEnvelope(
 export function sayHowToResolve(
   bucket: string,
   key: string,
-  { siblings = [], context }: EnvelopeAnswer,
+  { siblings = [], context }: EnvelopeResponse,
   options: CellOptions,
 ): void {
   const { sort, node, config } = options;
@@ -133,8 +133,8 @@ export function sayHowToResolve(
 }
 
 /** A 404 of a node says that the key is not found. Any other server may answer 404 for the path. */
-function isNotFound(answer: ClusterResponse): boolean {
-  return answer.status === 404 && "found" in (jsonOf(answer) as object);
+function isNotFound(response: ClusterResponse): boolean {
+  return response.status === 404 && "found" in (jsonOf(response) as object);
 }
 
 export async function put(
@@ -147,7 +147,7 @@ export async function put(
   const body = await valueBytes(value, options.file);
   const contentType = options.contentType ?? contentTypeOf(body, options.asJson);
   if (value !== undefined && options.contentType === undefined) warnOfBrokenJson(value);
-  const answer = await askAboutKey(cluster, bucket, key, options, {
+  const response = await askAboutKey(cluster, bucket, key, options, {
     method: "PUT",
     path: keyPath(bucket, key),
     query: {
@@ -166,7 +166,7 @@ export async function put(
     body,
   });
   const sentence = `${name}: stored ${counted(body.length, "byte")} of ${contentType}`;
-  return reportWrite(answer, `put ${name}`, sentence, options, () => needsContext(cluster, bucket, options));
+  return reportWrite(response, `put ${name}`, sentence, options, () => needsContext(cluster, bucket, options));
 }
 
 export async function openForKey(bucket: string, key: string, options: CellOptions) {
@@ -188,17 +188,17 @@ export async function openForKeys(options: KeyOptions): Promise<Cluster> {
 
 /** Reports a write. `showsContext` is asked only if the write is done, and the report is for people. */
 export async function reportWrite(
-  answer: ClusterResponse,
+  response: ClusterResponse,
   title: string,
   sentence: string,
   options: WriteOptions,
   showsContext: () => boolean | Promise<boolean>,
 ): Promise<ExitCode> {
-  if (options.trace) traceHeader(title, answer);
-  const context = answer.header("murmur-context");
-  if (answer.status === 412) throw conditionFailure(answer, title, context);
-  if (answer.status >= 300) throw problemFailure(answer);
-  if (options.json) printJson({ ok: true, ...factsOf(answer) });
+  if (options.trace) traceHeader(title, response);
+  const context = response.header("murmur-context");
+  if (response.status === 412) throw conditionFailure(response, title, context);
+  if (response.status >= 300) throw problemFailure(response);
+  if (options.json) printJson({ ok: true, ...factsOf(response) });
   else say((await showsContext()) ? `${sentence}\ncontext: ${context}` : sentence);
   return EXIT.ok;
 }
@@ -217,19 +217,23 @@ export async function needsContext(cluster: Cluster, bucket: string, options: Pu
  * The failure of a conditional write, which has written nothing. It has the context of the present version for the next
  * try.
  */
-function conditionFailure(answer: ClusterResponse, title: string, context: string): CommandFailure {
-  const problem = jsonOf(answer) as Partial<ProblemAnswer>;
+function conditionFailure(response: ClusterResponse, title: string, context: string): CommandFailure {
+  const problem = jsonOf(response) as Partial<ProblemResponse>;
   return new CommandFailure(EXIT.conditionFailed, `${title}: not done: ${problem.detail}\ncontext: ${context}`, {
     ...problem,
     context,
   });
 }
 
-export function traceHeader(title: string, answer: ClusterResponse): void {
-  drawTrace(`${title} through ${answer.url}`, answer.elapsedMs, serverTimingLines(answer.header("server-timing")));
+export function traceHeader(title: string, response: ClusterResponse): void {
+  drawTrace(
+    `${title} through ${response.url}`,
+    response.elapsedMs,
+    serverTimingLines(response.header("server-timing")),
+  );
 }
 
-function linesOf(envelope: EnvelopeAnswer): TraceLine[] {
+function linesOf(envelope: EnvelopeResponse): TraceLine[] {
   const repaired = new Set(envelope.mended);
   return (envelope.replicas ?? []).map(({ node, askedMs = 0, ms, role, state }) => ({
     node,

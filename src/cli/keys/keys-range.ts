@@ -5,7 +5,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { isBucketName } from "../../api/address.js";
-import type { CellAnswer, CellPageAnswer } from "../../api/answers.js";
+import type { CellPageResponse, CellResponse } from "../../api/responses.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";
@@ -97,7 +97,7 @@ export async function range(bucket: string, key: string, options: RangeOptions):
     request: (next, limit) => ask({ to: next, reverse: "true", limit }),
     resumeOption: (next) => `--to ${shellWord(wordFor(next))}`,
   };
-  return printPages<CellAnswer>(cluster, {
+  return printPages<CellResponse>(cluster, {
     items: "cells",
     limitName: "rangeItemsMax",
     limit,
@@ -107,11 +107,11 @@ export async function range(bucket: string, key: string, options: RangeOptions):
   });
 }
 
-type Direction = Pick<Listing<CellAnswer>, "from" | "request" | "resumeOption">;
+type Direction = Pick<Listing<CellResponse>, "from" | "request" | "resumeOption">;
 
 /** A node counts as many cells as it can in the time of one request, and says where to go on. */
 async function countCells(cluster: Cluster, request: (next: string | undefined) => ClusterRequest): Promise<number> {
-  const pages = pagesFrom(undefined, (next) => askJson<CellPageAnswer & { count: number }>(cluster, request(next)));
+  const pages = pagesFrom(undefined, (next) => askJson<CellPageResponse & { count: number }>(cluster, request(next)));
   let sum = 0;
   for await (const { count } of pages) sum += count;
   return sum;
@@ -123,7 +123,7 @@ function resumeOption(next: string): string {
   return last === "" ? `--from ${shellWord(wordFor(next))}` : `--after ${shellWord(wordFor(last))}`;
 }
 
-function lineOf({ sort, value, siblings }: CellAnswer): string {
+function lineOf({ sort, value, siblings }: CellResponse): string {
   if (siblings !== undefined) return `${sortLine(sort)}\t(${siblings.length} siblings)`;
   const bytes = Buffer.from(value ?? "", "base64");
   const isShort = invocation().stdout.isTTY && !isUtf8(bytes);

@@ -64,11 +64,11 @@ export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>)
   return EXIT.ok;
 }
 
-function pageOf<Item>(answer: ClusterResponse, { items: name }: Listing<Item>): Page<Item> {
+function pageOf<Item>(response: ClusterResponse, { items: name }: Listing<Item>): Page<Item> {
   type PageBody = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
-  const { [name]: items, keys64 = [], next } = successOf<PageBody>(answer);
+  const { [name]: items, keys64 = [], next } = successOf<PageBody>(response);
   if (Array.isArray(items) && next !== undefined) return { items, keys64, next };
-  throw failure(`${answer.url} answered without ${name}: is it a murmur node?`);
+  throw failure(`${response.url} answered without ${name}: is it a murmur node?`);
 }
 
 /** Waits while the reader of stdout is slow. */

@@ -29,11 +29,11 @@ const UNKNOWN: Readonly<Record<string, string>> = {
 export async function getReplicas(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const path = `/v1/replicas64/${bucket}/${Buffer.from(key).toString("base64url")}`;
-  const answer = await cluster.ask({ method: "GET", path, query: { sort: options.sort, timeout: options.timeout } });
-  if (answer.status === 404) {
-    throw failure(`${answer.url} cannot show replicas: name a node of release 0.2.0 or later with --node`);
+  const response = await cluster.ask({ method: "GET", path, query: { sort: options.sort, timeout: options.timeout } });
+  if (response.status === 404) {
+    throw failure(`${response.url} cannot show replicas: name a node of release 0.2.0 or later with --node`);
   }
-  const report = successOf<ReplicasReport>(answer);
+  const report = successOf<ReplicasReport>(response);
   const { replicas } = report;
   if (options.json) printJson(report);
   else {

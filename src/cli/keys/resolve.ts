@@ -10,7 +10,7 @@
  * lasted longest, as a merged value does.
  */
 
-import type { EnvelopeAnswer, ValueAnswer } from "../../api/answers.js";
+import type { EnvelopeResponse, ValueResponse } from "../../api/responses.js";
 import { headersByName } from "../../client/connection/messages.js";
 import { type Expiry, sentTtl } from "../../client/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
@@ -59,7 +59,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const chosen = chosenValue(siblings, options);
   if (chosen === undefined) return undecided(bucket, key, envelope, options);
   const { ttl, headers: ofTtl } = sentTtl(await expiryFor(cluster, bucket, chosen));
-  const answer = await askAboutKey(cluster, bucket, key, options, {
+  const response = await askAboutKey(cluster, bucket, key, options, {
     method: "PUT",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, sort: options.sort, ttl },
@@ -73,7 +73,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const isOlder = (options.context ?? envelope.context) !== envelope.context;
   const replaced = isOlder ? "only what that context covers" : `${siblings.length} siblings`;
   const sentence = `${name}: ${chosen.what} replaces ${replaced}; values written in the meantime are kept`;
-  return reportWrite(answer, `resolve ${name}`, sentence, options, () => true);
+  return reportWrite(response, `resolve ${name}`, sentence, options, () => true);
 }
 
 /** Nodes before release 0.5.0 refuse `none`, so it is left out where the bucket is known to have no ttl. */
@@ -92,7 +92,7 @@ function checkOptions({ pick, value, contentType }: ResolveOptions): void {
 }
 
 /** Prints what was read, and the commands that resolve it, when nothing was written. */
-function undecided(bucket: string, key: string, envelope: EnvelopeAnswer, options: ResolveOptions): ExitCode {
+function undecided(bucket: string, key: string, envelope: EnvelopeResponse, options: ResolveOptions): ExitCode {
   if (options.json) printJson(envelope);
   sayHowToResolve(bucket, key, envelope, options);
   return EXIT.siblings;
@@ -103,7 +103,7 @@ function nothingToResolve(
   bucket: string,
   key: string,
   name: string,
-  read: EnvelopeAnswer,
+  read: EnvelopeResponse,
   options: ResolveOptions,
 ): ExitCode {
   const { json, pick, value, sort, node, config, contentType } = options;
@@ -127,7 +127,7 @@ interface ChosenValue {
 
 /** The value of `--value` or `--pick`; undefined without these options. */
 function chosenValue(
-  siblings: readonly ValueAnswer[],
+  siblings: readonly ValueResponse[],
   { pick, value, contentType, asJson }: ResolveOptions,
 ): ChosenValue | undefined {
   if (value !== undefined) {

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 import { MurmurError } from "../../client/errors.js";
 import { isQuorum } from "../../client/sessions/levels.js";
 import { needsQuorum, SESSION_TTL_MS, SeenKeys } from "../../client/sessions/seen-keys.js";
-import { ALL_OWNERS_TEXT } from "../../core/crdt/seen.js";
+import { ALL_REPLICAS_TEXT } from "../../core/crdt/seen.js";
 import type { Cluster, ClusterRequest, ClusterResponse } from "../connection/cluster.js";
 import { failure, usage } from "../exit.js";
 import { say, shown } from "../output/terminal.js";
@@ -24,30 +24,32 @@ export async function askAboutKey(
   const keys = readSession(sessionFile);
   const call = keys.begin({ bucket, key, sort });
   const seen = needsQuorum(call) ? await seenByQuorum(cluster, request) : call.seen;
-  const answer = await cluster.ask({ ...request, query: { ...request.query, seen } });
-  const { reset } = factsOf(answer);
+  const response = await cluster.ask({ ...request, query: { ...request.query, seen } });
+  const { reset } = factsOf(response);
   // A failed request leaves the session as it is. A key that is not found has the status 404.
-  if (answer.status > 300 && answer.header("murmur-seen") === "" && !reset) return answer;
+  if (response.status > 300 && response.header("murmur-seen") === "" && !reset) return response;
   const isOnQuorum =
     request.method === "GET" ? isQuorum(request.query?.r) : isQuorum(request.query?.w) && call.isOnQuorum;
   // If a proxy has removed the header, the next read must ask all replicas.
-  call.onAnswered(answer.header("murmur-seen", ALL_OWNERS_TEXT), isOnQuorum);
+  call.onAnswered(response.header("murmur-seen", ALL_REPLICAS_TEXT), isOnQuorum);
   saveSession(sessionFile, keys.token());
   if (reset) say(`${bucket}/${shown(key)}: reset: no replica has what this session had seen of it any more`);
-  return answer;
+  return response;
 }
 
-/** What a quorum has of the request's key. If that read fails, the request needs all owners, and reports the failure. */
+/**
+ * What a quorum has of the request's key. If that read fails, the request needs all replicas, and reports the failure.
+ */
 async function seenByQuorum(cluster: Cluster, { path, query }: ClusterRequest): Promise<string> {
-  const answer = await cluster.ask({
+  const response = await cluster.ask({
     method: "GET",
     path: path.replace(/\?.*/, ""),
     query: { seen: "", r: "QUORUM", sort: query?.sort, timeout: query?.timeout },
   });
-  return answer.header("murmur-seen", ALL_OWNERS_TEXT);
+  return response.header("murmur-seen", ALL_REPLICAS_TEXT);
 }
 
-/** What `--json` prints about an answer, beside its value. */
+/** What `--json` prints about a response, beside its value. */
 export function factsOf({ header, url }: ClusterResponse): { context: string; node: string; reset?: true } {
   return { context: header("murmur-context"), node: url, ...(header("murmur-reset") !== "" && { reset: true }) };
 }

@@ -7,12 +7,12 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import type { ValueAnswer } from "../../api/answers.js";
+import type { ValueResponse } from "../../api/responses.js";
 import { bytesLine, valueLine } from "../output/one-line.js";
 import { paint, print, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
 
-export function printSiblings(siblings: readonly ValueAnswer[]): void {
+export function printSiblings(siblings: readonly ValueResponse[]): void {
   const rows = siblings.map(({ contentType, value }, index) => {
     const bytes = Buffer.from(value, "base64");
     return [String(index + 1), contentType, String(bytes.length), contentLine(bytes)];

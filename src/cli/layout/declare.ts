@@ -52,11 +52,11 @@ function addRingCommands(program: Command, onExit: OnExit): void {
     "murmur ring --partition 17",
   ]).option("--partition <number>", "show the replicas of this partition only");
   withClusterOptions(ring).action(async (options) => onExit(await (await import("./ring.js")).ring(options)));
-  const owners = declare(program, "owners", "show which nodes store a key", ["murmur owners users ada"])
+  const replicas = declare(program, "owners", "show which nodes store a key", ["murmur owners users ada"])
     .argument("<bucket>")
     .addArgument(KEY());
-  withClusterOptions(owners).action(async (bucket, key, options) =>
-    onExit(await (await import("./ring.js")).owners(bucket, key, options)),
+  withClusterOptions(replicas).action(async (bucket, key, options) =>
+    onExit(await (await import("./ring.js")).replicas(bucket, key, options)),
   );
 }
 

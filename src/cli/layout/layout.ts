@@ -203,8 +203,8 @@ async function settled(ask: AskClusterLog, first: LayoutReport, timeoutMs: numbe
       }
       await sleep(EVERY_MS);
       try {
-        const answer = await ask<LayoutReport>("GET", "/v1/layout");
-        if (answer.step >= report.step) report = answer;
+        const response = await ask<LayoutReport>("GET", "/v1/layout");
+        if (response.step >= report.step) report = response;
         trouble = undefined;
       } catch (error) {
         const isTransient = error instanceof Unanswered || (error as CommandFailure).exitCode === EXIT.levelNotMet;

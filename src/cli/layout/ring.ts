@@ -20,8 +20,8 @@ export async function ring(options: ClusterOptions & { readonly partition?: stri
     return EXIT.ok;
   }
   print(`${counted(ring.partitions, "partition")}, ${layoutText(ring.layout)}`);
-  for (const { replication, owners } of ring.placements) {
-    const loads = loadsOf(owners);
+  for (const { replication, owners: replicas } of ring.placements) {
+    const loads = loadsOf(replicas);
     const most = Math.max(...loads.map(({ owned }) => owned));
     const mean = loads.reduce((sum, { owned }) => sum + owned, 0) / loads.length;
     print(
@@ -40,10 +40,10 @@ export async function ring(options: ClusterOptions & { readonly partition?: stri
   return EXIT.ok;
 }
 
-/** How many partitions each node owns, and of how many it is the first owner. */
-function loadsOf(owners: readonly (readonly string[])[]): { node: string; owned: number; first: number }[] {
+/** How many partitions each node owns, and of how many it is the first replica. */
+function loadsOf(replicas: readonly (readonly string[])[]): { node: string; owned: number; first: number }[] {
   const loads = new Map<string, { node: string; owned: number; first: number }>();
-  for (const nodes of owners) {
+  for (const nodes of replicas) {
     for (const [index, node] of nodes.entries()) {
       const load = loads.get(node) ?? { node, owned: 0, first: 0 };
       load.owned++;
@@ -59,22 +59,22 @@ function onePartition(ring: RingStatus, option: string, json: boolean): ExitCode
   if (partition < 0 || partition >= ring.partitions) {
     throw usage(`--partition: expected a number from 0 to ${ring.partitions - 1}, found ${JSON.stringify(option)}`);
   }
-  const placements = ring.placements.map(({ replication, owners }) => ({
+  const placements = ring.placements.map(({ replication, owners: replicas }) => ({
     replication,
-    owners: owners[partition] ?? [],
+    owners: replicas[partition] ?? [],
   }));
   if (json) printJson({ partition, placements });
   else {
-    const rows = placements.map(({ replication, owners }) => [
+    const rows = placements.map(({ replication, owners: replicas }) => [
       `replication ${replicaCountsText(replication)}:`,
-      owners.join(", "),
+      replicas.join(", "),
     ]);
     print(`partition ${partition}, replicas in the order of preference\n${table(rows)}`);
   }
   return EXIT.ok;
 }
 
-export async function owners(bucket: string, key: string, options: ClusterOptions): Promise<ExitCode> {
+export async function replicas(bucket: string, key: string, options: ClusterOptions): Promise<ExitCode> {
   checkBucket(bucket);
   checkKey(key);
   const found = await askJson<OwnersStatus>(await openCluster(options), ownersPath(bucket, key));

@@ -76,8 +76,8 @@ export async function raceHedging({ send, urls, bucket }: Target, reads: number)
     // The first of two reads may teach the node which replica is slow, so neither side is always the first.
     for (const [times, hedge] of turn % 2 === 0 ? sides : sides.reverse()) {
       const path = pathOf(keyOf(turn), `r=QUORUM&hedge=${hedge}`);
-      const answer = await send(urlAt(urls, turn), { method: "GET", path });
-      if (isDone(answer)) times.push(Math.round(answer.elapsedMs * 100) / 100);
+      const response = await send(urlAt(urls, turn), { method: "GET", path });
+      if (isDone(response)) times.push(Math.round(response.elapsedMs * 100) / 100);
       else failed++;
     }
   });

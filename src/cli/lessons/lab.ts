@@ -35,7 +35,7 @@ const START_MS_MAX = 90_000;
 const WAIT_MS_MAX = 30_000;
 const REPEAT_MS = 20;
 
-/** A key, its three owners and the two other nodes. */
+/** A key, its three replicas and the two other nodes. */
 export interface KeyPlacement {
   readonly key: string;
   readonly owners: readonly [string, string, string];
@@ -95,7 +95,7 @@ export class Lab {
     return uses === 1 ? name : `${name}-${uses}`;
   }
 
-  /** An unused key like this one, such as `users/ada`, with its owners. */
+  /** An unused key like this one, such as `users/ada`, with its replicas. */
   async placeKey(like: string): Promise<KeyPlacement> {
     const key = this.unused(like);
     const report = await this.getJson<{ owners: { node: string }[] }>("n1", `/v1/owners/${key}`);
@@ -121,19 +121,21 @@ export class Lab {
     request: Request,
     { headers = {}, expected }: RequestOptions = {},
   ): Promise<NodeResponse<Body>> {
-    const answer = await this.retryUntil<Body>(at, { ...request, headers }, expected);
-    this.show(at, { ...request, headers }, answer);
-    return answer;
+    const response = await this.retryUntil<Body>(at, { ...request, headers }, expected);
+    this.show(at, { ...request, headers }, response);
+    return response;
   }
 
   /** Sends a request until it has the expected status. Nodes of a busy machine may miss each other for a moment. */
   retryUntil<Body>(at: string, request: Request, expected?: RequestOptions["expected"]): Promise<NodeResponse<Body>> {
     return this.until(`${at} answers ${request.method} ${request.path}`, async () => {
-      const answer = await this.sendOnce<Body>(at, request);
-      if (expected === undefined ? isDone(answer) : [expected].flat().includes(answer.status)) return answer;
-      if (answer.status === 0 || answer.status >= 500) return undefined;
-      const { detail } = problemOf(answer);
-      throw new Error(`${at} has answered ${request.method} ${request.path} with ${answer.status} ${detail}`.trimEnd());
+      const response = await this.sendOnce<Body>(at, request);
+      if (expected === undefined ? isDone(response) : [expected].flat().includes(response.status)) return response;
+      if (response.status === 0 || response.status >= 500) return undefined;
+      const { detail } = problemOf(response);
+      throw new Error(
+        `${at} has answered ${request.method} ${request.path} with ${response.status} ${detail}`.trimEnd(),
+      );
     });
   }
 
@@ -146,21 +148,21 @@ export class Lab {
     return (await this.retryUntil<Body>(at, { method: "GET", path })).body;
   }
 
-  show(at: string, { method, path, body, headers = {} }: Request, answer: NodeResponse): void {
+  show(at: string, { method, path, body, headers = {} }: Request, response: NodeResponse): void {
     const named = Object.entries(headers).map(([name, value]) => `${name}: ${name === "Murmur-Context" ? "…" : value}`);
     const request = [`${method} ${path}`, ...named, ...(body === undefined ? [] : [JSON.stringify(body)])].join("\n");
-    const said = answer.status >= 400 ? problemOf(answer).code : briefly(answer.body);
-    this.exchanges.push({ at, request, answer: `${answer.status} ${said}`.trimEnd(), isRefused: !isDone(answer) });
+    const said = response.status >= 400 ? problemOf(response).code : briefly(response.body);
+    this.exchanges.push({ at, request, answer: `${response.status} ${said}`.trimEnd(), isRefused: !isDone(response) });
   }
 
-  /** What an owner has on its own disk. */
+  /** What a replica has on its own disk. */
   async copyAt(owner: string, key: string): Promise<unknown> {
     const path = pathOf(key, "r=ONE&hedge=never&readRepair=never");
-    const answer = await this.retryUntil(owner, { method: "GET", path }, [200, 404]);
-    return answer.status === 200 ? answer.body : undefined;
+    const response = await this.retryUntil(owner, { method: "GET", path }, [200, 404]);
+    return response.status === 200 ? response.body : undefined;
   }
 
-  /** Marks these owners with their own copies: filled if it is `newest`. */
+  /** Marks these replicas with their own copies: filled if it is `newest`. */
   async copies(owners: readonly string[], key: string, newest: unknown): Promise<Record<string, Mark>> {
     const marks = owners.map(async (owner) => {
       const copy = JSON.stringify(await this.copyAt(owner, key));
@@ -170,7 +172,7 @@ export class Lab {
     return Object.fromEntries(await Promise.all(marks)) as Record<string, Mark>;
   }
 
-  /** Waits until all owners have `newest`, and marks them as `copies` does. */
+  /** Waits until all replicas have `newest`, and marks them as `copies` does. */
   settled(owners: readonly string[], key: string, newest: unknown): Promise<Record<string, Mark>> {
     return this.until(`${owners.join(", ")} have the newest value`, async () => {
       const marks = await this.copies(owners, key, newest);

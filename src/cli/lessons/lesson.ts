@@ -12,7 +12,7 @@ export interface Lesson extends LessonNamed {
 }
 
 export interface Script {
-  /** The owners of the lesson's key. */
+  /** The replicas of the lesson's key. */
   readonly owners?: readonly string[];
   readonly steps: readonly LessonStep[];
 }

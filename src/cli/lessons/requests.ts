@@ -5,7 +5,7 @@
 
 import { type Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
-import type { ProblemAnswer } from "../../api/answers.js";
+import type { ProblemResponse } from "../../api/responses.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { needOf } from "../../util/trace.js";
 import type { Level, TracePicture } from "./shown.js";
@@ -72,7 +72,7 @@ export function isDone({ status }: NodeResponse): boolean {
 /** The code and the sentence of an error. */
 export function problemOf({ status, body }: NodeResponse): { readonly code: string; readonly detail: string } {
   if (status === 0) return { code: "no answer", detail: "the node did not answer" };
-  const { code = "", detail = "" } = (body ?? {}) as Partial<ProblemAnswer>;
+  const { code = "", detail = "" } = (body ?? {}) as Partial<ProblemResponse>;
   return { code, detail };
 }
 

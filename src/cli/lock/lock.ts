@@ -21,7 +21,7 @@ interface LockOptions extends ClusterOptions {
   readonly heldExitCode?: string;
 }
 
-/** A shorter lock would be lost at each slow answer. */
+/** A shorter lock would be lost at each slow response. */
 const TTL_MS_MIN = 1000;
 /** The client reports a lost lock when this share of its ttl is left. That is how long the command may take to exit. */
 const GRACE_SHARE = 0.1;

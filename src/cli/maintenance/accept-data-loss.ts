@@ -16,17 +16,17 @@ interface Accepted {
 /** A node that does not answer now gets the decision from the other nodes later. */
 export async function acceptDataLoss(options: ClusterOptions): Promise<ExitCode> {
   const request = { method: "POST", path: "/v1/data-loss/accept", isRepeatable: true } as const;
-  const answers = await eachNode(options, 0, (node) => askJson<Accepted>(node, request));
+  const responses = await eachNode(options, 0, (node) => askJson<Accepted>(node, request));
   if (options.json) {
-    printJson(answers.map(reportOf));
+    printJson(responses.map(reportOf));
     return EXIT.ok;
   }
-  const partitions = Math.max(...answers.map(({ status }) => status?.accepted.partitions ?? 0));
+  const partitions = Math.max(...responses.map(({ status }) => status?.accepted.partitions ?? 0));
   print(
     partitions === 0
       ? "no data loss is known, there is nothing to accept"
       : `accepted the data loss in ${counted(partitions, "partition")}`,
   );
-  sayFailures(answers);
+  sayFailures(responses);
   return EXIT.ok;
 }

@@ -18,7 +18,7 @@ export interface HintsOptions extends ClusterOptions {
   readonly timeout?: string;
 }
 
-/** The answer of one node to `--wait`. */
+/** The response of one node to `--wait`. */
 interface Flushed {
   readonly node: string;
   readonly hints: number;
@@ -31,17 +31,17 @@ const WAIT_MS = 30_000;
 export async function hints(options: HintsOptions): Promise<ExitCode> {
   if (options.wait) return flush(options);
   if (options.timeout !== undefined) throw usage("--timeout goes with --wait");
-  const answers = await askEach<HintsReport>(options, "/v1/hints");
-  const exitCode = exitCodeOfAll(answers);
+  const responses = await askEach<HintsReport>(options, "/v1/hints");
+  const exitCode = exitCodeOfAll(responses);
   if (options.json) {
-    printJson(answers.map(reportOf));
+    printJson(responses.map(reportOf));
     return exitCode;
   }
-  const rows = answers.flatMap(({ status }) => status?.targets.map((target) => rowOf(status.node, target)) ?? []);
+  const rows = responses.flatMap(({ status }) => status?.targets.map((target) => rowOf(status.node, target)) ?? []);
   if (rows.length > 0) print(table([["kept by", "for", "hints", "bytes", "oldest", "state"], ...rows], [2, 3, 4]));
   else if (exitCode === EXIT.ok) say("no hints: no write waits for a replica that missed it");
   else say("no hints at the nodes that answer");
-  sayFailures(answers);
+  sayFailures(responses);
   return exitCode;
 }
 
@@ -55,11 +55,11 @@ function rowOf(node: string, target: HintsReport["targets"][number]): string[] {
 /** Waits until all nodes have delivered their hints. Fails when hints are left, or when a node does not answer. */
 async function flush(options: HintsOptions): Promise<ExitCode> {
   const timeoutMs = options.timeout === undefined ? WAIT_MS : timeoutMsIn(options.timeout, "500ms or 30s", 1);
-  const answers = await eachNode(options, timeoutMs, (node) => flushNode(node, timeoutMs));
-  if (options.json) printJson(answers.map(reportOf));
-  else for (const { status } of answers) if (status !== undefined) print(sentenceOf(status));
-  if (!options.json) sayFailures(answers);
-  return answers.every(({ status }) => status?.complete) ? EXIT.ok : EXIT.failure;
+  const responses = await eachNode(options, timeoutMs, (node) => flushNode(node, timeoutMs));
+  if (options.json) printJson(responses.map(reportOf));
+  else for (const { status } of responses) if (status !== undefined) print(sentenceOf(status));
+  if (!options.json) sayFailures(responses);
+  return responses.every(({ status }) => status?.complete) ? EXIT.ok : EXIT.failure;
 }
 
 /**
@@ -74,13 +74,13 @@ async function flushNode(node: Cluster, timeoutMs: number): Promise<Flushed> {
     const leftMs = Math.max(1, Math.round(untilMs - performance.now()));
     const waitMs = Math.min(leftMs, longestMs);
     const query = { timeout: `${waitMs}ms` };
-    const answer = await node.ask({ method: "POST", path: "/v1/hints/flush", isRepeatable: true, query });
-    const nodeLimitMs = limitFromRefusal(answer, "requestDeadlineMsMax");
+    const response = await node.ask({ method: "POST", path: "/v1/hints/flush", isRepeatable: true, query });
+    const nodeLimitMs = limitFromRefusal(response, "requestDeadlineMsMax");
     if (nodeLimitMs !== undefined && nodeLimitMs < waitMs) {
       longestMs = nodeLimitMs;
       continue;
     }
-    const flushed = successOf<Flushed>(answer);
+    const flushed = successOf<Flushed>(response);
     first ??= flushed;
     if (flushed.complete) return { ...flushed, hints: first.hints };
     if (waitMs === leftMs) return flushed;

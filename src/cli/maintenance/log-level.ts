@@ -23,13 +23,13 @@ export async function logLevel(
     level === undefined
       ? { method: "GET", path: LOG_LEVEL_PATH }
       : { method: "POST", path: LOG_LEVEL_PATH, query: { level }, isRepeatable: true };
-  const answers = await askTargets(targets, 0, (node) => askJson<LogLevelReport>(node, request));
+  const responses = await askTargets(targets, 0, (node) => askJson<LogLevelReport>(node, request));
   if (options.json) {
-    printJson(answers.map(reportOf));
+    printJson(responses.map(reportOf));
   } else {
-    const rows = answers.flatMap(({ status }) => (status === undefined ? [] : [[status.node, status.level ?? "?"]]));
+    const rows = responses.flatMap(({ status }) => (status === undefined ? [] : [[status.node, status.level ?? "?"]]));
     print(table(rows));
-    sayFailures(answers);
+    sayFailures(responses);
   }
-  return exitCodeOfAll(answers);
+  return exitCodeOfAll(responses);
 }

@@ -5,7 +5,7 @@
 import type { RepairReport } from "../../api/reports/reports.js";
 import { sayIfUnknown } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { askEach, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";
+import { askEach, type ResponseOfNode, reportOf, sayFailures } from "../connection/each-node.js";
 import { EXIT, type ExitCode, Waits } from "../exit.js";
 import { counted, grouped, ProgressLine, paint, print, printJson, say, table } from "../output/terminal.js";
 
@@ -15,7 +15,7 @@ export interface RepairOptions extends ClusterOptions {
 }
 
 const EVERY_MS = 250;
-/** After so many requests in a row without an answer, a node is not waited for any more. */
+/** After so many requests in a row without a response, a node is not waited for any more. */
 const SILENT_TIMES_MAX = 8;
 
 export async function repair(options: RepairOptions): Promise<ExitCode> {
@@ -29,50 +29,53 @@ export async function repair(options: RepairOptions): Promise<ExitCode> {
   for (const { target, status } of started) {
     if (status?.begun === false) say(`${target.node}: a repair was already running; waiting for that one`);
   }
-  const answers = await follow(options, started);
-  if (answers === undefined) {
+  const responses = await follow(options, started);
+  if (responses === undefined) {
     say("the repair goes on at the nodes; murmur repair waits for it again, GET /v1/repair shows the progress");
     return EXIT.failure;
   }
-  if (options.json) printJson(answers.map(reportOf));
-  else show(answers);
+  if (options.json) printJson(responses.map(reportOf));
+  else show(responses);
   if (options.bucket !== undefined) await sayIfUnknown(options.bucket, options);
-  return answers.every(({ status }) => status !== undefined && isHealthy(status)) ? EXIT.ok : EXIT.failure;
+  return responses.every(({ status }) => status !== undefined && isHealthy(status)) ? EXIT.ok : EXIT.failure;
 }
 
 /** Waits for the repairs. Returns the last report of every node, or undefined after Ctrl-C. */
 async function follow(
   options: RepairOptions,
-  started: readonly NodeAnswer<RepairReport>[],
-): Promise<readonly NodeAnswer<RepairReport>[] | undefined> {
-  let answers = started;
+  started: readonly ResponseOfNode<RepairReport>[],
+): Promise<readonly ResponseOfNode<RepairReport>[] | undefined> {
+  let responses = started;
   const waits = new Waits(() => process.exit(EXIT.failure));
-  const progress = new ProgressLine(() => progressOf(answers.flatMap(({ status }) => status ?? [])));
+  const progress = new ProgressLine(() => progressOf(responses.flatMap(({ status }) => status ?? [])));
   const silentTimes = new Map<string, number>();
   try {
-    while (answers.some((each) => isAwaited(each, silentTimes))) {
+    while (responses.some((each) => isAwaited(each, silentTimes))) {
       if (!(await waits.wait(EVERY_MS))) return undefined;
-      answers = merged(answers, await askEach<RepairReport>(options, "/v1/repair"), silentTimes);
+      responses = merged(responses, await askEach<RepairReport>(options, "/v1/repair"), silentTimes);
     }
   } finally {
     progress.end();
     waits.end();
   }
-  return answers;
+  return responses;
 }
 
 /** A node that has not started a repair is not waited for. */
-function isAwaited({ target, status, failure }: NodeAnswer<RepairReport>, silentTimes: Map<string, number>): boolean {
+function isAwaited(
+  { target, status, failure }: ResponseOfNode<RepairReport>,
+  silentTimes: Map<string, number>,
+): boolean {
   if (failure !== undefined) return (silentTimes.get(target.url) ?? SILENT_TIMES_MAX) < SILENT_TIMES_MAX;
   return status?.state === "running";
 }
 
 /** Replaces the reports of the nodes that are still waited for. */
 function merged(
-  before: readonly NodeAnswer<RepairReport>[],
-  now: readonly NodeAnswer<RepairReport>[],
+  before: readonly ResponseOfNode<RepairReport>[],
+  now: readonly ResponseOfNode<RepairReport>[],
   silentTimes: Map<string, number>,
-): NodeAnswer<RepairReport>[] {
+): ResponseOfNode<RepairReport>[] {
   return before.map((each, index) => {
     const next = now[index];
     if (next === undefined || !isAwaited(each, silentTimes)) return each;
@@ -97,12 +100,12 @@ function progressOf(reports: readonly RepairReport[]): { share: number; text: st
   return { share, text: `${rows} checked, ${grouped(moved)} moved, ${grouped(sum(damagedOf))} damaged` };
 }
 
-function show(answers: readonly NodeAnswer<RepairReport>[]): void {
+function show(responses: readonly ResponseOfNode<RepairReport>[]): void {
   const heads = ["node", "partitions", "differing", "pulled", "pushed", "records checked", "damaged", "repaired", ""];
-  const rows = answers.flatMap(({ target, status }) => (status === undefined ? [] : [rowOf(target.node, status)]));
+  const rows = responses.flatMap(({ target, status }) => (status === undefined ? [] : [rowOf(target.node, status)]));
   print(table([heads.map((head) => paint("bold", head)), ...rows], [1, 2, 3, 4, 5, 6, 7]));
-  sayFailures(answers);
-  for (const { status } of answers) {
+  sayFailures(responses);
+  for (const { status } of responses) {
     const broken = status?.peers.filter(({ state }) => state === "broken") ?? [];
     if (broken.length > 0)
       say(`${status?.node}: the comparison did not finish with ${broken.map(({ node }) => node).join(", ")}`);

@@ -10,21 +10,21 @@ import { EXIT, type ExitCode } from "../exit.js";
 import { counted, grouped, print, printJson, say, shown, table } from "../output/terminal.js";
 
 export async function listShelves(options: ClusterOptions): Promise<ExitCode> {
-  const answers = await askEach<ShelfReport>(options, "/v1/shelf");
-  const exitCode = exitCodeOfAll(answers);
+  const responses = await askEach<ShelfReport>(options, "/v1/shelf");
+  const exitCode = exitCodeOfAll(responses);
   if (options.json) {
-    printJson(answers.map(reportOf));
+    printJson(responses.map(reportOf));
     return exitCode;
   }
 
-  const rows = answers.flatMap(
+  const rows = responses.flatMap(
     ({ status }) => status?.buckets.map(({ bucket, records }) => [status.node, bucket, grouped(records)]) ?? [],
   );
   if (rows.length > 0) {
     print(table([["node", "bucket", "records"], ...rows], [2]));
     say("`murmur shelf export BUCKET` writes these records, and `murmur shelf discard BUCKET` deletes them");
   } else say(`no shelved records${exitCode === EXIT.ok ? "" : " at the nodes that answer"}`);
-  sayFailures(answers);
+  sayFailures(responses);
   return exitCode;
 }
 
@@ -37,7 +37,7 @@ export async function discardShelved(
   const subject = key === undefined ? `the bucket ${bucket}` : `the key ${shown(key)} in ${bucket}`;
   if (!options.yes) await confirm(`Delete the shelved records of ${subject}, for good?`);
 
-  const answers = await eachNode(options, 0, async (node) => {
+  const responses = await eachNode(options, 0, async (node) => {
     for (let discarded = 0; ; ) {
       const report = await askJson<DiscardedRecords>(node, {
         method: "DELETE",
@@ -49,11 +49,11 @@ export async function discardShelved(
     }
   });
 
-  if (options.json) printJson(answers.map(reportOf));
+  if (options.json) printJson(responses.map(reportOf));
   else {
-    const total = answers.reduce((sum, { status }) => sum + (status?.discarded ?? 0), 0);
+    const total = responses.reduce((sum, { status }) => sum + (status?.discarded ?? 0), 0);
     say(`${counted(total, "shelved record")} of ${subject} discarded`);
-    sayFailures(answers);
+    sayFailures(responses);
   }
-  return exitCodeOfAll(answers);
+  return exitCodeOfAll(responses);
 }

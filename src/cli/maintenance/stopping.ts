@@ -13,13 +13,13 @@ import { planFor, quorumOf } from "../../core/coordinator/quorum.js";
 import { isLocalUrl } from "../../util/network.js";
 import { checkNodeIds } from "../arguments.js";
 import {
-  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   jsonOf,
   openCluster,
   problemFailure,
+  RESPONSE_TIMEOUT_MS,
   Unanswered,
   urlOf,
 } from "../connection/cluster.js";
@@ -51,7 +51,7 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const troubles = await Promise.all(nodes.map((node) => notReadyReason(urlOf(node))));
   const isLeft = (node: string) => !stopped.includes(node) && troubles[ids.indexOf(node)] === undefined;
   const shortagesFor = (neededOf: (replicas: number) => number) =>
-    [...placements, ...alsoWritten].flatMap(({ owners }) => shortageOf(owners, isLeft, neededOf) ?? []);
+    [...placements, ...alsoWritten].flatMap(({ owners: replicas }) => shortageOf(replicas, isLeft, neededOf) ?? []);
   const names = stopped.join(", ");
   const otherTroubles = ids.flatMap((node, index) =>
     stopped.includes(node) || troubles[index] === undefined ? [] : `${node} ${troubles[index]}`,
@@ -81,15 +81,15 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
 }
 
 /**
- * Names the buckets whose own levels would fail although QUORUM goes on. That leaves the answer a yes, or no node of a
- * cluster with a bucket at ALL could ever be restarted.
+ * Names the buckets whose own levels would fail although QUORUM goes on. That leaves the response a yes, or no node of
+ * a cluster with a bucket at ALL could ever be restarted.
  */
 function warnOfStrongerLevels(
   { buckets = [], defaults, nodes }: ClusterStatus,
   placements: RingStatus["placements"],
   isLeft: (node: string) => boolean,
 ): void {
-  const owners = new Map(
+  const replicas = new Map(
     nodes.map(({ node, datacenter }) => [node, { node, datacenter, alive: isLeft(node), avoided: false }]),
   );
   const fails = (level: Level, ids: readonly string[]): boolean => {
@@ -97,7 +97,7 @@ function warnOfStrongerLevels(
     const everywhere = level === "LOCAL_QUORUM" ? "EACH_QUORUM" : level;
     const plan = planFor(
       everywhere,
-      ids.flatMap((id) => owners.get(id) ?? []),
+      ids.flatMap((id) => replicas.get(id) ?? []),
       { self: "", datacenter: "" },
     );
     return !plan.ok && plan.kind === "unavailable";
@@ -113,14 +113,14 @@ function warnOfStrongerLevels(
 
 /** The nodes that have left or wait to be added. A cluster without a log has none. */
 async function nonMembers(cluster: Cluster): Promise<LayoutReport["members"]> {
-  const answer = await cluster.ask({ method: "GET", path: "/v1/layout" });
-  const members = answer.status === 200 ? (jsonOf(answer) as LayoutReport).members : [];
+  const response = await cluster.ask({ method: "GET", path: "/v1/layout" });
+  const members = response.status === 200 ? (jsonOf(response) as LayoutReport).members : [];
   return members.filter(({ role }) => role === "waiting" || role === "leaving");
 }
 
 /** Why a node is not ready, or undefined when it is. */
 async function notReadyReason(url: string): Promise<string | undefined> {
-  const readiness = await askReadiness(new Cluster([url], ANSWER_TIMEOUT_MS)).catch(ignoreFailure);
+  const readiness = await askReadiness(new Cluster([url], RESPONSE_TIMEOUT_MS)).catch(ignoreFailure);
   if (readiness === undefined) return "does not answer";
   if (readiness.isReady) return undefined;
   return `is not ready${readiness.reason === undefined ? "" : ` (${readiness.reason})`}`;
@@ -129,7 +129,9 @@ async function notReadyReason(url: string): Promise<string | undefined> {
 /** The number of hints on the disks of these nodes. */
 async function hintsAt(urls: readonly string[]): Promise<number> {
   const counts = urls.map(async (url) => {
-    const report = await askJson<HintsReport>(new Cluster([url], ANSWER_TIMEOUT_MS), "/v1/hints").catch(ignoreFailure);
+    const report = await askJson<HintsReport>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/v1/hints").catch(
+      ignoreFailure,
+    );
     if (report === undefined) say(`${url} does not answer: hints for other nodes may be on its disk`);
     return report?.targets.reduce((sum, target) => sum + target.hints, 0) ?? 0;
   });
@@ -138,7 +140,7 @@ async function hintsAt(urls: readonly string[]): Promise<number> {
 
 /** The number of records on the shelves of these nodes. `hintsAt` warns of those that do not answer. */
 async function shelvedAt(urls: readonly string[]): Promise<number> {
-  const ask = (url: string) => askJson<ClusterStatus>(new Cluster([url], ANSWER_TIMEOUT_MS), "/v1/cluster");
+  const ask = (url: string) => askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/v1/cluster");
   const reports = await Promise.all(urls.map((url) => ask(url).catch(ignoreFailure)));
   return reports.reduce((sum, report) => sum + (report?.shelvedRecords ?? 0), 0);
 }
@@ -152,13 +154,13 @@ function survivorsOf(replicas: number): number {
 }
 
 function shortageOf(
-  owners: readonly (readonly string[])[],
+  replicaNodes: readonly (readonly string[])[],
   isLeft: (node: string) => boolean,
   neededOf: (replicas: number) => number,
 ): Shortage | undefined {
-  const replicas = owners[0]?.length ?? 0;
+  const replicas = replicaNodes[0]?.length ?? 0;
   const needed = neededOf(replicas);
-  const partitions = owners.filter((each) => each.filter(isLeft).length < needed).length;
+  const partitions = replicaNodes.filter((each) => each.filter(isLeft).length < needed).length;
   return partitions === 0 ? undefined : { replicas, needed, partitions };
 }
 
@@ -187,16 +189,16 @@ const EVERY_MS = 100;
 /** Stops a node as SIGTERM does, and waits until it has stopped. */
 export async function drain(id: string, options: ClusterOptions): Promise<ExitCode> {
   const { url, expected } = await targetNamed(id, options);
-  const node = new Cluster([url], ANSWER_TIMEOUT_MS, expected);
-  const answer = await node.ask({ method: "POST", path: "/v1/drain" }).catch((error: unknown) => {
+  const node = new Cluster([url], RESPONSE_TIMEOUT_MS, expected);
+  const response = await node.ask({ method: "POST", path: "/v1/drain" }).catch((error: unknown) => {
     if (!(error instanceof Unanswered)) throw error;
     throw new CommandFailure(EXIT.unreachable, `${id} does not answer at ${url}: it is not running`, error.data);
   });
-  const { code, drainMsMax = 0, pid } = jsonOf(answer) as { code?: string; drainMsMax?: number; pid?: number };
-  if (answer.status === 404) throw failure(`${id} runs a version without this command: send SIGTERM to its process`);
+  const { code, drainMsMax = 0, pid } = jsonOf(response) as { code?: string; drainMsMax?: number; pid?: number };
+  if (response.status === 404) throw failure(`${id} runs a version without this command: send SIGTERM to its process`);
   // A node that is stopping already is waited for.
-  if (answer.status !== 200 && code !== "draining") throw problemFailure(answer);
-  const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + ANSWER_TIMEOUT_MS);
+  if (response.status !== 200 && code !== "draining") throw problemFailure(response);
+  const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + RESPONSE_TIMEOUT_MS);
   if (left !== undefined) throw failure(`${id} is stopping, but ${left}: see its log`);
   if (options.json) printJson({ node: id, stopped: true });
   else say(`${id} has stopped. To start it again: ${commandLine("node", [id], { config: options.config })}`);

@@ -31,21 +31,21 @@ export async function conflicts(options: ConflictsOptions): Promise<ExitCode> {
   const limit = options.limit === undefined ? SHOWN : countOf("--limit", options.limit, SHOWN_MAX);
   if (options.bucket !== undefined) checkBucket(options.bucket);
   const query = { bucket: options.bucket, limit: String(limit) };
-  const answers = await askEach<ConflictsReport>(options, { method: "GET", path: "/v1/conflicts", query });
-  const all = answers
+  const responses = await askEach<ConflictsReport>(options, { method: "GET", path: "/v1/conflicts", query });
+  const all = responses
     .flatMap(({ status }) => status?.conflicts.map((each): Conflict => ({ ...each, through: status.node })) ?? [])
     .sort((a, b) => Date.parse(b.at) - Date.parse(a.at))
     .slice(0, limit);
-  const exitCode = exitCodeOfAll(answers);
+  const exitCode = exitCodeOfAll(responses);
   if (options.json) {
-    printJson({ silent: silentOf(answers), conflicts: all });
+    printJson({ silent: silentOf(responses), conflicts: all });
     return exitCode;
   }
   if (all.length > 0) print(table([HEADS.map((head) => paint("bold", head)), ...all.map(rowOf)], [], 1));
   else if (exitCode === EXIT.ok) say("no conflicts: no node remembers a lost update");
   else say("no conflicts at the nodes that answer");
   if (all.length > 0) say(paint("dim", wrapped(LEGEND, invocation().stderr), invocation().stderr));
-  sayFailures(answers);
+  sayFailures(responses);
   return exitCode;
 }
 

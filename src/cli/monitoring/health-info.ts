@@ -10,7 +10,7 @@ import {
   askTargets,
   eachNode,
   exitCodeOfAll,
-  type NodeAnswer,
+  type ResponseOfNode,
   sayFailures,
   targetNamed,
 } from "../connection/each-node.js";
@@ -21,13 +21,13 @@ import { grouped, paint, print, printJson, shown, span, table } from "../output/
 const MIB = 1024 * 1024;
 
 export async function health(options: ClusterOptions): Promise<ExitCode> {
-  const answers = await eachNode(options, 0, askReadiness);
-  if (options.json) printJson(answers.map(healthOf));
-  else print(table(answers.map(healthRow)));
-  return answers.every(({ status }) => status?.isReady) ? EXIT.ok : EXIT.failure;
+  const responses = await eachNode(options, 0, askReadiness);
+  if (options.json) printJson(responses.map(healthOf));
+  else print(table(responses.map(healthRow)));
+  return responses.every(({ status }) => status?.isReady) ? EXIT.ok : EXIT.failure;
 }
 
-function healthOf({ target, status, failure }: NodeAnswer<NodeReadiness>): object {
+function healthOf({ target, status, failure }: ResponseOfNode<NodeReadiness>): object {
   return {
     node: target.node,
     ready: status?.isReady === true,
@@ -36,7 +36,7 @@ function healthOf({ target, status, failure }: NodeAnswer<NodeReadiness>): objec
   };
 }
 
-function healthRow({ target, status, failure }: NodeAnswer<NodeReadiness>): string[] {
+function healthRow({ target, status, failure }: ResponseOfNode<NodeReadiness>): string[] {
   if (status === undefined) return [target.node, paint("red", failure?.message ?? "")];
   const disk = status.disk === undefined ? "" : ` (${diskMark(status.disk)})`;
   if (status.isReady) return [target.node, paint("green", "ready") + disk];
@@ -52,19 +52,19 @@ function diskMark(disk: "low" | "full"): string {
 
 export async function info(id: string | undefined, options: ClusterOptions): Promise<ExitCode> {
   const targets = id === undefined ? await targetsOf(options) : [await targetNamed(id, options)];
-  const answers = await askTargets(targets, 0, (node) => askJson<ClusterStatus>(node, "/v1/cluster"));
+  const responses = await askTargets(targets, 0, (node) => askJson<ClusterStatus>(node, "/v1/cluster"));
   if (options.json) {
-    printJson(answers.map(infoOf));
-    return exitCodeOfAll(answers);
+    printJson(responses.map(infoOf));
+    return exitCodeOfAll(responses);
   }
   const heads = ["node", "version", "up for", "pid", "records", "memory", "connections", "data"];
-  const rows = answers.flatMap(({ status }) => (status === undefined ? [] : [infoRow(status)]));
+  const rows = responses.flatMap(({ status }) => (status === undefined ? [] : [infoRow(status)]));
   print(table([heads, ...rows], [3, 4, 5, 6]));
-  sayFailures(answers);
-  return exitCodeOfAll(answers);
+  sayFailures(responses);
+  return exitCodeOfAll(responses);
 }
 
-function infoOf({ target, status, failure }: NodeAnswer<ClusterStatus>): object {
+function infoOf({ target, status, failure }: ResponseOfNode<ClusterStatus>): object {
   if (status === undefined) return { node: target.node, failure: failure?.message };
   const { self, version, uptimeMs, rows, process } = status;
   return { node: self, version, uptimeMs, rows, ...process };

@@ -14,12 +14,12 @@ type Job = JobsReport["jobs"][number];
 const HEADINGS = ["node", "job", "state", "done", "records", "last pass", "took"];
 
 export async function jobs(options: ClusterOptions & { readonly all?: boolean }): Promise<ExitCode> {
-  const answers = await eachNode(options, 0, askJobs);
+  const responses = await eachNode(options, 0, askJobs);
   if (options.json) {
-    printJson(answers.map(reportOf));
-    return exitCodeOfAll(answers);
+    printJson(responses.map(reportOf));
+    return exitCodeOfAll(responses);
   }
-  const all = answers.flatMap(({ status }) => status?.jobs.map((job) => ({ node: status.node, job })) ?? []);
+  const all = responses.flatMap(({ status }) => status?.jobs.map((job) => ({ node: status.node, job })) ?? []);
   const headings = HEADINGS.map((heading) => paint("bold", heading));
   const shown = all.filter(({ job }) => options.all || job.state !== "idle");
   if (shown.length > 0) print(table([headings, ...shown.map(({ node, job }) => [node, ...cellsOf(job)])], [3, 4], 1));
@@ -28,21 +28,21 @@ export async function jobs(options: ClusterOptions & { readonly all?: boolean })
   for (const { node, job } of all) {
     if (job.waitsUntil !== undefined) print(`${node}: ${titleOf(job)} waits until ${visible(job.waitsUntil)}`);
   }
-  sayFailures(answers);
-  return exitCodeOfAll(answers);
+  sayFailures(responses);
+  return exitCodeOfAll(responses);
 }
 
 async function askJobs(node: Cluster): Promise<JobsReport> {
-  const answer = await node.ask({ method: "GET", path: "/v1/jobs" });
-  if (answer.status === 200) return jsonOf(answer) as JobsReport;
+  const response = await node.ask({ method: "GET", path: "/v1/jobs" });
+  if (response.status === 200) return jsonOf(response) as JobsReport;
   // An earlier release does not know the path, and says so only to an admin's token.
-  if (answer.status === 404 || answer.status === 403) {
+  if (response.status === 404 || response.status === 403) {
     const { version } = await askJson<ClusterStatus>(node, "/v1/cluster");
     if (/^0\.[123]\./.test(version)) {
       throw failure(`version ${version} does not report its jobs: upgrade the node to see them`);
     }
   }
-  throw problemFailure(answer);
+  throw problemFailure(response);
 }
 
 function titleOf({ name, subject }: Job): string {

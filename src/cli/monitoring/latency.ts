@@ -5,7 +5,7 @@
  */
 import type { LatencyReport } from "../../api/reports/reports.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { askEach, exitCodeOfAll, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";
+import { askEach, exitCodeOfAll, type ResponseOfNode, reportOf, sayFailures } from "../connection/each-node.js";
 import type { ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { figure, grouped, paint, print, printJson, say, table } from "../output/terminal.js";
@@ -16,43 +16,43 @@ const MARKS = "- too few answers yet, ! late now: other replicas are called firs
 type Peer = LatencyReport["peers"][number];
 
 export async function latency(options: ClusterOptions): Promise<ExitCode> {
-  const answers = await askEach<LatencyReport>(options, "/v1/latency");
+  const responses = await askEach<LatencyReport>(options, "/v1/latency");
   if (options.json) {
-    printJson(answers.map(reportOf));
-    return exitCodeOfAll(answers);
+    printJson(responses.map(reportOf));
+    return exitCodeOfAll(responses);
   }
-  const nodes = columnsOf(answers);
+  const nodes = columnsOf(responses);
   const title = "latency of reads, p50 / p99 in ms: a row for each coordinator, a column for each replica";
   print(paint("bold", wrapped(title)));
-  print(matrix(answers, nodes, answerTime));
-  print(`\n${paint("bold", wrapped(`ms until a read is hedged${policyOf(answers)}`))}`);
+  print(matrix(responses, nodes, answerTime));
+  print(`\n${paint("bold", wrapped(`ms until a read is hedged${policyOf(responses)}`))}`);
   print(
     matrix(
-      answers,
+      responses,
       nodes,
       ({ hedgeAfterMs }) => (hedgeAfterMs === undefined ? "never" : figure(hedgeAfterMs)),
       savedHedges,
     ),
   );
   say(paint("dim", wrapped(MARKS, invocation().stderr), invocation().stderr));
-  sayFailures(answers);
-  return exitCodeOfAll(answers);
+  sayFailures(responses);
+  return exitCodeOfAll(responses);
 }
 
 /** All coordinators and replicas, in the order of the cluster file. */
-function columnsOf(answers: readonly NodeAnswer<LatencyReport>[]): string[] {
-  const coordinators = answers.map(({ target, status }) => status?.node ?? target.node);
-  const replicas = answers.flatMap(({ status }) => status?.peers.map(({ node }) => node) ?? []);
+function columnsOf(responses: readonly ResponseOfNode<LatencyReport>[]): string[] {
+  const coordinators = responses.map(({ target, status }) => status?.node ?? target.node);
+  const replicas = responses.flatMap(({ status }) => status?.peers.map(({ node }) => node) ?? []);
   return [...new Set([...coordinators, ...replicas])];
 }
 
 function matrix(
-  answers: readonly NodeAnswer<LatencyReport>[],
+  responses: readonly ResponseOfNode<LatencyReport>[],
   nodes: readonly string[],
   cell: (peer: Peer) => string,
   lastCell: (report: LatencyReport) => string = () => "",
 ): string {
-  const rows = answers.map(({ target, status }) => {
+  const rows = responses.map(({ target, status }) => {
     if (status === undefined) return [target.node, paint("red", "no answer")];
     const cells = nodes.map((node) => {
       const peer = status.peers.find((each) => each.node === node);
@@ -70,8 +70,8 @@ function answerTime({ p50Ms, p99Ms, overdue, unanswered }: Peer): string {
 }
 
 /** The hedging policy: one, unless the nodes have different cluster files. */
-function policyOf(answers: readonly NodeAnswer<LatencyReport>[]): string {
-  const policies = answers.flatMap(({ status }) =>
+function policyOf(responses: readonly ResponseOfNode<LatencyReport>[]): string {
+  const policies = responses.flatMap(({ status }) =>
     status === undefined ? [] : `${status.hedge.after}, at most ${status.hedge.budgetPercent} % of the reads`,
   );
   return `: ${[...new Set(policies)].join("; ")}`;

@@ -29,9 +29,9 @@ export async function slow(options: SlowOptions): Promise<ExitCode> {
   const limit = options.limit === undefined ? SHOWN : countOf("--limit", options.limit, SHOWN_MAX);
   if (bucket !== undefined) checkBucket(bucket);
   const request = { method: "GET", path: "/v1/cluster/slow", query: { bucket, id, limit: String(limit) } } as const;
-  const answer = await (await openCluster(options)).ask(request);
-  if (answer.status === 404) throw failure(TOO_OLD);
-  const report = successOf<SlowReport>(answer);
+  const response = await (await openCluster(options)).ask(request);
+  if (response.status === 404) throw failure(TOO_OLD);
+  const report = successOf<SlowReport>(response);
   if (options.json) printJson(report);
   else printReport(report);
   // A script may look for a request that only the missing node knows.

@@ -13,13 +13,13 @@ import { authority } from "../../util/network.js";
 import { durationText } from "../../util/text.js";
 import { replicaCountsText } from "../../util/words.js";
 import {
-  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   configPath,
   loadConfig,
   openCluster,
+  RESPONSE_TIMEOUT_MS,
   urlOf,
 } from "../connection/cluster.js";
 import { EXIT, type ExitCode, ignoreFailure } from "../exit.js";
@@ -34,7 +34,7 @@ import { sizeFindings } from "./measured-sizes.js";
  * A node that is seen as down may only be behind a network partition, so it is asked too. Mostly it is not there, so
  * the timeout is short.
  */
-const DOWN_ANSWER_TIMEOUT_MS = 1000;
+const DOWN_RESPONSE_TIMEOUT_MS = 1000;
 /** The exit code tells whether all nodes are up and ready. Other findings leave it 0. */
 const NOT_READY: readonly Finding["kind"][] = ["down", "clock", "not-ready"];
 const COLOURS = { ok: "green", warning: "yellow", error: "red" } as const;
@@ -49,7 +49,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const first = inFile.length === 0 ? cluster : { ...cluster, missingCopies: inFile };
   const reports = [first, ...(await reportsOfOthers(cluster))] as const;
   const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
-  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), ANSWER_TIMEOUT_MS);
+  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), RESPONSE_TIMEOUT_MS);
   const ring = isAnyDown
     ? await askJson<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring").catch(ignoreFailure)
     : undefined;
@@ -152,7 +152,7 @@ function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string
 async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise<ClusterStatus[]> {
   const pending = nodes.map(async (node) => {
     if (node.node === self) return [];
-    const other = new Cluster([urlOf(node)], node.state === "up" ? ANSWER_TIMEOUT_MS : DOWN_ANSWER_TIMEOUT_MS);
+    const other = new Cluster([urlOf(node)], node.state === "up" ? RESPONSE_TIMEOUT_MS : DOWN_RESPONSE_TIMEOUT_MS);
     const report = await askJson<ClusterStatus>(other, "/v1/cluster").catch(ignoreFailure);
     // Behind a tunnel or in containers, a node's address may be another node's from here.
     return report?.cluster === cluster && report.self === node.node ? [report] : [];
@@ -169,7 +169,7 @@ async function settingsOfAll(
   const answering = first.nodes.filter(({ node }) => reports.some(({ self }) => self === node));
   const pending = answering.map(async (node) => {
     const cluster =
-      named !== undefined && node.node === first.self ? named : new Cluster([urlOf(node)], ANSWER_TIMEOUT_MS);
+      named !== undefined && node.node === first.self ? named : new Cluster([urlOf(node)], RESPONSE_TIMEOUT_MS);
     const report = await askJson<SettingsReport>(cluster, "/v1/settings").catch(ignoreFailure);
     return report?.node === node.node ? [report] : [];
   });

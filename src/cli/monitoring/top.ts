@@ -9,7 +9,7 @@ import type { TopReport } from "../../api/reports/reports.js";
 import { sumHotKeys } from "../../server/survey/hot-keys.js";
 import { countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { askEach, exitCodeOfAll, type NodeAnswer, sayFailures, silentOf } from "../connection/each-node.js";
+import { askEach, exitCodeOfAll, type ResponseOfNode, sayFailures, silentOf } from "../connection/each-node.js";
 import { EXIT, type ExitCode, Waits } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { figure, paint, print, printJson, say, shown, table } from "../output/terminal.js";
@@ -31,9 +31,9 @@ export async function top(options: TopOptions): Promise<ExitCode> {
   const waits = new Waits(() => process.exit(EXIT.ok));
   try {
     for (;;) {
-      const answers = await askEach<TopReport>(options, "/v1/top");
-      show(answers, keysMax, options);
-      if (options.once) return exitCodeOfAll(answers);
+      const responses = await askEach<TopReport>(options, "/v1/top");
+      show(responses, keysMax, options);
+      if (options.once) return exitCodeOfAll(responses);
       if (!(await waits.wait(EVERY_MS))) return EXIT.ok;
     }
   } finally {
@@ -41,9 +41,9 @@ export async function top(options: TopOptions): Promise<ExitCode> {
   }
 }
 
-function show(answers: readonly NodeAnswer<TopReport>[], keysMax: number, { json, once }: TopOptions): void {
-  const keys = sumHotKeys(answers.flatMap(({ status }) => status ?? [])).slice(0, keysMax);
-  if (json) return printJson({ at: Date.now(), silent: silentOf(answers), keys });
+function show(responses: readonly ResponseOfNode<TopReport>[], keysMax: number, { json, once }: TopOptions): void {
+  const keys = sumHotKeys(responses.flatMap(({ status }) => status ?? [])).slice(0, keysMax);
+  if (json) return printJson({ at: Date.now(), silent: silentOf(responses), keys });
   const { stdout } = invocation();
   if (stdout.isTTY && !once) stdout.write(CLEAR);
   const rows = keys.map(({ bucket, key, readsPerSecond, writesPerSecond, errorPerSecond }) => [
@@ -54,5 +54,5 @@ function show(answers: readonly NodeAnswer<TopReport>[], keysMax: number, { json
   const [heads = [], ...cutRows] = withLastCut([["reads/s", "writes/s", "", "bucket", "key"], ...rows]);
   print(table([heads.map((head) => paint("bold", head)), ...cutRows], [0, 1, 2]));
   if (keys.length === 0) say("no requests for any key at present");
-  sayFailures(answers);
+  sayFailures(responses);
 }

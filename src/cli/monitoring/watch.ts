@@ -123,7 +123,7 @@ class Watching {
   /** Ends the command, because no node was ever reached. */
   private giveUp(): void {
     const reasons = this.nodes.map(({ node, loss }) => `${node} (${loss?.reason})`).join(", ");
-    const isAnswered = this.nodes.some(({ loss }) => loss?.isAnswer);
+    const isAnswered = this.nodes.some(({ loss }) => loss?.isResponse);
     const sentence = `no node sends its events: ${reasons}${isAnswered ? "" : "; is the cluster up?"}`;
     const exitCode = isAnswered ? EXIT.failure : EXIT.unreachable;
     this.fail(new CommandFailure(exitCode, sentence, { code: isAnswered ? "refused" : "unreachable" }));
@@ -215,7 +215,7 @@ interface Totals {
   readonly hedgesPerSecond: number;
   readonly hedgesWonPerSecond: number;
   readonly mendsPerSecond: number;
-  /** The median latency, or undefined while there are no answers. */
+  /** The median latency, or undefined while there are no responses. */
   readonly p50Ms: number | undefined;
   readonly worstP99Ms: number | undefined;
   readonly worstLoopLagMs: number;

@@ -65,18 +65,18 @@ function milliseconds(durationMs: number): string {
   return `${durationMs.toFixed(durationMs < 10 ? 2 : 1)} ms`;
 }
 
-/** The replicas in the Server-Timing header of an answer. */
+/** The replicas in the Server-Timing header of a response. */
 export function serverTimingLines(header: string): TraceLine[] {
-  return callsOf(header).map(({ node, askedMs, tookMs, role, state, hintFor: owner }) => {
+  return callsOf(header).map(({ node, askedMs, tookMs, role, state, hintFor: replica }) => {
     const endMs = tookMs === undefined ? undefined : askedMs + tookMs;
-    const note = role === "hint" || owner !== undefined ? hintText(state, owner) : roleAndStateText(role, state);
+    const note = role === "hint" || replica !== undefined ? hintText(state, replica) : roleAndStateText(role, state);
     return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note };
   });
 }
 
 /** Describes the call to a node that keeps a hint. Nodes of earlier releases do not say for which replica a hint is. */
-function hintText(state: string, owner: string | undefined): string {
-  const whom = owner === undefined ? "a replica that has missed it" : shown(owner);
+function hintText(state: string, replica: string | undefined): string {
+  const whom = replica === undefined ? "a replica that has missed it" : shown(replica);
   if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;
   return state === "failed" ? `could not keep it for ${whom}` : `keeps it for ${whom}`;
 }

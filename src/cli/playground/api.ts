@@ -23,7 +23,7 @@ export interface Scene {
 export interface PlayScene extends Scene {
   /** The recent seconds of each of `nodes`, the newest last. */
   readonly seconds: readonly (readonly Second[])[];
-  /** The key that the page writes and reads, with its owners. */
+  /** The key that the page writes and reads, with its replicas. */
   readonly key: string;
   readonly owners: readonly string[];
   /** Why the playground cannot send requests. */

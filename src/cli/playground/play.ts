@@ -50,9 +50,9 @@ export class Play {
     const url = await this.urlOf(asked);
     const written = { value: ++this.lastSent, expiresMs: Date.now() + TTL_MS };
     const { value } = written;
-    const answer = await this.send(url, { method: "PUT", path: pathOf(KEY, `w=${level}&${EXPIRING}`), body: value });
-    const picture = this.tracePictureOf(answer, asked, "write", level);
-    if (!isDone(answer)) return { words: failureText(answer), isWrong: true, picture };
+    const response = await this.send(url, { method: "PUT", path: pathOf(KEY, `w=${level}&${EXPIRING}`), body: value });
+    const picture = this.tracePictureOf(response, asked, "write", level);
+    if (!isDone(response)) return { words: failureText(response), isWrong: true, picture };
     if (value > this.acknowledged.value) this.acknowledged = written;
     return { words: `You have written \`${value}\`.`, isWrong: false, picture };
   }
@@ -60,13 +60,13 @@ export class Play {
   async read(asked: string, level: Level): Promise<Outcome> {
     const url = await this.urlOf(asked);
     const { value: newest, expiresMs } = this.acknowledged;
-    const answer = await this.send<number>(url, { method: "GET", path: pathOf(KEY, `r=${level}`) });
-    const picture = this.tracePictureOf(answer, asked, "read", level);
-    const isAbsent = answer.status === 404;
-    if (!isAbsent && !isDone(answer)) return { words: failureText(answer), isWrong: true, picture };
+    const response = await this.send<number>(url, { method: "GET", path: pathOf(KEY, `r=${level}`) });
+    const picture = this.tracePictureOf(response, asked, "read", level);
+    const isAbsent = response.status === 404;
+    if (!isAbsent && !isDone(response)) return { words: failureText(response), isWrong: true, picture };
     // A value that was never sent is from an earlier `murmur up`.
-    const isWrong = Date.now() < expiresMs && (isAbsent || answer.body < newest || answer.body > this.lastSent);
-    const read = isAbsent ? "that the key has no value" : `\`${answer.body}\``;
+    const isWrong = Date.now() < expiresMs && (isAbsent || response.body < newest || response.body > this.lastSent);
+    const read = isAbsent ? "that the key has no value" : `\`${response.body}\``;
     const words = `You have read ${read}${isWrong ? `. That is stale: you had written \`${newest}\`` : ""}.`;
     return { words, isWrong, picture };
   }
@@ -99,9 +99,14 @@ export class Play {
     }
   }
 
-  private tracePictureOf(answer: NodeResponse, asked: string, verb: TracePicture["verb"], level: Level): TracePicture {
+  private tracePictureOf(
+    response: NodeResponse,
+    asked: string,
+    verb: TracePicture["verb"],
+    level: Level,
+  ): TracePicture {
     const down = this.stage.nodes.filter(({ state }) => state === "down").map(({ id }) => id);
-    return tracePictureOf(answer, { asked, verb, owners: this.owners, down }, level);
+    return tracePictureOf(response, { asked, verb, owners: this.owners, down }, level);
   }
 
   private async urlOf(id: string): Promise<string> {
@@ -116,12 +121,12 @@ export class Play {
     const [node] = this.stage.running;
     if (node === undefined) return;
     const request = { method: "GET", path: `/v1/owners/${KEY}` } as const;
-    const answer = await this.send<{ owners: { node: string }[] }>(node.url, request, OWNERS_ANSWER_TIMEOUT_MS);
-    if (answer.status === 200) this.owners = answer.body.owners.map((owner) => owner.node).sort();
+    const response = await this.send<{ owners: { node: string }[] }>(node.url, request, OWNERS_ANSWER_TIMEOUT_MS);
+    if (response.status === 200) this.owners = response.body.owners.map((owner) => owner.node).sort();
   }
 }
 
-function failureText(answer: NodeResponse): string {
-  const { code, detail } = problemOf(answer);
-  return answer.status === 0 ? "The node has not answered." : `\`${answer.status} ${code}\`: ${detail}.`;
+function failureText(response: NodeResponse): string {
+  const { code, detail } = problemOf(response);
+  return response.status === 0 ? "The node has not answered." : `\`${response.status} ${code}\`: ${detail}.`;
 }

@@ -12,7 +12,7 @@ import express, { type Express, type NextFunction, type Request, type Response }
 import { z } from "zod";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import { BrowserGuard } from "../../server/http/server/browser-guard.js";
-import { loadWebFiles, webAnswer, webFile, webPage } from "../../server/http/web-files.js";
+import { loadWebFiles, webFile, webPage, webResponse } from "../../server/http/web-files.js";
 import { urlOf } from "../connection/cluster.js";
 import { nodeAgent } from "../connection/tls.js";
 import { LESSONS } from "../lessons/course/all.js";
@@ -102,7 +102,7 @@ function appOf(config: ClusterConfig, stage: Stage, play: Play, classroom: Class
   app.use(({ method, path, headers: asked }, response) => {
     const file = path === "/" ? PAGE : webFile(path);
     if (file === undefined || (method !== "GET" && method !== "HEAD")) throw new Refusal(404, "the playground is at /");
-    const { status, headers, body } = webAnswer(file, asked);
+    const { status, headers, body } = webResponse(file, asked);
     response.writeHead(status, headers).end(body);
   });
   app.use((error: Error & { status?: number }, _request: Request, response: Response, _next: NextFunction) => {

@@ -13,7 +13,7 @@ import type { Action } from "./api.js";
 import { Refusal } from "./refusal.js";
 
 const SLOW: Slowness = { percent: 100, delayMs: 100 };
-const OUTSIDE_ANSWER_TIMEOUT_MS = 1000;
+const OUTSIDE_RESPONSE_TIMEOUT_MS = 1000;
 
 export class Stage {
   private readonly faults = new Map<NodeProcess, "slow" | "cut">();
@@ -134,10 +134,10 @@ export class Stage {
     const { body, elapsedMs } = await this.send<{ live?: boolean } | undefined>(
       url,
       request,
-      OUTSIDE_ANSWER_TIMEOUT_MS,
+      OUTSIDE_RESPONSE_TIMEOUT_MS,
     );
     // A closed port refuses at once. A node that is only late stays what it was.
-    if (body?.live === undefined && elapsedMs < OUTSIDE_ANSWER_TIMEOUT_MS / 2) this.outside.delete(node);
+    if (body?.live === undefined && elapsedMs < OUTSIDE_RESPONSE_TIMEOUT_MS / 2) this.outside.delete(node);
     if (body?.live === undefined || node.state !== "down") return;
     this.outside.add(node);
     this.faults.delete(node);

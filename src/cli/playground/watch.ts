@@ -19,7 +19,7 @@ const LEFT_MS = 3000;
 const TRAFFIC_EVERY_MS = 50;
 const TRAFFIC_KEYS = 500;
 const TRAFFIC_PENDING_MAX = 32;
-const HINTS_ANSWER_TIMEOUT_MS = 500;
+const HINTS_RESPONSE_TIMEOUT_MS = 500;
 
 /** The hints of all nodes that answer quickly. */
 export async function hintsKept(send: Send, nodes: readonly NodeShown[]): Promise<Kept[]> {
@@ -28,7 +28,7 @@ export async function hintsKept(send: Send, nodes: readonly NodeShown[]): Promis
     const { body } = await send<HintsReport | undefined>(
       url,
       { method: "GET", path: "/v1/hints" },
-      HINTS_ANSWER_TIMEOUT_MS,
+      HINTS_RESPONSE_TIMEOUT_MS,
     );
     return (body?.targets ?? []).map(({ node: owner, hints }) => ({ keeper, owner, hints }));
   });

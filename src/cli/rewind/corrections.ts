@@ -50,7 +50,7 @@ function setEdits(to: string, from = '{"add":[]}'): string[] {
   return [...listEdit("remove", surplus), ...listEdit("add", missing)];
 }
 
-/** A register can be overwritten. A field of another kind that differs is removed, and then written anew. */
+/** A register can be overwritten. A field of another kind that differs is removed, and then written again. */
 function mapEdits(to: string, from = "{}"): string[] {
   const wanted = membersOf(to);
   const present = membersOf(from);

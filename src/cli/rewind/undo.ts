@@ -23,7 +23,7 @@ export async function archivedPresent(
   // This machine's clock may be behind those of the nodes.
   const presentMs = Math.max(Date.now(), latestMs());
   say("waiting until the archive covers the present");
-  for (const deadlineMs = performance.now() + ARCHIVE_WAIT_MS; performance.now() < deadlineMs; ) {
+  for (const timeoutMs = performance.now() + ARCHIVE_WAIT_MS; performance.now() < timeoutMs; ) {
     await sleep(POLL_MS);
     const cutMs = latestMs();
     if (cutMs > presentMs) return { "as-of": instantText(cutMs) };

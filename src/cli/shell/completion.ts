@@ -21,7 +21,7 @@ const NAMES: Readonly<Record<string, (report: ClusterStatus, bucket?: string) =>
 };
 
 /** The terminal takes no keys while Tab waits for a node. */
-const ANSWER_TIMEOUT_MS = 500;
+const RESPONSE_TIMEOUT_MS = 500;
 
 /** The words that can end this beginning of a line. It rejects within an open quote. */
 export async function complete(program: Command, reports: Reports, line: string): Promise<CompleterResult> {
@@ -95,7 +95,7 @@ function positionAfter(program: Command, words: readonly string[]): Position {
 /** The reports of the nodes that answer in time. Each names only the undeclared buckets that it stores. */
 export async function reportsOf({ urls, expected }: Cluster): Promise<readonly ClusterStatus[]> {
   const asked = urls.map((url) =>
-    askJson<ClusterStatus>(new Cluster([url], ANSWER_TIMEOUT_MS, expected), "/v1/cluster"),
+    askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS, expected), "/v1/cluster"),
   );
   return (await Promise.allSettled(asked)).flatMap((each) => (each.status === "fulfilled" ? each.value : []));
 }

@@ -35,7 +35,7 @@ export class Runner {
   private exited: Promise<void> = Promise.resolve();
   private onResult: (result: RunResult) => void = () => {};
 
-  /** With `hasTerminal`, commands may read stdin, for example the answer to a question. */
+  /** With `hasTerminal`, commands may read stdin, for example the response to a question. */
   constructor(private readonly hasTerminal: boolean) {}
 
   /**

@@ -124,7 +124,7 @@ class Shell {
   private async runCommand(words: readonly string[]): Promise<number> {
     const result = await this.runner.run({ words, settings: this.settings });
     if (result.isOutputLost) this.isOver = true;
-    // What was pasted behind such a command was meant as its value or its answer.
+    // What was pasted behind such a command was meant as its value or its response.
     if (result.hasReadTerminal && this.lines instanceof TypedLines) this.lines.forgetEntered();
     if (result.isInterrupted) say("\ninterrupted; a write that was already sent may still be applied");
     if (result.elapsedMs !== undefined) say(paint("dim", `(${figure(result.elapsedMs)} ms)`, invocation().stderr));

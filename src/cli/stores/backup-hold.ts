@@ -57,7 +57,7 @@ export async function openWithinHold(
   const ask = await askerFor(here, options);
   const before = await ask("PUT", { together: String(options.together === true) });
   await snapshots.open();
-  // A request without an answer may have taken the hold too.
+  // A request without a response may have taken the hold too.
   const after = await ask("DELETE", { opened: here.nodes.join(",") });
   if (options.together) await awaitOtherHosts(ask, after, here.config);
   const failures = before.failures.length > 0 ? before.failures : after.failures;
@@ -84,16 +84,18 @@ async function askerFor({ config, nodes }: StoresHere, options: HoldOptions): Pr
   const holder = randomUUID();
   return async (method, query) => {
     try {
-      const answer = await cluster.ask({
+      const response = await cluster.ask({
         method,
         path: "/v1/backup-hold",
         query: { holder, ...query },
         isRepeatable: true,
       });
       // The release must not wait again for nodes that were silent.
-      if (answer.url !== cluster.urls[0]) cluster = new Cluster([answer.url], timeoutMs, expected);
-      if (answer.status === 200) return jsonOf(answer) as HoldReport;
-      return failed(answer.status === 404 ? `${answer.url} runs an earlier release` : problemFailure(answer).message);
+      if (response.url !== cluster.urls[0]) cluster = new Cluster([response.url], timeoutMs, expected);
+      if (response.status === 200) return jsonOf(response) as HoldReport;
+      return failed(
+        response.status === 404 ? `${response.url} runs an earlier release` : problemFailure(response).message,
+      );
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       return failed(error instanceof Unanswered && !error.isUp ? "no node answered" : error.message);

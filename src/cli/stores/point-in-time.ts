@@ -170,11 +170,11 @@ export class PointInTime {
       const lacking = new Set<string>();
       for (const placement of placements ?? coverage.layout.owners.keys()) {
         for (let partition = 0; partition < coverage.partitions; partition++) {
-          const { owners, ready } = coverage.of(placement, partition);
+          const { replicas, ready } = coverage.of(placement, partition);
           const readyNodes = ready.map(({ part }) => part.node);
-          if (meetsEveryQuorum(owners, readyNodes)) continue;
+          if (meetsEveryQuorum(replicas, readyNodes)) continue;
           // If no replica is missing, the result has all that the cluster itself had.
-          for (const node of owners) if (!this.folded.has(node)) lacking.add(node);
+          for (const node of replicas) if (!this.folded.has(node)) lacking.add(node);
         }
       }
       const hasTransactions = parts.some(({ part }) => part.abilities.includes("transactions"));

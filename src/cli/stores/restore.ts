@@ -1,5 +1,5 @@
 /**
- * `murmur restore`: writes the data directories of stopped nodes anew from a backup.
+ * `murmur restore`: writes the data directories of stopped nodes again from a backup.
  *
  * Everything is checked before the first byte is written, and the new stores change places with the old ones when all
  * of them are complete.

@@ -3,7 +3,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import type { ProblemAnswer, TransactionAnswer } from "../../api/answers.js";
+import type { ProblemResponse, TransactionResponse } from "../../api/responses.js";
 import { MurmurError, type TransactItems, type TransactionKey } from "../../client/client.js";
 import { LIMITS } from "../../core/config/limits.js";
 import { isObject, JSON_TYPE } from "../../util/json-value.js";
@@ -95,15 +95,15 @@ function forClient(items: unknown): unknown {
 }
 
 async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOptions): Promise<ExitCode> {
-  const answer = await cluster.ask(repeatablePost("/v1/transaction", fields));
-  if (answer.status === 404)
-    throw new CommandFailure(EXIT.levelNotMet, `${answer.url} does not know transactions: upgrade all nodes`);
-  if (answer.status === 400) {
+  const response = await cluster.ask(repeatablePost("/v1/transaction", fields));
+  if (response.status === 404)
+    throw new CommandFailure(EXIT.levelNotMet, `${response.url} does not know transactions: upgrade all nodes`);
+  if (response.status === 400) {
     // `problemFailure` would call a field of the file by the name of an option, which this command does not have.
-    const problem = jsonOf(answer) as Partial<ProblemAnswer>;
+    const problem = jsonOf(response) as Partial<ProblemResponse>;
     throw new CommandFailure(EXIT.usage, `bad-request: ${problem.detail}`, problem);
   }
-  const { results } = successOf<TransactionAnswer>(answer);
+  const { results } = successOf<TransactionResponse>(response);
   for (const [index, read] of (fields.reads as readonly TransactionKey[]).entries()) {
     const { value, contentType, expiresAt, context: version = null } = results[index] ?? {};
     if (json) printJson({ ...read, found: value !== undefined, value, contentType, version, expiresAt });

@@ -5,7 +5,7 @@
 import { checkBucket, checkFields, ttlOf } from "../arguments.js";
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { dropQuery } from "./generations.js";
 import { addIndex, checkIndex, untilBuilt } from "./indexes.js";
 import { AdminCall, checkFlag, type Query } from "./requests.js";
@@ -45,12 +45,8 @@ function replicationText(replication: CreateBucketOptions["replication"]): strin
     .join(",");
 }
 
-export async function createBucket(
-  parts: ClientParts,
-  name: string,
-  options: CreateBucketOptions,
-): Promise<AdminResult> {
-  const call = new AdminCall(parts, "createBucket", name, options, [...FIXED, ...CHANGEABLE]);
+export async function createBucket(deps: ClientDeps, name: string, options: CreateBucketOptions): Promise<AdminResult> {
+  const call = new AdminCall(deps, "createBucket", name, options, [...FIXED, ...CHANGEABLE]);
   checkBucket(name);
   const { type, cells, writes, replication, coalesce, clientStamps, feed } = options;
   const indexes = Object.entries(options.indexes ?? {});
@@ -75,9 +71,9 @@ export async function createBucket(
   return { changed: changes.includes(true) };
 }
 
-export async function listBuckets(parts: ClientParts, options: AdminOptions): Promise<ListedBucket[]> {
-  type Answer = { readonly buckets: readonly (Omit<ListedBucket, "name"> & { readonly bucket: string })[] };
-  const { buckets } = await new AdminCall(parts, "listBuckets", undefined, options).ask<Answer>(
+export async function listBuckets(deps: ClientDeps, options: AdminOptions): Promise<ListedBucket[]> {
+  type BucketsResponse = { readonly buckets: readonly (Omit<ListedBucket, "name"> & { readonly bucket: string })[] };
+  const { buckets } = await new AdminCall(deps, "listBuckets", undefined, options).ask<BucketsResponse>(
     "GET",
     "/v1/buckets",
     "buckets",
@@ -85,26 +81,26 @@ export async function listBuckets(parts: ClientParts, options: AdminOptions): Pr
   return buckets.map(({ bucket, origin, settings }) => ({ name: bucket, origin, settings }));
 }
 
-export async function alterBucket(parts: ClientParts, name: string, options: AlterBucketOptions): Promise<AdminResult> {
-  const call = new AdminCall(parts, "alterBucket", name, options, [...CHANGEABLE, "reset"]);
+export async function alterBucket(deps: ClientDeps, name: string, options: AlterBucketOptions): Promise<AdminResult> {
+  const call = new AdminCall(deps, "alterBucket", name, options, [...CHANGEABLE, "reset"]);
   checkBucket(name);
   const { feed, reset = [] } = options;
   const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
   const ofFeed = feed === false ? await dropQuery(call, name, (generations) => generations.feed) : {};
-  const answers: AdminResult[] = [];
+  const responses: AdminResult[] = [];
   if (Object.values(query).some((value) => value !== undefined)) {
     const checks = feed === undefined ? {} : { checkFeed: feed ? "on" : "off" };
-    answers.push(await call.askFirst<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query, checks));
+    responses.push(await call.askFirst<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query, checks));
   }
   if (feed !== undefined)
-    answers.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed", ofFeed));
-  if (answers.length === 0) throw badRequest(`alterBucket: give at least one of ${CHANGEABLE.join(", ")} and reset`);
+    responses.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed", ofFeed));
+  if (responses.length === 0) throw badRequest(`alterBucket: give at least one of ${CHANGEABLE.join(", ")} and reset`);
   await call.learn();
-  return { changed: answers.some(({ changed }) => changed) };
+  return { changed: responses.some(({ changed }) => changed) };
 }
 
-export async function dropBucket(parts: ClientParts, name: string, options: AdminOptions): Promise<AdminResult> {
-  const call = new AdminCall(parts, "dropBucket", name, options);
+export async function dropBucket(deps: ClientDeps, name: string, options: AdminOptions): Promise<AdminResult> {
+  const call = new AdminCall(deps, "dropBucket", name, options);
   checkBucket(name);
   const query = await dropQuery(call, name, ({ generation }) => generation);
   try {

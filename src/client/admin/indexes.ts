@@ -4,14 +4,14 @@
 import { checkBucket } from "../arguments.js";
 import { badRequest, MurmurError, TimeoutError } from "../errors.js";
 import { checkIndexName } from "../indexes.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { dropQuery } from "./generations.js";
 import { AdminCall, checkFlag } from "./requests.js";
 import type { AdminOptions, AdminResult, CreateIndexOptions, ListedIndex } from "./types.js";
 
 type Figure = "entries" | "unindexed";
 
-interface IndexesAnswer {
+interface IndexesResponse {
   readonly indexes: readonly (Omit<ListedIndex, Figure> & { readonly nodes: readonly Pick<ListedIndex, Figure>[] })[];
 }
 
@@ -25,13 +25,13 @@ export function checkIndex(call: AdminCall, name: string, fields: readonly strin
 }
 
 export async function createIndex(
-  parts: ClientParts,
+  deps: ClientDeps,
   bucket: string,
   name: string,
   fields: readonly string[],
   options: CreateIndexOptions,
 ): Promise<AdminResult> {
-  const call = new AdminCall(parts, "createIndex", bucket, options, ["wait"]);
+  const call = new AdminCall(deps, "createIndex", bucket, options, ["wait"]);
   checkBucket(bucket);
   checkIndex(call, name, fields);
   checkFlag("createIndex: wait", options.wait);
@@ -65,16 +65,16 @@ export async function untilBuilt(call: AdminCall, bucket: string, name: string):
 }
 
 export async function listIndexes(
-  parts: ClientParts,
+  deps: ClientDeps,
   bucket: string | undefined,
   options: AdminOptions,
 ): Promise<ListedIndex[]> {
   if (bucket !== undefined) checkBucket(bucket);
-  return await indexesOf(new AdminCall(parts, "listIndexes", bucket, options), bucket);
+  return await indexesOf(new AdminCall(deps, "listIndexes", bucket, options), bucket);
 }
 
 async function indexesOf(call: AdminCall, only: string | undefined): Promise<ListedIndex[]> {
-  const { indexes } = await call.ask<IndexesAnswer>("GET", "/v1/indexes", "indexes", { bucket: only });
+  const { indexes } = await call.ask<IndexesResponse>("GET", "/v1/indexes", "indexes", { bucket: only });
   return indexes.map(({ bucket, name, fields, state, progress, nodes }) => {
     const sumOf = (figure: Figure): number => nodes.reduce((sum, node) => sum + node[figure], 0);
     return { bucket, name, fields, state, progress, entries: sumOf("entries"), unindexed: sumOf("unindexed") };
@@ -82,12 +82,12 @@ async function indexesOf(call: AdminCall, only: string | undefined): Promise<Lis
 }
 
 export async function dropIndex(
-  parts: ClientParts,
+  deps: ClientDeps,
   bucket: string,
   name: string,
   options: AdminOptions,
 ): Promise<AdminResult> {
-  const call = new AdminCall(parts, "dropIndex", bucket, options);
+  const call = new AdminCall(deps, "dropIndex", bucket, options);
   checkBucket(bucket);
   checkIndexName(call.name, name);
   const query = await dropQuery(

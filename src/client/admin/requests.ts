@@ -4,16 +4,16 @@
  */
 
 import { checkFields } from "../arguments.js";
-import { countdown, learnNow, parsedAnswer } from "../cluster-call.js";
-import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
+import { countdown, learnNow, parsedResponse } from "../cluster-call.js";
+import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import { problemSubjectOf } from "../earlier-releases.js";
 import { badRequest, promised } from "../errors.js";
 import { shown } from "../json.js";
 import { queryOf } from "../listing.js";
-import { BULK_CALL, begin, type Call, isPatient } from "../operation.js";
+import { BULK_CALL, begin, type ClientCall, isPatient } from "../operation.js";
 import { missingIn } from "../problem-subjects.js";
 import { type AttemptFailure, failureOfOldNode, parsedProblem } from "../retry.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { pause } from "../waiting.js";
 import type { AdminOptions } from "./types.js";
 
@@ -31,17 +31,17 @@ export class AdminCall {
 
   /** `names` are the options that the call takes beside those of all such calls. */
   constructor(
-    private readonly parts: ClientParts,
+    private readonly deps: ClientDeps,
     readonly name: string,
     private readonly bucket: string | undefined,
     private readonly options: AdminOptions,
     names: readonly string[] = [],
   ) {
     checkFields(name, options, [...names, "timeoutMs", "signal"], "option");
-    this.leftMs = countdown(parts, options.timeoutMs ?? Math.max(TIMEOUT_MS, parts.timeoutMs));
+    this.leftMs = countdown(deps, options.timeoutMs ?? Math.max(TIMEOUT_MS, deps.timeoutMs));
   }
 
-  /** Resolves to the first answer that has the field `expected`. */
+  /** Resolves to the first response that has the field `expected`. */
   ask<Answer>(
     method: HttpRequest["method"],
     path: string,
@@ -51,23 +51,24 @@ export class AdminCall {
   ): Promise<Answer> {
     const isWrite = method !== "GET";
     const target = [path, queryOf(query)].filter(Boolean).join("?");
-    const request: Call["request"] = () => ({
+    const request: ClientCall["request"] = () => ({
       method,
       path: target,
       headers: isWrite ? ["Content-Length", "0"] : [],
       body: undefined,
     });
     return promised((resolve, onFailed) => {
-      const take: Call["take"] = (answer, from) => {
-        if (answer.status !== 200) return this.refusalOfOldNode(answer, from.url, { isWrite, hasFallback }) ?? false;
-        const json = parsedAnswer(answer.body);
+      const take: ClientCall["take"] = (response, from) => {
+        if (response.status !== 200)
+          return this.refusalOfOldNode(response, from.url, { isWrite, hasFallback }) ?? false;
+        const json = parsedResponse(response.body);
         if (json === undefined || !(expected in json)) return false;
         resolve(json as Answer);
         return true;
       };
       const subject = { operation: this.name, bucket: this.bucket, keys: [] };
       begin(
-        this.parts,
+        this.deps,
         { ...BULK_CALL, isWrite, subject, request, take, onFailed },
         { timeoutMs: this.leftMs(), signal: this.options.signal, isPatient: isPatient(this.options) },
       );
@@ -95,21 +96,24 @@ export class AdminCall {
   }
 
   pause(delayMs: number): Promise<void> {
-    return pause(this.parts.world, delayMs, this.options.signal);
+    return pause(this.deps.world, delayMs, this.options.signal);
   }
 
-  /** Learns the buckets anew, because the client's next write depends on their types. A failure does not undo the change. */
+  /**
+   * Learns the buckets again, because the client's next write depends on their types. A failure does not undo the
+   * change.
+   */
   async learn(): Promise<void> {
-    const { parts, options } = this;
-    const timeoutMs = Math.min(this.leftMs(), parts.timeoutMs);
-    await learnNow(parts, { timeoutMs, signal: options.signal, isPatient: false }).catch(() =>
-      parts.learner.refreshSoon(),
+    const { deps, options } = this;
+    const timeoutMs = Math.min(this.leftMs(), deps.timeoutMs);
+    await learnNow(deps, { timeoutMs, signal: options.signal, isPatient: false }).catch(() =>
+      deps.learner.refreshSoon(),
     );
   }
 
   /** During a rolling upgrade another node may have the route already. */
   private refusalOfOldNode(
-    { status, body }: HttpAnswer,
+    { status, body }: ReceivedResponse,
     node: string,
     { isWrite, hasFallback }: { readonly isWrite: boolean; readonly hasFallback: boolean },
   ): AttemptFailure | undefined {

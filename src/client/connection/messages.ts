@@ -3,7 +3,7 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import type { KeyResult } from "../../util/direct-answers.js";
+import type { KeyResult } from "../../util/direct-responses.js";
 import type { KeyedTarget } from "../../util/request-frames.js";
 
 export interface HttpRequest {
@@ -21,14 +21,14 @@ export interface HttpRequest {
   readonly isForFeed?: boolean | undefined;
 }
 
-export interface HttpAnswer extends KeyResult {
+export interface ReceivedResponse extends KeyResult {
   readonly kind: "answer";
   /** A direct response has no headers. */
   readonly headers: IncomingHttpHeaders;
 }
 
 /** Decodes a response that has headers, from HTTP or from a frame. */
-export function ordinaryAnswer(status: number, headers: IncomingHttpHeaders, body: Uint8Array): HttpAnswer {
+export function ordinaryResponse(status: number, headers: IncomingHttpHeaders, body: Uint8Array): ReceivedResponse {
   const step = headers["murmur-step"] === undefined ? undefined : Number(headers["murmur-step"]);
   const context = headers["murmur-context"] as string | undefined;
   const contentType = headers["content-type"];
@@ -38,7 +38,15 @@ export function ordinaryAnswer(status: number, headers: IncomingHttpHeaders, bod
 
 const NO_HEADERS: IncomingHttpHeaders = {};
 
-export function directAnswer({ status, step, context, contentType, expiresAt, body, replicas }: KeyResult): HttpAnswer {
+export function directResponse({
+  status,
+  step,
+  context,
+  contentType,
+  expiresAt,
+  body,
+  replicas,
+}: KeyResult): ReceivedResponse {
   return { kind: "answer", status, step, context, contentType, expiresAt, body, replicas, headers: NO_HEADERS };
 }
 
@@ -50,7 +58,7 @@ export interface Broken {
   readonly reason: string;
 }
 
-export type HttpOutcome = HttpAnswer | Broken;
+export type HttpOutcome = ReceivedResponse | Broken;
 
 /** A request under way. */
 export interface Sent {

@@ -28,7 +28,7 @@ const STATELESS_WAIT_MS_MAX = 30_000;
 
 type Changed = Readonly<Record<"added" | "updated" | "removed", readonly number[]>>;
 
-interface PresenceParts {
+interface PresenceDeps {
   readonly client: MurmurClient;
   readonly channel: string;
   readonly document: Document;
@@ -44,7 +44,7 @@ export class Presence {
   /** Clients whose cursors are to be published. While a message is under way, they wait for the next. */
   private readonly changed = new Set<number>();
   private readonly publishChanged = oneAtATime(() => {
-    const update = encodeAwarenessUpdate(this.parts.document.awareness, [...this.changed]);
+    const update = encodeAwarenessUpdate(this.deps.document.awareness, [...this.changed]);
     this.changed.clear();
     return this.publish(KINDS.cursors, update).catch(() => {});
   });
@@ -57,11 +57,11 @@ export class Presence {
   private readonly waiting: { readonly payload: string; readonly endMs: number }[] = [];
   private lastStateless: Promise<void> = Promise.resolve();
 
-  constructor(private readonly parts: PresenceParts) {}
+  constructor(private readonly deps: PresenceDeps) {}
 
   /** Shares cursors and stateless messages with other servers until the document is destroyed. */
   async start(): Promise<void> {
-    const { client, channel, document, origin } = this.parts;
+    const { client, channel, document, origin } = this.deps;
     const onGap = () => {
       this.sayHello().catch(() => {});
       this.tell([...document.awareness.getStates().keys()]);
@@ -84,7 +84,7 @@ export class Presence {
 
   /** Wraps the document's method, because Hocuspocus' hook is not told of a filter. A function cannot be sent to other servers. */
   private shareBroadcasts(): void {
-    const { document, onFiltered } = this.parts;
+    const { document, onFiltered } = this.deps;
     const broadcastHere = document.broadcastStateless.bind(document);
     document.broadcastStateless = (payload, filter) => {
       broadcastHere(payload, filter);
@@ -102,7 +102,7 @@ export class Presence {
   /** Publishes one message at a time, so that they arrive in order. */
   private publishStateless(payload: string): void {
     this.waiting.push({ payload, endMs: performance.now() + STATELESS_WAIT_MS_MAX });
-    this.lastStateless = this.lastStateless.then(() => this.publishWaiting()).catch(this.parts.onError);
+    this.lastStateless = this.lastStateless.then(() => this.publishWaiting()).catch(this.deps.onError);
   }
 
   private async publishWaiting(): Promise<void> {
@@ -131,7 +131,7 @@ export class Presence {
   }
 
   private publish(kind: number, content: Uint8Array): Promise<PublishResult> {
-    const { client, channel } = this.parts;
+    const { client, channel } = this.deps;
     return client.publish(channel, Buffer.concat([this.id, Uint8Array.of(kind), content]));
   }
 
@@ -147,24 +147,24 @@ export class Presence {
       else if (kind === KINDS.stateless) this.sendToAll(String(content));
       else if (kind === KINDS.batch) for (const payload of JSON.parse(String(content))) this.sendToAll(String(payload));
     } catch (error) {
-      this.parts.onError(error as Error);
+      this.deps.onError(error as Error);
     }
   }
 
   private onHello(sender: Uint8Array, content: Uint8Array): void {
     if (content.length === 0) this.hasHeardOldServer = true;
     else this.publish(KINDS.readsBatches, sender).catch(() => {});
-    this.tell([...this.parts.document.awareness.getStates().keys()]);
+    this.tell([...this.deps.document.awareness.getStates().keys()]);
   }
 
   private sendToAll(payload: string): void {
-    for (const connection of this.parts.document.getConnections()) connection.sendStateless(payload);
+    for (const connection of this.deps.document.getConnections()) connection.sendStateless(payload);
   }
 
   private applyCursors(update: Uint8Array): void {
     this.isApplying = true;
     try {
-      applyAwarenessUpdate(this.parts.document.awareness, update, this.parts.origin);
+      applyAwarenessUpdate(this.deps.document.awareness, update, this.deps.origin);
     } finally {
       this.isApplying = false;
     }

@@ -23,7 +23,7 @@ export interface Binding {
   close(): Promise<void>;
 }
 
-interface BindingParts {
+interface BindingDeps {
   readonly doc: Y.Doc;
   readonly log: UpdateLog;
   /** The Yjs origin of the transactions that apply what was read. */
@@ -51,12 +51,12 @@ export class DocBinding implements Binding {
 
   /** `seen` is that of the read whose updates the document gets first. */
   constructor(
-    private readonly parts: BindingParts,
+    private readonly deps: BindingDeps,
     private seen: Read["seen"],
   ) {
-    parts.doc.on("update", this.onUpdate);
-    parts.doc.on("destroy", this.stop);
-    this.poller = new Poller(parts.pollTimes, this.catchUp);
+    deps.doc.on("update", this.onUpdate);
+    deps.doc.on("destroy", this.stop);
+    this.poller = new Poller(deps.pollTimes, this.catchUp);
   }
 
   stored(): Promise<void> {
@@ -64,7 +64,7 @@ export class DocBinding implements Binding {
   }
 
   async apply(update: Uint8Array, origin?: unknown): Promise<void> {
-    const { doc } = this.parts;
+    const { doc } = this.deps;
     if (this.isClosed) throw new Error("this document is closed, so the update would not be stored");
     if (this.closedError !== undefined) throw this.closedError;
     checkUpdate("apply", update);
@@ -77,7 +77,7 @@ export class DocBinding implements Binding {
   async close(): Promise<void> {
     this.stop();
     await this.allStored;
-    await this.parts.log.settled();
+    await this.deps.log.settled();
   }
 
   store(update: Uint8Array): void {
@@ -87,7 +87,7 @@ export class DocBinding implements Binding {
 
   /** Applies updates that come from the store. */
   applyRead(updates: readonly Uint8Array[]): void {
-    const { doc, origin, onError } = this.parts;
+    const { doc, origin, onError } = this.deps;
     const ownClock = () => Y.getState(doc.store, doc.clientID);
     const clockBefore = ownClock();
     const onBegin = (transaction: Y.Transaction) => {
@@ -110,9 +110,9 @@ export class DocBinding implements Binding {
     if (this.isClosed) return;
     this.isClosed = true;
     this.poller.stop();
-    this.parts.doc.off("update", this.onUpdate);
-    this.parts.doc.off("destroy", this.stop);
-    this.parts.onClosed();
+    this.deps.doc.off("update", this.onUpdate);
+    this.deps.doc.off("destroy", this.stop);
+    this.deps.onClosed();
   };
 
   /** Stores an update, and gives up only if the client is closed: later changes build on this one, and would be of no use without it. */
@@ -120,7 +120,7 @@ export class DocBinding implements Binding {
     this.unstoredBytes += update.length;
     for (let failures = 0; ; failures++) {
       try {
-        await this.parts.log.append(update);
+        await this.deps.log.append(update);
         this.unstoredBytes -= update.length;
         return;
       } catch (error) {
@@ -132,14 +132,14 @@ export class DocBinding implements Binding {
   }
 
   private async onFailed(error: MurmurError, failures: number): Promise<void> {
-    this.parts.onError(error);
+    this.deps.onError(error);
     if (error.code !== "closed") return backOff(failures);
     this.closedError = error;
     throw error;
   }
 
   private async read(): Promise<void> {
-    const { log, onError } = this.parts;
+    const { log, onError } = this.deps;
     try {
       const { seen, updates } = await log.read(this.seen);
       if (this.isClosed || updates.length === 0) return;

@@ -21,7 +21,7 @@ import { applyAll, merged, NOTHING, withoutFaults } from "./yjs-updates.js";
 
 /** Siblings are joined from this number on. It stays well below `siblingsWarn`, also while several servers write. */
 const JOINED_SIBLINGS_MIN = 12;
-/** Each put moves all siblings between their owners, and each fold the whole document: larger ones fold later. */
+/** Each put moves all siblings between their replicas, and each fold the whole document: larger ones fold later. */
 const FOLD_BYTES_MIN = 16 * 1024;
 const FOLD_BYTES_MAX = 128 * 1024;
 const FOLD_SHARE = 1 / 64;
@@ -33,7 +33,7 @@ const REFUSALS_MAX = 20;
 const FORMAT = 1;
 const MARKER_BYTES = 6;
 
-interface LogParts {
+interface LogDeps {
   readonly recent: Bucket;
   readonly folded: Bucket;
   checkBuckets(): Promise<void>;
@@ -69,7 +69,7 @@ export class UpdateLog {
 
   constructor(
     private readonly name: string,
-    private readonly parts: LogParts,
+    private readonly deps: LogDeps,
   ) {}
 
   /** Resolves when the update is stored. */
@@ -108,26 +108,26 @@ export class UpdateLog {
 
   /** Tells all writers to keep the history, if this one keeps it. That must come before its first update. */
   async noteHistory(): Promise<void> {
-    if (this.hasNotedHistory || !this.parts.keepsHistory()) return;
-    await this.parts.checkBuckets();
-    await noteHistory(this.parts.folded, this.name);
+    if (this.hasNotedHistory || !this.deps.keepsHistory()) return;
+    await this.deps.checkBuckets();
+    await noteHistory(this.deps.folded, this.name);
     this.hasNotedHistory = true;
   }
 
   /** Whether deleted content must be kept, because this writer wants it or another one has noted it. */
   async isHistoryWanted(): Promise<boolean> {
-    return this.parts.keepsHistory() || (await isHistoryNoted(this.parts.folded, this.name));
+    return this.deps.keepsHistory() || (await isHistoryNoted(this.deps.folded, this.name));
   }
 
   /** Stores the first content, unless there is some. Of several servers that try it at once, one succeeds. */
   async seed(update: Uint8Array): Promise<void> {
-    await writeHead(this.parts.folded, this.name, { generation: 1, version: undefined, update });
+    await writeHead(this.deps.folded, this.name, { generation: 1, version: undefined, update });
   }
 
   async acceptLoss(): Promise<void> {
     for (let isDone = false; !isDone; ) {
       const recent = await this.readRecent();
-      const head = await readHead(this.parts.folded, this.name);
+      const head = await readHead(this.deps.folded, this.name);
       if (lossOf(recent, head) === undefined) return;
       isDone = await this.fold(recent, head);
     }
@@ -136,11 +136,11 @@ export class UpdateLog {
   /** The marker goes first, so that it is never ahead of the head. */
   async delete(): Promise<void> {
     await this.settled();
-    await this.parts.checkBuckets();
-    await this.parts.recent.delete(this.name, CALL);
-    await deleteHistoryNote(this.parts.folded, this.name);
+    await this.deps.checkBuckets();
+    await this.deps.recent.delete(this.name, CALL);
+    await deleteHistoryNote(this.deps.folded, this.name);
     this.hasNotedHistory = false;
-    await deleteHead(this.parts.folded, this.name);
+    await deleteHead(this.deps.folded, this.name);
   }
 
   private async write(update: Uint8Array): Promise<void> {
@@ -151,12 +151,12 @@ export class UpdateLog {
       await (update.length > FOLD_BYTES_MIN ? this.writeLarge(update) : this.writeSmall(update));
     };
     await retryInOutage(attempt, hasTime);
-    this.parts.onStored();
-    if (++this.siblings >= JOINED_SIBLINGS_MIN) this.compact().catch(this.parts.onError);
+    this.deps.onStored();
+    if (++this.siblings >= JOINED_SIBLINGS_MIN) this.compact().catch(this.deps.onError);
   }
 
   private async writeSmall(update: Uint8Array): Promise<void> {
-    await this.parts.checkBuckets();
+    await this.deps.checkBuckets();
     for (let refusals = 0; ; refusals++) {
       try {
         return await this.put(0, update);
@@ -195,7 +195,7 @@ export class UpdateLog {
 
   /** Folds the siblings into the head. Returns false if somebody else was faster. */
   private async fold(recent: Recent, head: Head, large: Uint8Array = NOTHING): Promise<boolean> {
-    const { folded, onError } = this.parts;
+    const { folded, onError } = this.deps;
     // The note is read after the updates, so it is seen if one of them comes from a writer that keeps the history.
     const isHistoryWanted = await this.isHistoryWanted();
     const doc = new Y.Doc({ gc: false });
@@ -211,17 +211,17 @@ export class UpdateLog {
   }
 
   private sound(updates: readonly Uint8Array[]): Uint8Array[] {
-    return updates.map((update) => withoutFaults(update, this.parts.onError));
+    return updates.map((update) => withoutFaults(update, this.deps.onError));
   }
 
   private async put(marker: number, update: Uint8Array, context?: string): Promise<void> {
     const value = Buffer.allocUnsafe(1 + MARKER_BYTES + update.length);
     value.set(update, value.writeUIntBE(marker, value.writeUInt8(FORMAT), MARKER_BYTES));
-    await this.parts.recent.put(this.name, value, { ...CALL, context });
+    await this.deps.recent.put(this.name, value, { ...CALL, context });
   }
 
   private async readRecent(): Promise<Recent> {
-    const { recent, checkBuckets } = this.parts;
+    const { recent, checkBuckets } = this.deps;
     await checkBuckets();
     const { values, context } = await recent.get(this.name, { ...CALL, merge: "never" });
     const siblings = values.map((value) => {
@@ -235,7 +235,7 @@ export class UpdateLog {
 
   /** The head, read after `recent`. Rejects if it lacks what the marker says it has. */
   private async wholeHead(recent: Recent): Promise<Head> {
-    const head = await readHead(this.parts.folded, this.name);
+    const head = await readHead(this.deps.folded, this.name);
     const loss = lossOf(recent, head);
     if (loss !== undefined) throw this.incomplete(loss);
     this.foldBytes = Math.max(FOLD_BYTES_MIN, Math.min(FOLD_BYTES_MAX, (head.update?.length ?? 0) * FOLD_SHARE));
@@ -244,7 +244,7 @@ export class UpdateLog {
 
   private incomplete(why: string): MurmurError {
     const detail =
-      `${JSON.stringify(this.name)} is not whole in the bucket ${this.parts.folded.name}: ${why}. ` +
+      `${JSON.stringify(this.name)} is not whole in the bucket ${this.deps.folded.name}: ${why}. ` +
       "Restore other backups, or go on with what is left: `acceptLoss(name)` of YjsStore";
     return new MurmurError({ code: "incomplete-document", detail });
   }

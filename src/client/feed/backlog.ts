@@ -2,7 +2,7 @@
  * What one watch has yet to read: the cells that have changed or expired since its caller last asked. It has their names
  * and no values, so a slow caller gets the latest states.
  */
-import type { ChangeAnswer } from "../../api/answers.js";
+import type { ChangeResponse } from "../../api/responses.js";
 import { compareBytes, utf8 } from "../../util/bytes.js";
 
 /** The sort key of a cell, or undefined for the one value of a key that is no row. */
@@ -12,11 +12,11 @@ export interface Work {
   /** Whether all that is watched has to be read, because it is not known what has changed. */
   readonly isAll: boolean;
   /** The cleared ranges. They are yielded first, because the cells that survive them are among `sorts`, now or later. */
-  readonly clears: readonly ChangeAnswer[];
+  readonly clears: readonly ChangeResponse[];
   readonly sorts: readonly Sort[];
 }
 
-/** The watch of a row that is behind by more cells and ranges than this begins anew. */
+/** The watch of a row that is behind by more cells and ranges than this begins again. */
 export const BACKLOG_MAX = 50_000;
 /** The expiries of a row are looked through at most once in this time. */
 const EXPIRY_STEP_MS = 100;
@@ -28,7 +28,7 @@ export class Backlog {
   /** When the expiries have to be looked through next. */
   dueAtMs = Number.POSITIVE_INFINITY;
   private isAll = false;
-  private readonly clears = new Map<string, ChangeAnswer>();
+  private readonly clears = new Map<string, ChangeResponse>();
   private readonly sorts = new Set<Sort>();
   private readonly expiries = new Map<Sort, number>();
 
@@ -38,7 +38,7 @@ export class Backlog {
     this.sorts.clear();
   }
 
-  add(change: ChangeAnswer): void {
+  add(change: ChangeResponse): void {
     if (this.isAll) return;
     if (change.kind === "clear") this.clears.set(JSON.stringify([change.from, change.to]), change);
     else this.sorts.add(change.sort);
@@ -46,7 +46,7 @@ export class Backlog {
   }
 
   /** Notes when a state that has been read will change by itself, which is when the first of its values expires. */
-  onRead(state: ChangeAnswer, nowMs: number): void {
+  onRead(state: ChangeResponse, nowMs: number): void {
     const endsMs = (state.siblings ?? [state]).flatMap(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : []));
     if (endsMs.length === 0) return void this.expiries.delete(state.sort);
     const endMs = Math.min(...endsMs);
@@ -69,7 +69,7 @@ export class Backlog {
     return isAll || clears.length > 0 || sorts.length > 0 ? { isAll, clears, sorts } : undefined;
   }
 
-  private forgetExpiriesIn(clears: readonly ChangeAnswer[]): void {
+  private forgetExpiriesIn(clears: readonly ChangeResponse[]): void {
     const ranges = clears.map(({ from = "", to }) => ({ from: utf8(from), to: to === undefined ? to : utf8(to) }));
     for (const sort of this.expiries.keys()) {
       const bytes = utf8(sort ?? "");

@@ -3,20 +3,20 @@
  */
 
 import { createHash } from "node:crypto";
-import type { ChangeAnswer, ChangePageAnswer } from "../../api/answers.js";
+import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkKey, checkText } from "../arguments.js";
 import { closable } from "../closable.js";
 import { MurmurError } from "../errors.js";
 import { checkLimit } from "../listing.js";
 import { type Circumstances, checkOptions } from "../option-checks.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { contentsOf, expiryOf, plainOf } from "../values.js";
 import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
 export function changesOf<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: ChangesOptions,
 ): AsyncGenerator<Change<Value>, void, undefined> {
@@ -29,7 +29,7 @@ export function changesOf<Value>(
 }
 
 async function* readChanges<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   options: ChangesOptions,
 ): AsyncGenerator<Change<Value>, void, undefined> {
@@ -39,7 +39,7 @@ async function* readChanges<Value>(
   let after = options.after ?? "start";
   for (;;) {
     const asked = { ...options, limit: growth.limit };
-    let page: ChangePageAnswer;
+    let page: ChangePageResponse;
     try {
       page = await throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, asked));
     } catch (error) {
@@ -48,15 +48,15 @@ async function* readChanges<Value>(
       continue;
     }
     const { next, lagMs } = page;
-    const fresh = page.changes.filter((answer) => yielded.add(answer));
+    const fresh = page.changes.filter((response) => yielded.add(response));
     // The first pages are so small that they often have only duplicates. A caller would take an `idle` for the end.
     const isCutShort = page.hasMore && page.changes.length > 0 && asked.limit < (options.limit ?? PAGE_CHANGES_MAX);
     if (fresh.length === 0 && !isCutShort) yield { kind: "idle", cursor: next, lagMs };
-    for (const [index, answer] of fresh.entries()) {
+    for (const [index, response] of fresh.entries()) {
       if (signal?.aborted) throw signal.reason;
       // A page has one cursor. A reader that stops within it has to get the whole page again.
       const cursor = index === fresh.length - 1 ? next : after;
-      yield Object.assign(changeOf<Value>(shared, bucket, answer, page.type), { cursor, lagMs });
+      yield Object.assign(changeOf<Value>(shared, bucket, response, page.type), { cursor, lagMs });
     }
     if (follow === false && !page.hasMore) return;
     growth.onPage(page);
@@ -85,26 +85,26 @@ function checkChangesOptions(options: ChangesOptions): void {
 
 /** A change as callers get it. `type` is that of the values, if they are counters, sets or maps. */
 export function changeOf<Value>(
-  { contexts }: ClientParts,
+  { contexts }: ClientDeps,
   bucket: string,
-  answer: ChangeAnswer,
+  response: ChangeResponse,
   type: string | undefined,
 ): WatchedChange<Value> {
-  const { kind, key = "", key64, sort, context = "" } = answer;
+  const { kind, key = "", key64, sort, context = "" } = response;
   if (kind === "reset") return { kind };
   const address = { key, ...(key64 !== undefined && { key64 }), ...(sort !== undefined && { sort }) };
-  if (kind === "clear") return { kind, ...address, from: answer.from, to: answer.to };
+  if (kind === "clear") return { kind, ...address, from: response.from, to: response.to };
   // A write that reacts to this change must get a later timestamp, as after a read.
   if (key64 === undefined) contexts.onSeen({ bucket, key, sort }, context);
   if (kind === "delete") return { kind, ...address, context };
-  const contents = contentsOf<Value>(answer);
+  const contents = contentsOf<Value>(response);
   return {
     kind,
     ...address,
     ...contents,
     context,
-    ...(answer.fence !== undefined && { version: context }),
-    ...expiryOf(answer),
+    ...(response.fence !== undefined && { version: context }),
+    ...expiryOf(response),
     ...plainOf(type, contents.value),
   };
 }
@@ -119,7 +119,7 @@ export class YieldedStates {
   private older = new Map<string, string>();
 
   /** Notes a change. Returns false if it has the state that was last yielded for its key. */
-  add({ kind, key, key64, sort, context, value, siblings }: ChangeAnswer): boolean {
+  add({ kind, key, key64, sort, context, value, siblings }: ChangeResponse): boolean {
     // After these the reader has dropped states, and needs those that are still there once more.
     if (kind === "reset" || kind === "clear") {
       this.recent.clear();

@@ -1,14 +1,14 @@
 /**
  * The requests of a reader of a feed. Any node serves any page, so after a failure the same request goes to another one.
  */
-import type { ChangePageAnswer } from "../../api/answers.js";
+import type { ChangePageResponse } from "../../api/responses.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { askAny } from "../cluster-call.js";
-import { badAnswer, errorOf, MurmurError } from "../errors.js";
+import { badResponse, errorOf, MurmurError } from "../errors.js";
 import { queryOf } from "../listing.js";
 import { warnOnce } from "../option-checks.js";
 import { isTransient } from "../retry.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { outageMs, pause } from "../waiting.js";
 import type { ChangesOptions } from "./types.js";
 
@@ -16,11 +16,11 @@ import type { ChangesOptions } from "./types.js";
 const WAIT_MS = 5000;
 
 export async function askForPage(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   after: string,
   { prefix, key, limit = PAGE_CHANGES_MAX, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
-): Promise<ChangePageAnswer> {
+): Promise<ChangePageResponse> {
   const { world, nodeLimits } = shared;
   const waitMs = follow === false ? 0 : WAIT_MS;
   const waitsUntilMs = world.nowMs() + waitMs;
@@ -37,9 +37,9 @@ export async function askForPage(
     if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
     throw errorOf({ ...error, code: "no-feed", detail: `${error.node} has no feeds: it needs release 0.3.0 or later` });
   });
-  const page = json as ChangePageAnswer;
+  const page = json as ChangePageResponse;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
-  throw badAnswer("a page of changes", from.url, false);
+  throw badResponse("a page of changes", from.url, false);
 }
 
 /** Whether a cursor stands within a listing. Only those have several parts (server/http/feed/listing.ts). */
@@ -56,7 +56,7 @@ const WARNING_AFTER_MS = 10_000;
  * since its addresses may be wrong, and so does a reader that does not follow the feed.
  */
 export async function throughOutages<Result>(
-  { world, knownNodes }: ClientParts,
+  { world, knownNodes }: ClientDeps,
   bucket: string,
   { signal, onError, follow, timeoutMs = 0 }: ChangesOptions,
   request: () => Promise<Result>,

@@ -2,10 +2,10 @@
  * The reader that all watches of a client in one bucket share, because a node takes a limited number of readers. It only
  * tells each watch what has changed.
  */
-import type { ChangeAnswer } from "../../api/answers.js";
+import type { ChangeResponse } from "../../api/responses.js";
 import { listenForAbort } from "../arguments.js";
 import type { MurmurError } from "../errors.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { isExpiry } from "./changes.js";
 import { askForPage, throughOutages, warnOfOutage } from "./pages.js";
 import type { ChangesOptions, WatchOptions } from "./types.js";
@@ -16,7 +16,7 @@ export interface Watch {
   readonly key: string;
   readonly options: WatchOptions;
   /** The key may have another state now: after this change of it, or for any reason if there is none. */
-  onChange(change?: ChangeAnswer): void;
+  onChange(change?: ChangeResponse): void;
   fail(reason: unknown): void;
 }
 
@@ -32,7 +32,7 @@ export class Watches {
   readonly turns = new Turns();
   private readonly readers = new Map<string, SharedReader>();
 
-  add(bucket: string, watch: Watch, shared: ClientParts): Following {
+  add(bucket: string, watch: Watch, shared: ClientDeps): Following {
     const { signal } = watch.options;
     if (signal?.aborted) throw signal.reason;
     const known = this.readers.get(bucket);
@@ -69,7 +69,7 @@ class SharedReader {
   private request = new AbortController();
 
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     private readonly bucket: string,
   ) {}
 

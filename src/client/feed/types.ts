@@ -83,7 +83,7 @@ export interface ClearChange extends ChangedKey {
   readonly value?: undefined;
 }
 
-/** The reader begins anew. Drop all that earlier changes have told: all keys follow as `put`. */
+/** The reader begins again. Drop all that earlier changes have told: all keys follow as `put`. */
 export interface ResetChange {
   readonly kind: "reset";
   /** There is no value. */

@@ -2,18 +2,18 @@
  * The requests by which a watch reads its key: at QUORUM, through outages, and in turns with the client's other watches.
  */
 
-import type { BatchAnswer, ChangeAnswer } from "../../api/answers.js";
+import type { BatchResponse, ChangeResponse } from "../../api/responses.js";
 import { askAny, learnNow } from "../cluster-call.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
 import type { Abort } from "../options.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { abortable } from "../waiting.js";
 import type { Sort } from "./backlog.js";
 import { askForPage, isInListing, throughOutages } from "./pages.js";
 import type { WatchOptions } from "./types.js";
 
 /** The state of a key or cell. `type` is that of its value, if that is a counter, set or map. */
-export type State = ChangeAnswer & { readonly type?: string | undefined };
+export type State = ChangeResponse & { readonly type?: string | undefined };
 
 const BATCH_CELLS_MAX = 200;
 /** Thousands of watches may begin, or see an expiry, at the same moment. Only so many of them ask at once. */
@@ -21,7 +21,7 @@ const TURNS_MAX = 64;
 
 export class WatchReads {
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     private readonly bucket: string,
     private readonly key: string,
     private readonly options: WatchOptions,
@@ -69,23 +69,23 @@ export class WatchReads {
 
   /**
    * Reads these cells up to the first that fails or does not fit, which may be none. A single cell is read, or its error
-   * is thrown. A batch tells when a value expires, which the answer to a GET does not.
+   * is thrown. A batch tells when a value expires, which the response to a GET does not.
    */
   private async readFirst(sorts: readonly Sort[], merge: WatchOptions["merge"]): Promise<State[]> {
     const { shared, bucket, key, options } = this;
     const batch = { reads: sorts.map((sort) => ({ bucket, key, sort })), r: "QUORUM", merge, details: true };
     const body = (timeoutMs: number) => JSON.stringify({ ...batch, timeoutMs });
     const call = { method: "POST", path: () => "/v1/batch", body, isWrite: false, isForFeed: true } as const;
-    const answer = await askAny(shared, call, options).catch((error) => {
+    const response = await askAny(shared, call, options).catch((error) => {
       const areTooMany = sorts.length > shared.nodeLimits.batchItems || (sorts.length > 1 && error?.status === 413);
       if (!areTooMany) throw error;
     });
-    if (!answer) return [];
+    if (!response) return [];
     const states: State[] = [];
-    for (const [index, item] of (answer.json as BatchAnswer).results.entries()) {
+    for (const [index, item] of (response.json as BatchResponse).results.entries()) {
       if (![200, 300, 404].includes(item.status)) {
         if (sorts.length > 1) break;
-        throw errorOf({ ...(item as ErrorFacts), node: answer.from.url });
+        throw errorOf({ ...(item as ErrorFacts), node: response.from.url });
       }
       states.push({ ...item, kind: item.status === 404 ? "delete" : "put", key, sort: sorts[index] });
     }

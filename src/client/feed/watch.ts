@@ -4,12 +4,12 @@
  * The shared reader tells a watch what has changed, and the watch reads that when its caller asks for the next state. Its
  * reads follow one another, so no key or cell goes back.
  */
-import type { ChangeAnswer } from "../../api/answers.js";
+import type { ChangeResponse } from "../../api/responses.js";
 import { checkKey } from "../arguments.js";
 import { closable } from "../closable.js";
 import { badRequest } from "../errors.js";
 import { checkOptions } from "../option-checks.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
 import type { Following, Watch } from "./shared-reader.js";
@@ -17,7 +17,7 @@ import type { WatchedChange, WatchOptions } from "./types.js";
 import { type State, WatchReads } from "./watch-reads.js";
 
 export function watchKey<Value>(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   key: string,
   options: WatchOptions,
@@ -43,7 +43,7 @@ class KeyWatch implements Watch {
   private wake: (() => void) | undefined;
 
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     private readonly bucket: string,
     readonly key: string,
     readonly options: WatchOptions,
@@ -68,7 +68,7 @@ class KeyWatch implements Watch {
     }
   }
 
-  onChange(change?: ChangeAnswer): void {
+  onChange(change?: ChangeResponse): void {
     if (this.isOfRow && change !== undefined) this.backlog.add(change);
     else if (change?.sort === undefined || change.sort === this.options.sort) this.backlog.addAll();
     else return;

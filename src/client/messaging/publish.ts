@@ -3,12 +3,12 @@
  */
 import { asBuffer, utf8 } from "../../util/bytes.js";
 import { checkKey } from "../arguments.js";
-import { parsedAnswer } from "../cluster-call.js";
+import { parsedResponse } from "../cluster-call.js";
 import { badRequest, promised } from "../errors.js";
-import { BULK_CALL, begin, type Call } from "../operation.js";
+import { BULK_CALL, begin, type ClientCall } from "../operation.js";
 import { checkOptions } from "../option-checks.js";
 import { type AttemptFailure, failureOfOldNode } from "../retry.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import type { PublishOptions, PublishResult } from "./types.js";
 
 /** Other nodes are preferred for this time to one that reaches few others. */
@@ -20,7 +20,7 @@ export function tooOld(node: string): AttemptFailure {
 }
 
 export function publish(
-  parts: ClientParts,
+  deps: ClientDeps,
   channel: string,
   message: Uint8Array | string,
   options: PublishOptions,
@@ -34,16 +34,16 @@ export function publish(
     const body = typeof message === "string" ? utf8(message) : asBuffer(message);
     const path = `/v1/publish?channel=${encodeURIComponent(channel)}`;
     const headers = ["Content-Type", "application/octet-stream", "Content-Length", String(body.length)];
-    const take: Call["take"] = (answer, from) => {
-      if (answer.status === 404) return tooOld(from.url);
-      const json = answer.status === 200 ? parsedAnswer(answer.body) : undefined;
+    const take: ClientCall["take"] = (response, from) => {
+      if (response.status === 404) return tooOld(from.url);
+      const json = response.status === 200 ? parsedResponse(response.body) : undefined;
       if (json === undefined) return false;
       const { receivers, unreached, cutOff } = json as PublishResult & { cutOff: boolean };
-      if (cutOff) from.rest(parts.world.nowMs(), CUT_OFF_REST_MS);
+      if (cutOff) from.backOff(deps.world.nowMs(), CUT_OFF_REST_MS);
       resolve({ receivers, unreached });
       return true;
     };
-    const request: Call["request"] = () => ({ method: "POST", path, headers, body });
-    begin(parts, { ...BULK_CALL, isWrite: true, request, take, onFailed }, options);
+    const request: ClientCall["request"] = () => ({ method: "POST", path, headers, body });
+    begin(deps, { ...BULK_CALL, isWrite: true, request, take, onFailed }, options);
   });
 }

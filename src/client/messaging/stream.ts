@@ -6,10 +6,10 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import { EventParser } from "../../util/event-parser.js";
 import { type Endpoint, OTHER_CLUSTER } from "../connection/endpoint.js";
 import type { HttpOutcome } from "../connection/messages.js";
-import { ordinaryAnswer } from "../connection/messages.js";
+import { ordinaryResponse } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
-import { failureOf, failureOfAnswer } from "../retry.js";
-import type { ClientParts } from "../shared.js";
+import { failureOf, failureOfResponse } from "../retry.js";
+import type { ClientDeps } from "../shared.js";
 import { tooOld } from "./publish.js";
 
 export interface Received {
@@ -47,19 +47,19 @@ export class Stream {
 
   /** Throws what the caller's function for the token throws. */
   constructor(
-    private readonly parts: ClientParts,
+    private readonly deps: ClientDeps,
     readonly endpoint: Endpoint,
     private readonly listener: StreamListener,
   ) {
     this.#request = endpoint.openStream("/v1/subscribe");
     this.#request.on("response", (response) => this.onResponse(response));
     this.#request.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
-    this.watch(parts.timeoutMs * OPENING_SHARE);
+    this.watch(deps.timeoutMs * OPENING_SHARE);
   }
 
   /** Adds or removes the channel or pattern of this query. `done` comes once, unless the stream ends first. */
   change(method: "PUT" | "DELETE", query: string, done: (error?: MurmurError) => void): void {
-    const { endpoint, parts } = this;
+    const { endpoint, deps } = this;
     const onOutcome = (outcome: HttpOutcome) => {
       cancel();
       if (this.isOver) return;
@@ -70,7 +70,7 @@ export class Stream {
       if (isRefused || error.code === "overloaded") done(error);
       else this.end(error);
     };
-    const cancel = parts.world.afterIdle(parts.limits.probeTimeoutMs, () => this.onBroken("a change is not answered"));
+    const cancel = deps.world.afterIdle(deps.limits.probeTimeoutMs, () => this.onBroken("a change is not answered"));
     const path = `/v1/subscribe/${this.id}?${query}`;
     try {
       endpoint.sendBulk({ method, path, headers: ["Content-Length", "0"], body: undefined }, onOutcome);
@@ -92,11 +92,11 @@ export class Stream {
     response.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
     if (status === 404) return this.end(errorOf(tooOld(url)));
     // A proxy that refuses `Expect` sends no body.
-    if (status === OTHER_CLUSTER) this.parts.knownNodes.ownCluster.onRefused(this.endpoint);
+    if (status === OTHER_CLUSTER) this.deps.knownNodes.ownCluster.onRefused(this.endpoint);
     if (status !== 200) {
       response.once("data", (body) => {
-        this.endpoint.recordEnding(ordinaryAnswer(status, response.headers, body));
-        this.end(errorOf(failureOfAnswer(status, undefined, body, false, url)));
+        this.endpoint.recordEnding(ordinaryResponse(status, response.headers, body));
+        this.end(errorOf(failureOfResponse(status, undefined, body, false, url)));
       });
     } else response.setEncoding("utf8").on("data", (text: string) => this.onText(text));
     response.on("end", () => this.onBroken(`the stream has ended, with the status ${status}`));
@@ -105,7 +105,7 @@ export class Stream {
   private onText(text: string): void {
     this.hasHeard = true;
     this.parser.push(text);
-    if (this.parser.pending > this.parts.limits.answerBytesMax) this.onBroken("a message is too long (answerBytesMax)");
+    if (this.parser.pending > this.deps.limits.answerBytesMax) this.onBroken("a message is too long (answerBytesMax)");
   }
 
   private onEvent(event: string, json: string): void {
@@ -130,7 +130,7 @@ export class Stream {
 
   /** Ends the stream when nothing comes for a whole interval. What has arrived is read first: this process may be late. */
   private watch(intervalMs: number): void {
-    const { world } = this.parts;
+    const { world } = this.deps;
     const check = () => {
       if (this.isOver) return;
       if (this.hasHeard) this.watch(intervalMs);

@@ -6,7 +6,7 @@ import type { Endpoint } from "../connection/endpoint.js";
 import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutError } from "../errors.js";
 import { checkOptions } from "../option-checks.js";
 import { backoffMs } from "../retry.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { type Received, Stream } from "./stream.js";
 import type { MessageListener, SubscribeOptions, Subscription } from "./types.js";
 
@@ -46,16 +46,16 @@ export class Subscriptions {
   private lastError: MurmurError | undefined;
   private cancelWait: (() => void) | undefined;
 
-  constructor(private readonly parts: ClientParts) {}
+  constructor(private readonly deps: ClientDeps) {}
 
   add(name: string, listener: MessageListener, options: SubscribeOptions): Promise<Subscription> {
     return promised((resolve, reject) => {
       checkKey(name, "channel");
       checkOptions("subscribe", options);
       if (typeof listener !== "function") throw badRequest("subscribe takes a channel, and then a function");
-      const timeoutMs = checkedTimeout(options.timeoutMs ?? this.parts.timeoutMs);
-      this.parts.drain.check(this.parts);
-      this.parts.admit();
+      const timeoutMs = checkedTimeout(options.timeoutMs ?? this.deps.timeoutMs);
+      this.deps.drain.check(this.deps);
+      this.deps.admit();
       const query = queryOf(name, options.pattern === true);
       const unsubscribe = () => this.remove(query, listening);
       const settle = (error?: MurmurError) => {
@@ -66,7 +66,7 @@ export class Subscriptions {
         reject(error);
       };
       const listening: Listening = { listener, options, settle };
-      const cancelDeadline = this.parts.world.after(timeoutMs, () => {
+      const cancelDeadline = this.deps.world.after(timeoutMs, () => {
         const detail = `no subscription within ${timeoutMs} ms`;
         settle(this.lastError ?? new TimeoutError({ code: "timeout", detail }));
       });
@@ -180,7 +180,7 @@ export class Subscriptions {
 
   /** Asks again for all that is wanted and not effective, after a wait that grows with the failures. */
   private tryLater(): void {
-    const { knownNodes, limits, world, learner } = this.parts;
+    const { knownNodes, limits, world, learner } = this.deps;
     this.cancelWait ??= world.after(backoffMs(this.failures++, limits, world.random), () => {
       this.cancelWait = undefined;
       // A client that only listens makes no calls, which would look for nodes that are new or back.
@@ -191,10 +191,10 @@ export class Subscriptions {
     });
   }
 
-  private open(endpoint = this.parts.knownNodes.choose([], this.tried)): void {
+  private open(endpoint = this.deps.knownNodes.choose([], this.tried)): void {
     if (endpoint === undefined) return void this.awaitMember();
     try {
-      this.stream = new Stream(this.parts, endpoint, {
+      this.stream = new Stream(this.deps, endpoint, {
         onOpen: () => this.advance(),
         onMessage: (message) => this.onMessage(message),
         onGap: () => this.onGap(),
@@ -207,7 +207,7 @@ export class Subscriptions {
   }
 
   private async awaitMember(): Promise<void> {
-    const problem = await this.parts.knownNodes.ownCluster.findMember();
+    const problem = await this.deps.knownNodes.ownCluster.findMember();
     if (this.wanted.size === 0 || this.stream !== undefined) return;
     if (problem === undefined) this.advance();
     else this.onEnd(errorOf(problem));
@@ -230,7 +230,7 @@ export class Subscriptions {
     this.leave();
     this.lastError = error;
     this.tried = endpoint === undefined || this.tried.includes(endpoint) ? [] : [...this.tried, endpoint];
-    this.parts.learner.refreshSoon();
+    this.deps.learner.refreshSoon();
     this.tryLater();
     const isLasting = ["unauthorized", "bad-request", "other-cluster"].includes(error.code);
     for (const { settle, options } of this.all()) {
@@ -241,9 +241,9 @@ export class Subscriptions {
 
   /** Leaves a node that is cut off, but only for one that is not: it still brings the messages of its own clients. */
   private async moveToServing(): Promise<void> {
-    const { stream, parts } = this;
-    const other = parts.knownNodes.choose([], stream === undefined ? [] : [stream.endpoint]);
-    const isServing = (await other?.fetch("/health/serving", parts.timeoutMs).catch(() => {})) !== undefined;
+    const { stream, deps } = this;
+    const other = deps.knownNodes.choose([], stream === undefined ? [] : [stream.endpoint]);
+    const isServing = (await other?.fetch("/health/serving", deps.timeoutMs).catch(() => {})) !== undefined;
     if (!isServing || stream !== this.stream || other === stream?.endpoint) return;
     this.leave();
     this.open(other);

@@ -4,7 +4,7 @@
 
 import { warnOnce } from "../option-checks.js";
 import type { Consistency } from "../options.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 
 const LEARNED_CHECK_MS = 20;
 
@@ -20,7 +20,7 @@ export function isOne(level: Consistency | undefined): boolean {
 
 /** Warns if the level that a session has chosen by itself is below one that the bucket declares. */
 export function warnIfLowered(
-  shared: ClientParts,
+  shared: ClientDeps,
   bucket: string,
   use: "read" | "write",
   level: "ONE" | "QUORUM",

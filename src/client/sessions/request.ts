@@ -1,19 +1,19 @@
 /**
  * One request of a session. Mostly it only tells the node what the session has seen of the key.
  *
- * A node asks all owners for what has overflowed, and for what it cannot find. If a quorum had that, a read at QUORUM
+ * A node asks all replicas for what has overflowed, and for what it cannot find. If a quorum had that, a read at QUORUM
  * is enough, so the client makes one, and the request does not fail while a minority is down.
  */
 
-import { ALL_OWNERS, ALL_OWNERS_TEXT, hasAllSeen, parseSeen, seenTextOfRegister } from "../../core/crdt/seen.js";
+import { ALL_REPLICAS, ALL_REPLICAS_TEXT, hasAllSeen, parseSeen, seenTextOfRegister } from "../../core/crdt/seen.js";
 import { countdown } from "../cluster-call.js";
-import type { HttpAnswer } from "../connection/messages.js";
+import type { ReceivedResponse } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
 import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../key-request.js";
 import { type CallBounds, isPatient } from "../operation.js";
 import type { Consistency } from "../options.js";
 import { isTransient } from "../retry.js";
-import type { ClientParts, InSession } from "../shared.js";
+import type { ClientDeps, InSession } from "../shared.js";
 import { isOne, isQuorum } from "./levels.js";
 import { needsQuorum, type SessionCall } from "./seen-keys.js";
 
@@ -28,11 +28,11 @@ export class SessionRequest implements InSession {
     this.seen = needsQuorum(call) ? undefined : call.seen;
   }
 
-  onAnswer(answer: HttpAnswer): void {
-    this.onSeen(seenIn(answer), isQuorum(this.level), answer.headers["murmur-reset"] !== undefined);
+  onResponse(response: ReceivedResponse): void {
+    this.onSeen(seenIn(response), isQuorum(this.level), response.headers["murmur-reset"] !== undefined);
   }
 
-  send(shared: ClientParts, request: KeyRequest, bounds: CallBounds): void {
+  send(shared: ClientDeps, request: KeyRequest, bounds: CallBounds): void {
     const leftMs = countdown(shared, bounds.timeoutMs);
     const rest = (): CallBounds => ({ timeoutMs: leftMs(), signal: bounds.signal, isPatient: isPatient(bounds) });
     if (this.seen === undefined) {
@@ -59,55 +59,55 @@ export class SessionRequest implements InSession {
 
   /** Learns what a quorum has of the key, and sends the request as if the session had seen that. */
   private sendAfterQuorumRead(
-    shared: ClientParts,
+    shared: ClientDeps,
     request: KeyRequest,
     bounds: CallBounds,
     rest: () => CallBounds,
     onFailed: KeyRequest["onFailed"],
   ): void {
     const { address } = request;
-    const onAnswer = (answer: HttpAnswer): void => {
-      const found = seenIn(answer);
+    const onResponse = (response: ReceivedResponse): void => {
+      const found = seenIn(response);
       const isReset = lacks(found, this.call.seen, shared.knownNodes.typeOf(address.bucket) === "register");
-      this.sendWith(asBegun(shared), found === ALL_OWNERS_TEXT ? undefined : found, request, rest(), isReset);
+      this.sendWith(asBegun(shared), found === ALL_REPLICAS_TEXT ? undefined : found, request, rest(), isReset);
     };
     const read = { method: "GET", level: "QUORUM", query: "", headers: IF_ABSENT, body: undefined } as const;
     const attempts = { mayHedge: shared.mayHedge, isIdempotent: false, clock: undefined };
-    sendKeyRequest(shared, { ...read, ...attempts, address, onAnswer, onFailed }, bounds, "");
+    sendKeyRequest(shared, { ...read, ...attempts, address, onResponse, onFailed }, bounds, "");
   }
 
   /** Without `seen`, the request itself goes to a quorum. */
   private sendWith(
-    shared: ClientParts,
+    shared: ClientDeps,
     seen: string | undefined,
     request: KeyRequest,
     bounds: CallBounds,
     isReset = false,
   ): void {
     if (seen === undefined && isOne(this.level)) this.level = "QUORUM";
-    const onAnswer = (given: HttpAnswer, node: string): void => {
-      const answer = isReset ? { ...given, headers: { ...given.headers, "murmur-reset": "true" } } : given;
-      this.onAnswer(answer);
-      request.onAnswer(answer, node);
+    const onResponse = (given: ReceivedResponse, node: string): void => {
+      const response = isReset ? { ...given, headers: { ...given.headers, "murmur-reset": "true" } } : given;
+      this.onResponse(response);
+      request.onResponse(response, node);
     };
-    const sent = seen ?? (isQuorum(this.level) ? "" : ALL_OWNERS_TEXT);
-    sendKeyRequest(shared, { ...request, level: this.level, onAnswer }, bounds, sent);
+    const sent = seen ?? (isQuorum(this.level) ? "" : ALL_REPLICAS_TEXT);
+    sendKeyRequest(shared, { ...request, level: this.level, onResponse }, bounds, sent);
   }
 }
 
 /** A client that drains still sends the further requests of a call. */
-function asBegun(shared: ClientParts): ClientParts {
+function asBegun(shared: ClientDeps): ClientDeps {
   return { ...shared, isBegun: true };
 }
 
-/** A direct answer has no `Murmur-Seen`, and is given only if its context is all that the session has now seen. */
-function seenIn({ headers, context, replicas }: HttpAnswer): string {
+/** A direct response has no `Murmur-Seen`, and is given only if its context is all that the session has now seen. */
+function seenIn({ headers, context, replicas }: ReceivedResponse): string {
   const seen = headers["murmur-seen"] as string | undefined;
-  return seen ?? (replicas ? seenTextOfRegister(String(context)) : ALL_OWNERS_TEXT);
+  return seen ?? (replicas ? seenTextOfRegister(String(context)) : ALL_REPLICAS_TEXT);
 }
 
 /** Whether a state is known to lack something that the session had seen. */
 function lacks(foundText: string, seenText: string, isRegister: boolean): boolean {
-  const [found = ALL_OWNERS, seen = ALL_OWNERS] = [parseSeen(foundText), parseSeen(seenText)];
-  return found !== ALL_OWNERS && seen !== ALL_OWNERS && !hasAllSeen(found, seen, isRegister);
+  const [found = ALL_REPLICAS, seen = ALL_REPLICAS] = [parseSeen(foundText), parseSeen(seenText)];
+  return found !== ALL_REPLICAS && seen !== ALL_REPLICAS && !hasAllSeen(found, seen, isRegister);
 }

@@ -3,11 +3,11 @@
  *
  * Keys are known by a hash of their address. One that has no room sets a bit in an overflow filter, which is a Bloom
  * filter with one hash. An unknown key whose bit is set may have been seen. It is read at QUORUM if the filter has only
- * keys that were on a quorum, and otherwise from all its owners. Keys and filters are forgotten when their time is
+ * keys that were on a quorum, and otherwise from all its replicas. Keys and filters are forgotten when their time is
  * over, so an old token is as good as none.
  */
 
-import { ALL_OWNERS, ALL_OWNERS_TEXT, joinSeen, parseSeen, seenText } from "../../core/crdt/seen.js";
+import { ALL_REPLICAS, ALL_REPLICAS_TEXT, joinSeen, parseSeen, seenText } from "../../core/crdt/seen.js";
 import { hasBit, MalformedBytes, setBit, utf8, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import type { Address } from "../contexts.js";
@@ -96,7 +96,7 @@ export class SeenKeys {
       const wasOnQuorum = seen === "" || (sent.isOnQuorum && isSameState(seen, sent.seen));
       const answered = { seen, isOnQuorum: isOnQuorum || wasOnQuorum, untilMs: 0 };
       const present = this.keys.get(hash);
-      // An answer includes what its call has sent, but not what other calls have seen meanwhile.
+      // A response includes what its call has sent, but not what other calls have seen meanwhile.
       const isUnchanged = present === before && (before !== undefined || evictions === this.evictions);
       this.remember(hash, isUnchanged ? answered : joined(this.stateOf(hash, present), answered), present);
     };
@@ -159,7 +159,7 @@ export class SeenKeys {
     if (remembered !== undefined) return remembered.untilMs > nowMs ? remembered : NOTHING;
     return filters
       .filter(({ bits, untilMs }) => untilMs > nowMs && hasBit(bits, bitOf(hash, bits)))
-      .map(({ isOnQuorum, untilMs }) => ({ seen: ALL_OWNERS_TEXT, isOnQuorum, untilMs }))
+      .map(({ isOnQuorum, untilMs }) => ({ seen: ALL_REPLICAS_TEXT, isOnQuorum, untilMs }))
       .reduce(joined, NOTHING);
   }
 
@@ -216,7 +216,7 @@ export class SeenKeys {
 
 /** Whether the session cannot name what it has seen of a key, but a read at QUORUM finds it. */
 export function needsQuorum({ seen, isOnQuorum }: SessionCall): boolean {
-  return isOnQuorum && seen === ALL_OWNERS_TEXT;
+  return isOnQuorum && seen === ALL_REPLICAS_TEXT;
 }
 
 /** A hash of 53 bits, which a number holds exactly. */
@@ -229,15 +229,15 @@ function bitOf(hash: number, bits: Uint8Array): number {
   return hash % (8 * bits.length);
 }
 
-/** Two answers `ALL_OWNERS` may stand for different states. */
+/** Two answers `ALL_REPLICAS` may stand for different states. */
 function isSameState(a: string, b: string): boolean {
-  return a === b && a !== ALL_OWNERS_TEXT;
+  return a === b && a !== ALL_REPLICAS_TEXT;
 }
 
 function joined(a: Readonly<Remembered>, b: Readonly<Remembered>): Remembered {
   const untilMs = Math.max(a.untilMs, b.untilMs);
   if (a.seen === "" || b.seen === "") return { ...(a.seen === "" ? b : a), untilMs };
   if (isSameState(a.seen, b.seen)) return { seen: a.seen, isOnQuorum: a.isOnQuorum || b.isOnQuorum, untilMs };
-  const seen = seenText(joinSeen(parseSeen(a.seen) ?? ALL_OWNERS, parseSeen(b.seen) ?? ALL_OWNERS));
+  const seen = seenText(joinSeen(parseSeen(a.seen) ?? ALL_REPLICAS, parseSeen(b.seen) ?? ALL_REPLICAS));
   return { seen, isOnQuorum: a.isOnQuorum && b.isOnQuorum, untilMs };
 }

@@ -11,7 +11,7 @@ import { shown } from "../json.js";
 import { checkBucketOptions, checkOptions } from "../option-checks.js";
 import type { Bucket, Consistency, SchemaOptions } from "../options.js";
 import { SchemaBucket } from "../schema.js";
-import type { ClientParts, InSession } from "../shared.js";
+import type { ClientDeps, InSession } from "../shared.js";
 import { CookieOfWrites } from "./cookies.js";
 import { isQuorum, warnIfLowered } from "./levels.js";
 import { SessionRequest } from "./request.js";
@@ -32,13 +32,13 @@ const TTL_MS_MAX = 365 * 24 * 3_600_000;
 export const SESSION_BUCKET_OBJECTS = new WeakSet<object>();
 
 export class ClientSession implements WritesSession {
-  private readonly shared: ClientParts;
+  private readonly shared: ClientDeps;
   private readonly keys: SeenKeys;
   private readonly writes: CookieOfWrites;
   private readonly isOfWrites: boolean;
 
   constructor(
-    shared: ClientParts,
+    shared: ClientDeps,
     given: SessionTokens,
     private readonly options: SessionOptions,
   ) {

@@ -3,9 +3,9 @@
  */
 import { channel } from "node:diagnostics_channel";
 import { asBuffer } from "../../util/bytes.js";
-import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
+import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { type Subject, subjectOf } from "./subject.js";
 import type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction } from "./types.js";
 
@@ -42,9 +42,9 @@ export class CallTrace {
   readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
 
   /** `request` is that of the first attempt. */
-  constructor(parts: ClientParts, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {
+  constructor(deps: ClientDeps, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {
     const { operation, bucket, buckets, index, level, items, keys, isFollowing } = subject;
-    const defaults = bucket === undefined ? undefined : parts.knownNodes.consistencyOf(bucket);
+    const defaults = bucket === undefined ? undefined : deps.knownNodes.consistencyOf(bucket);
     this.call = {
       operation,
       bucket,
@@ -52,7 +52,7 @@ export class CallTrace {
       index,
       level: level === "default" ? defaults?.[isWrite ? "write" : "read"].toString() : level,
       items,
-      isBackground: isFollowing === true || parts.isBackground === true,
+      isBackground: isFollowing === true || deps.isBackground === true,
       attempts: [],
       outcome: undefined,
       keys: () => keys,
@@ -75,7 +75,7 @@ export class CallTrace {
     return ids.length === 0 ? request : { ...request, headers: [...request.headers, ...ids] };
   }
 
-  onAnswered(node: string, { status, body }: HttpAnswer): void {
+  onAnswered(node: string, { status, body }: ReceivedResponse): void {
     this.end({ ok: true, node, status, failedItems: this.call.operation === "batch" ? failedIn(body) : undefined });
   }
 
@@ -101,7 +101,7 @@ function textOf({ method, path, body }: HttpRequest): string {
   return `${method} ${path}${value}`.slice(0, TEXT_LENGTH_MAX);
 }
 
-/** The call has taken the answer, so it is a JSON object. Its fields are checked only later. */
+/** The call has taken the response, so it is a JSON object. Its fields are checked only later. */
 function failedIn(body: Uint8Array): number | undefined {
   const { results } = JSON.parse(asBuffer(body).toString());
   if (!Array.isArray(results)) return undefined;

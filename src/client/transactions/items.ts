@@ -3,7 +3,7 @@
  * refused, because a misspelled condition would let the transaction commit when it should not.
  */
 
-import type { ValueAnswer } from "../../api/answers.js";
+import type { ValueResponse } from "../../api/responses.js";
 import { asBuffer } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../arguments.js";
@@ -15,7 +15,7 @@ import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey
 
 export type SentCheck = Omit<TransactionCheck, "version">;
 
-export interface SentWrite extends SentCheck, Partial<ValueAnswer> {
+export interface SentWrite extends SentCheck, Partial<ValueResponse> {
   readonly delete?: true;
   readonly ttl?: Expiry;
   readonly fence?: number | undefined;

@@ -2,32 +2,32 @@
  * The two uses of `POST /v1/transaction`: reading keys at one moment, and committing writes under conditions.
  */
 
-import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../api/answers.js";
+import type { ItemResponse, TransactionRefusalResponse, TransactionResponse } from "../../api/responses.js";
 import { utf8 } from "../../util/bytes.js";
 import { UNDER_WAY_MAX } from "../../util/request-frames.js";
 import { withFields } from "../../util/with-fields.js";
 import { withPathNote } from "../addresses.js";
 import { checkFields, idempotencyKeyOf } from "../arguments.js";
 import { SMALL_BATCH_ITEMS_MAX } from "../batch.js";
-import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
+import { learnNow, parsedResponse, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
 import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
 import { withSentTtls } from "../expiry.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
 import { jsonOf } from "../json.js";
-import { begin, type Call, type CallBounds } from "../operation.js";
-import type { ClientParts } from "../shared.js";
+import { begin, type CallBounds, type ClientCall } from "../operation.js";
+import type { ClientDeps } from "../shared.js";
 import { withRetries } from "../waiting.js";
 import { checkedKey, encodeItems, type SentItems } from "./items.js";
 import type { TransactItems, TransactionKey, TransactionPut, TransactOptions, TransactResult } from "./types.js";
 
 /** What a key holds. All fields are undefined if it has no value. */
-export interface Stored extends Pick<ItemAnswer, "value" | "contentType" | "expiresAt"> {
+export interface Stored extends Pick<ItemResponse, "value" | "contentType" | "expiresAt"> {
   readonly version?: string | undefined;
 }
 
-/** The body of an answer: `results` with the status 200, or `failed` with 412. */
-type Answer = Partial<TransactionAnswer & TransactionRefusalAnswer>;
+/** The body of a response: `results` with the status 200, or `failed` with 412. */
+type OutcomeResponse = Partial<TransactionResponse & TransactionRefusalResponse>;
 
 interface Request {
   readonly body: SentItems | { readonly reads: readonly TransactionKey[] };
@@ -81,7 +81,7 @@ const ALONE_MS = 2000;
 const FRAMED_CALLS_MAX = UNDER_WAY_MAX / 2;
 
 export async function readTogether(
-  shared: ClientParts,
+  shared: ClientDeps,
   reads: readonly TransactionKey[],
   bounds: CallBounds,
 ): Promise<Stored[]> {
@@ -93,7 +93,7 @@ export async function readTogether(
 }
 
 export async function transact(
-  shared: ClientParts,
+  shared: ClientDeps,
   items: TransactItems,
   options: TransactOptions,
 ): Promise<TransactResult> {
@@ -110,7 +110,7 @@ export async function transact(
 }
 
 /** All attempts have the same name and the same beginning, so the transaction counts once, and each learns its outcome. */
-export async function commit(shared: ClientParts, items: SentItems, options: TransactOptions): Promise<TransactResult> {
+export async function commit(shared: ClientDeps, items: SentItems, options: TransactOptions): Promise<TransactResult> {
   const { writes } = items;
   const isWrite = writes.length > 0;
   const name = idempotencyKeyOf(options.idempotencyKey ?? true, shared.world.random) as string;
@@ -145,7 +145,7 @@ export async function commit(shared: ClientParts, items: SentItems, options: Tra
 }
 
 /** A new client, and one that is far from the nodes, has no reading of the cluster's clock, and asks for one. */
-async function beginningNow(shared: ClientParts, bounds: CallBounds): Promise<Beginning | undefined> {
+async function beginningNow(shared: ClientDeps, bounds: CallBounds): Promise<Beginning | undefined> {
   const knownUs = shared.clock.nowUs();
   if (knownUs !== undefined) return new Beginning(knownUs, shared.world.nowMs());
   const { clockMs } = await withRetries(shared.world, bounds.signal, () => learnNow(shared, bounds));
@@ -153,7 +153,7 @@ async function beginningNow(shared: ClientParts, bounds: CallBounds): Promise<Be
   return clockMs === undefined ? undefined : new Beginning(Math.floor(clockMs * US_PER_MS), shared.world.nowMs());
 }
 
-function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<Answer> {
+function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<OutcomeResponse> {
   const { body, headers, isWrite, resultCount, beginning } = sent;
   const keys = "reads" in body ? body.reads : [...body.writes, ...body.checks];
   return promised((resolve, reject) => {
@@ -163,7 +163,7 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
     };
     // The object stays open for the fields of each attempt.
     const head = jsonOf(body, "").slice(0, -1);
-    const request: Call["request"] = (timeoutMs) => {
+    const request: ClientCall["request"] = (timeoutMs) => {
       sent.attempts++;
       const bytes = utf8(`${head},"timeoutMs":${timeoutMs},"firstAttempt":${sent.attempts === 1}}`);
       const ofBody = ["Content-Type", "application/json", "Content-Length", String(bytes.length)];
@@ -171,7 +171,7 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
       const isSmall = keys.length <= SMALL_BATCH_ITEMS_MAX && shared.underWay.size <= FRAMED_CALLS_MAX;
       return { method: "POST", path: "/v1/transaction", headers: all, body: bytes, isSmall };
     };
-    const take: Call["take"] = (answered, { url: node }, mayHaveApplied) => {
+    const take: ClientCall["take"] = (answered, { url: node }, mayHaveApplied) => {
       const { status, body: bytes } = answered;
       if (!mayHaveApplied) beginning?.correct(clockMsOf(answered), shared.world.nowMs());
       if (status === 404) {
@@ -179,29 +179,29 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
         const facts = { code: "unavailable", detail, status, node, mayHaveApplied };
         throw new UnavailableError(withPathNote(facts, answered, shared.droppedPaths));
       }
-      const answer: Answer = parsedAnswer(bytes) ?? {};
-      if (sent.attempts === 1 && answer.code === "unavailable" && answer.mayHaveApplied === false) {
+      const response: OutcomeResponse = parsedResponse(bytes) ?? {};
+      if (sent.attempts === 1 && response.code === "unavailable" && response.mayHaveApplied === false) {
         sent.attempts = 0;
         beginning?.renew(shared.world.nowMs());
       }
-      const isUnmet = answer.code === "precondition-failed" && Array.isArray(answer.failed);
+      const isUnmet = response.code === "precondition-failed" && Array.isArray(response.failed);
       if (isUnmet && "writes" in body && answered.headers["murmur-turn"] !== undefined)
         shared.contendedKeys.add(body.writes, shared.world.nowMs());
-      if (isUnmet && isWrite && sent.attempts > 1 && answer.remembered !== true) {
+      if (isUnmet && isWrite && sent.attempts > 1 && response.remembered !== true) {
         const detail = "the first attempt was refused, but a later one may have committed";
         return { code: "timeout", detail, mayHaveApplied: true, retryAfterMs: undefined, node };
       }
-      const isResult = isUnmet || (status === 200 && answer.results?.length === resultCount);
-      if (isResult) resolve(answer);
+      const isResult = isUnmet || (status === 200 && response.results?.length === resultCount);
+      if (isResult) resolve(response);
       return writeRefusalOfOldNode(answered, node) ?? isResult;
     };
 
-    const owners = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];
-    const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent: true, clock: undefined } as const;
+    const replicas = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];
+    const what = { kind: "bulk", isWrite, replicas, mayHedge: false, isIdempotent: true, clock: undefined } as const;
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
     begin(
       shared,
-      withFields(what, { beginsAtOwner: owners.length > 0, waitsUntilMs, request, take, onFailed }),
+      withFields(what, { beginsAtReplica: replicas.length > 0, waitsUntilMs, request, take, onFailed }),
       bounds,
     );
   });

@@ -6,13 +6,13 @@ import { utf8 } from "../../util/bytes.js";
 import type { CallTurn } from "../call-turns.js";
 import { promised } from "../errors.js";
 import { withSentTtls } from "../expiry.js";
-import { BULK_CALL, begin, type Call, type CallBounds } from "../operation.js";
-import type { ClientParts } from "../shared.js";
+import { BULK_CALL, begin, type CallBounds, type ClientCall } from "../operation.js";
+import type { ClientDeps } from "../shared.js";
 import type { SentItems } from "./items.js";
 
 /** After so many requests the function runs again, turn or not. So `runsMax` bounds the whole call. */
 const WAITS_MAX = 30;
-/** A node may hold its answer back for this long, or for the share of the timeout that any request gets. */
+/** A node may hold its response back for this long, or for the share of the timeout that any request gets. */
 const HELD_MS = 2000;
 
 interface Wait extends SentItems {
@@ -20,7 +20,7 @@ interface Wait extends SentItems {
   readonly onlyWait: "transaction" | "put";
 }
 
-export async function stayQueued(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
+export async function stayQueued(shared: ClientDeps, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
   try {
     for (let waits = 0; waits < WAITS_MAX && turn.isQueued; waits++) await waitOnce(shared, wait, bounds, turn);
   } catch {
@@ -28,10 +28,12 @@ export async function stayQueued(shared: ClientParts, wait: Wait, bounds: CallBo
   }
 }
 
-/** Any answer ends the wait. A node of an earlier release refuses the field `onlyWait`, and so writes nothing either. */
-function waitOnce(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
+/**
+ * Any response ends the wait. A node of an earlier release refuses the field `onlyWait`, and so writes nothing either.
+ */
+function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
   return promised((resolve, onFailed) => {
-    const request: Call["request"] = (timeoutMs) => {
+    const request: ClientCall["request"] = (timeoutMs) => {
       const body = utf8(JSON.stringify({ ...wait, writes: withSentTtls(wait.writes).writes, timeoutMs }));
       const headers = ["Content-Type", "application/json", "Content-Length", String(body.length)];
       return { method: "POST", path: "/v1/transaction", headers, body };
@@ -40,13 +42,13 @@ function waitOnce(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: Cal
       resolve();
       return true;
     };
-    // The queue of a put is at the first owner of its key.
+    // The queue of a put is at the first replica of its key.
     const single = wait.onlyWait === "put" ? wait.writes[0] : undefined;
-    const owners =
+    const replicas =
       single === undefined
         ? shared.knownNodes.keepersOf([...wait.writes, ...wait.checks])
-        : shared.knownNodes.ownersOf(single.bucket, single.key);
-    const what = { ...BULK_CALL, owners, beginsAtOwner: owners.length > 0, isWrite: false, isIdempotent: true };
+        : shared.knownNodes.replicasOf(single.bucket, single.key);
+    const what = { ...BULK_CALL, replicas, beginsAtReplica: replicas.length > 0, isWrite: false, isIdempotent: true };
     const waitsUntilMs = shared.world.nowMs() + HELD_MS;
     begin(shared, turn.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
   });

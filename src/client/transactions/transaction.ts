@@ -13,7 +13,7 @@ import { shown } from "../json.js";
 import type { CallBounds } from "../operation.js";
 import type { Bucket, KeyOrCell } from "../options.js";
 import { SchemaBucket } from "../schema.js";
-import type { ClientParts } from "../shared.js";
+import type { ClientDeps } from "../shared.js";
 import { traceTransaction } from "../tracing/channels.js";
 import { expiryOf, siblingOf } from "../values.js";
 import { atMost } from "../waiting.js";
@@ -35,7 +35,7 @@ const RUNS_MAX = 100;
 const STRAY_REQUESTS_MS_MAX = 1000;
 
 export async function runTransaction<Result>(
-  shared: ClientParts,
+  shared: ClientDeps,
   work: (tx: Transaction) => Result | Promise<Result>,
   options: TransactionOptions,
 ): Promise<Result> {
@@ -44,7 +44,7 @@ export async function runTransaction<Result>(
 }
 
 async function runUntilCommitted<Result>(
-  shared: ClientParts,
+  shared: ClientDeps,
   work: (tx: Transaction) => Result | Promise<Result>,
   options: TransactionOptions,
   count: { runs: number },
@@ -98,7 +98,7 @@ class Run implements Transaction {
   private readonly scope: FunctionScope;
 
   constructor(
-    private readonly shared: ClientParts,
+    private readonly shared: ClientDeps,
     private readonly bounds: CallBounds,
     private readonly turn: CallTurn,
     private readonly isLast: boolean,
@@ -189,7 +189,10 @@ class Run implements Transaction {
     this.write(write, write);
   }
 
-  /** Reads those of the keys that this run has not read yet. Of two concurrent reads of a key, the first answer counts. */
+  /**
+   * Reads those of the keys that this run has not read yet. Of two concurrent reads of a key, the first response
+   * counts.
+   */
   private async fetch(addresses: readonly TransactionKey[]): Promise<void> {
     const byName = new Map(addresses.map((address) => [nameOf(address), address]));
     const missing = [...byName].filter(([name]) => !this.fetched.has(name));
@@ -322,7 +325,7 @@ function checkOf({ address, stored: { version } }: Fetched): SentCheck {
   return version === undefined ? { ...address, ifAbsent: true } : withFields(address, { ifVersion: version });
 }
 
-/** Each read decodes anew, so the function may change the object that it gets. */
+/** Each read decodes again, so the function may change the object that it gets. */
 function decoded<Value>({ value, contentType, version, expiresAt }: Stored): TransactionRead<Value> {
   const found = value !== undefined && contentType !== undefined;
   return {

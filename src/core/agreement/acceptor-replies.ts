@@ -3,10 +3,10 @@
  */
 
 import { agreed } from "../crdt/agreed.js";
-import type { AgreementAnswer, AgreementReply, AgreementStatus } from "../rpc/agreement-messages.js";
+import type { AgreementReply, AgreementResponse, AgreementStatus } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 
-/** Why an owner has not taken part, for people. */
+/** Why a replica has not taken part, for people. */
 const REASONS: Readonly<Record<AgreementStatus, string>> = {
   ok: "has agreed",
   behind: "has promised a later change",
@@ -20,17 +20,17 @@ const REASONS: Readonly<Record<AgreementStatus, string>> = {
   malformed: "does not understand the message",
 };
 
-export function reasonOf(answer: AgreementAnswer | undefined, reply: AgreementReply | Refused | undefined): string {
-  if (answer !== undefined) return REASONS[answer.status];
+export function reasonOf(response: AgreementResponse | undefined, reply: AgreementReply | Refused | undefined): string {
+  if (response !== undefined) return REASONS[response.status];
   return reply?.kind === "refused" ? `refused (${reply.reason})` : "did not answer";
 }
 
 /**
- * The answer in a reply. Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped
+ * The response in a reply. Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped
  * for that.
  */
-export function answerIn(reply: AgreementReply | Refused | undefined): AgreementAnswer | undefined {
-  const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
-  if (answer?.state !== undefined) agreed.decode(answer.state);
-  return answer;
+export function responseIn(reply: AgreementReply | Refused | undefined): AgreementResponse | undefined {
+  const response = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+  if (response?.state !== undefined) agreed.decode(response.state);
+  return response;
 }

@@ -1,20 +1,20 @@
 /**
- * The changes of agreed cells that this node was asked to make, as one of their owners.
+ * The changes of agreed cells that this node was asked to make, as one of their replicas.
  *
  * Any node could propose a change at any time. But two proposers of one cell outbid one another, and both start again. So
- * coordinators hand the changes of a cell to the same owner. Here they wait until those before them are decided, and are then
- * decided together. That is no leader: when the owner is down, another one does the same.
+ * coordinators hand the changes of a cell to the same replica. Here they wait until those before them are decided, and
+ * are then decided together. That is no leader: when the replica is down, another one does the same.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
-import type { CoordinatorParts, ProposerChoice } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps, ProposerChoice } from "../coordinator/coordinator.js";
 import { agreed } from "../crdt/agreed.js";
 import type { Slot } from "../crdt/slot.js";
 import type { Cancel } from "../ports.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";
-import { type PromisedBallot, type ProposalParts, Proposer } from "./proposer.js";
+import { type PromisedBallot, type ProposalDeps, Proposer } from "./proposer.js";
 import { freesSlot, parkedAmong, parkedUntilMs, takesSlot } from "./transactions/parking.js";
 
 /** The most requests that may wait, of all cells together. */
@@ -24,7 +24,7 @@ const BATCH_MAX = 1000;
 /** The most cells for which a promised next ballot is kept, and the most bytes of their states. */
 const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
-/** How long a promised ballot is kept. An older one will soon be below the floor of its owners. */
+/** How long a promised ballot is kept. An older one will soon be below the floor of its replicas. */
 export const PROMISED_MS_MAX = 30_000;
 /** While so many proposers run, further ones look up the size of their cell. */
 const RUNNING_FEW = 8;
@@ -36,10 +36,10 @@ const SMALL_BYTES_MAX = 16 * 1024;
 const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
 const STOPPING = "this node is stopping";
 
-export interface AgreedCellsParts extends ProposalParts, Pick<CoordinatorParts, "storedBytesOf"> {
+export interface AgreedCellsDeps extends ProposalDeps, Pick<CoordinatorDeps, "storedBytesOf"> {
   readonly lastProposers: Pick<ProposerChoice, "isOutbid">;
   /** Runs a step later in this turn; see turn.ts. */
-  readonly later: (step: () => void) => void;
+  readonly later: (callback: () => void) => void;
 }
 
 interface KeptPromise extends PromisedBallot {
@@ -55,7 +55,7 @@ export class AgreedCells {
   /** The timers of the cells whose requests all wait for the slot. */
   private readonly parked = new TransientMap<string, Cancel>();
   private promisedBytes = 0;
-  /** How many requests have no answer yet, and the bytes of their values. */
+  /** How many requests have no response yet, and the bytes of their values. */
   private open = 0;
   private openBytes = 0;
   private readonly running = new TransientSet<Proposer>();
@@ -65,12 +65,12 @@ export class AgreedCells {
   private isDraining = false;
   private isStopped = false;
 
-  constructor(private readonly parts: AgreedCellsParts) {}
+  constructor(private readonly deps: AgreedCellsDeps) {}
 
   /** Makes a change once those before it are done. `reply` is called exactly once. */
   propose(request: Omit<Propose, "kind">, reply: (reply: ProposeReply) => void): void {
     if (this.isStopped) return reply(notMade("failed", STOPPING));
-    const { limits, clock } = this.parts;
+    const { limits, clock } = this.deps;
     if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)
       return reply(notMade("failed", "too many changes wait here"));
     const name = bytesToMapKey(request.row);
@@ -79,10 +79,10 @@ export class AgreedCells {
     this.openBytes += bytes;
     const waiting = {
       request,
-      reply: (answer: ProposeReply) => {
+      reply: (response: ProposeReply) => {
         this.open--;
         this.openBytes -= bytes;
-        reply(answer);
+        reply(response);
       },
       untilMs: clock.nowMs() + request.timeoutMs,
       isSent: request.isRepeated,
@@ -90,7 +90,7 @@ export class AgreedCells {
     const queue = this.queues.get(name);
     if (queue !== undefined) queue.push(waiting);
     else this.queues.set(name, [waiting]);
-    if (queue === undefined || this.unpark(name)) this.parts.later(() => this.next(name, request.row));
+    if (queue === undefined || this.unpark(name)) this.deps.later(() => this.next(name, request.row));
   }
 
   /**
@@ -116,7 +116,7 @@ export class AgreedCells {
   /** Goes on with a cell: at once if it is small, and otherwise when there is room for it. */
   private next(name: string, row: Uint8Array): void {
     const isBusy = this.running.size >= RUNNING_FEW || this.large.length > 0;
-    const bytes = isBusy && this.queues.get(name)?.length ? (this.parts.storedBytesOf?.(row) ?? 0) : 0;
+    const bytes = isBusy && this.queues.get(name)?.length ? (this.deps.storedBytesOf?.(row) ?? 0) : 0;
     if (bytes <= SMALL_BYTES_MAX) this.decide(name, row, 0);
     else this.large.push({ name, row, bytes });
     while (this.runningBytes < RUNNING_BYTES_MAX) {
@@ -128,7 +128,7 @@ export class AgreedCells {
 
   /** Decides all waiting requests of a cell together. `bytes` count toward `RUNNING_BYTES_MAX` meanwhile. */
   private decide(name: string, row: Uint8Array, bytes: number): void {
-    const nowMs = this.parts.clock.nowMs();
+    const nowMs = this.deps.clock.nowMs();
     const queue = this.queues.get(name) ?? [];
     if (this.isDraining) {
       this.queues.delete(name);
@@ -138,7 +138,7 @@ export class AgreedCells {
 
     // An outbid promise would cost a round, and requests would be parked behind a slot that others have freed since.
     const kept = this.promised.get(name);
-    if (kept !== undefined && this.parts.lastProposers.isOutbid(row, kept.ballot)) this.takePromised(name);
+    if (kept !== undefined && this.deps.lastProposers.isOutbid(row, kept.ballot)) this.takePromised(name);
 
     const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
     const slot = inTime.every(freesSlot) ? undefined : this.knownSlotOf(name);
@@ -153,12 +153,12 @@ export class AgreedCells {
       if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
     }
     if (batch.length === 0) return;
-    const proposer: Proposer = new Proposer(this.parts, row, batch, (promised) => {
+    const proposer: Proposer = new Proposer(this.deps, row, batch, (promised) => {
       this.running.delete(proposer);
       this.runningBytes -= bytes;
       if (promised !== undefined) this.keep(name, promised, slot !== undefined || batch.some(takesSlot));
       // The next batch begins later in the turn, so that many batches do not become a deep stack.
-      this.parts.later(() => this.next(name, row));
+      this.deps.later(() => this.next(name, row));
     });
     this.running.add(proposer);
     this.runningBytes += bytes;
@@ -171,7 +171,7 @@ export class AgreedCells {
   }
 
   private park(name: string, row: Uint8Array, forMs: number): void {
-    const cancel = this.parts.clock.after(Math.ceil(forMs), () => {
+    const cancel = this.deps.clock.after(Math.ceil(forMs), () => {
       this.parked.delete(name);
       this.next(name, row);
     });
@@ -184,14 +184,14 @@ export class AgreedCells {
     return this.parked.delete(name);
   }
 
-  private keep(name: string, { ballot, step, state }: PromisedBallot, mayHaveSlot: boolean): void {
+  private keep(name: string, { ballot, topologyVersion, state }: PromisedBallot, mayHaveSlot: boolean): void {
     const { length } = state;
     if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
       this.promised.clear();
       this.promisedBytes = 0;
     }
     this.promisedBytes += length;
-    this.promised.set(name, { ballot, step, state, mayHaveSlot, atMs: this.parts.clock.nowMs() });
+    this.promised.set(name, { ballot, topologyVersion, state, mayHaveSlot, atMs: this.deps.clock.nowMs() });
   }
 
   /**
@@ -202,7 +202,7 @@ export class AgreedCells {
     const promised = this.promised.get(name);
     this.promised.delete(name);
     this.promisedBytes -= promised?.state.length ?? 0;
-    if (promised === undefined || this.parts.clock.nowMs() - promised.atMs > PROMISED_MS_MAX) return undefined;
+    if (promised === undefined || this.deps.clock.nowMs() - promised.atMs > PROMISED_MS_MAX) return undefined;
     return promised;
   }
 }

@@ -14,7 +14,7 @@ import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import { findId, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
 import { expireIfDue } from "./expire.js";
 import { restamped } from "./restamp.js";
-import { judgeStep, keptCalls } from "./transactions/transaction-change.js";
+import { judgePhase, keptCalls } from "./transactions/transaction-change.js";
 
 /** A request that waits for its outcome. */
 export interface QueuedRequest {
@@ -22,7 +22,7 @@ export interface QueuedRequest {
   readonly reply: (reply: ProposeReply) => void;
   /** When the request's sender gives up. */
   readonly untilMs: number;
-  /** Whether a state with this change may have reached an owner. */
+  /** Whether a state with this change may have reached a replica. */
   isSent: boolean;
 }
 
@@ -47,7 +47,7 @@ export function judgeAll(
   sorted: readonly QueuedRequest[],
   moment: JudgingContext,
 ): JudgedBatch {
-  const answers = new Map<QueuedRequest, RequestOutcome>();
+  const responses = new Map<QueuedRequest, RequestOutcome>();
   let state = current;
   for (const waiting of sorted) {
     const { request, isSent } = waiting;
@@ -56,30 +56,31 @@ export function judgeAll(
     const verdict = judge(hasMade(request, current) ? current : state, request, moment);
     if (verdict.kind === "next") {
       state = verdict.state;
-      answers.set(waiting, { status: "done", version: request.version, ...verdict.answer, state });
+      responses.set(waiting, { status: "done", version: request.version, ...verdict.answer, state });
       continue;
     }
     const isReplaced = request.step === undefined && compareStamps(current?.version ?? NO_VERSION, request.version) > 0;
     // Without an id, nobody can tell whether the change was made and replaced since.
     const status = isSent && request.id === undefined && isReplaced ? "unknown" : verdict.status;
-    answers.set(waiting, { status, version: verdict.version, state });
+    responses.set(waiting, { status, version: verdict.version, state });
   }
-  return { state, answers };
+  return { state, answers: responses };
 }
 
-function hasMade({ op, step, version }: Omit<Propose, "kind">, current: Agreed | undefined): boolean {
-  return op !== undefined && step === undefined && compareStamps(current?.version ?? NO_VERSION, version) === 0;
+function hasMade({ op, step: phase, version }: Omit<Propose, "kind">, current: Agreed | undefined): boolean {
+  return op !== undefined && phase === undefined && compareStamps(current?.version ?? NO_VERSION, version) === 0;
 }
 
 function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Judgement {
-  if (request.step !== undefined) return judgeStep(current ?? UNTOUCHED, request, request.step, moment);
+  if (request.step !== undefined) return judgePhase(current ?? UNTOUCHED, request, request.step, moment);
   const { version, op, upTo, condition, id } = request;
   const present = current?.version ?? NO_VERSION;
   const same = (status: ProposeReply["status"], made = present): Judgement => ({ kind: "same", status, version: made });
   if (op !== undefined && compareStamps(present, version) === 0) return same("done");
   const known = id === undefined ? undefined : findId(current ?? UNTOUCHED, "known", id, moment);
   if (known !== undefined) return known === "other-body" ? same("id-reused") : same("done", known.version);
-  // The answers above are about the past. All others depend on the value, which the lock's transaction may have replaced.
+  // The responses above are about the past. All others depend on the value, which the lock's transaction may have
+  // replaced.
   if (op !== undefined && current?.slot?.kind === "lock") return same("locked");
   const fence = request.fence ?? 0;
   if (request.fence !== undefined && fence < (current?.fence ?? 0)) return same("fenced");

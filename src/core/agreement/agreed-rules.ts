@@ -12,7 +12,7 @@ import type { ChangeId, Delete, Put } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Condition, ProposeReply } from "../rpc/agreement-messages.js";
 
-export interface Answer {
+export interface AgreedResponse {
   readonly status: ProposeReply["status"];
   readonly version: Stamp;
 }
@@ -21,10 +21,10 @@ export type Judgement =
   | {
       readonly kind: "next";
       readonly state: Agreed;
-      /** The answer, unless it is `done` with the version of the request. */
-      readonly answer?: Answer;
+      /** The response, unless it is `done` with the version of the request. */
+      readonly answer?: AgreedResponse;
     }
-  | ({ readonly kind: "same" } & Answer);
+  | ({ readonly kind: "same" } & AgreedResponse);
 
 export interface JudgingContext {
   /** The stamp of the next state. */

@@ -6,9 +6,9 @@
  *
  * 1. It chooses a time that is above every ballot that it may have seen in its former life, and waits until all clocks
  *    have passed it.
- * 2. It asks the other owners to take no ballots up to that time any more, and then to hand over their records. After
+ * 2. It asks the other replicas to take no ballots up to that time any more, and then to hand over their records. After
  *    that it syncs all rows with them: a state may have moved from the record into the row meanwhile.
- * 3. Once N-W+1 admitted acceptors among the other owners have done so, or all others, one of them knew each decided state, and
+ * 3. Once N-W+1 admitted acceptors among the other replicas have done so, or all others, one of them knew each decided state, and
  *    nothing older can be decided any more.
  *
  * An old copy has records of its own. Where N-W+1 admitted acceptors know every decided state, it deletes these, and asks again: they
@@ -23,7 +23,7 @@
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, rowOfAgreementKey } from "../replica/acceptor.js";
 import type { AcceptorStatus } from "../replica/acceptor-status.js";
 import { unlessUnusable } from "../replica/damage.js";
@@ -43,9 +43,9 @@ import { isSameStage, type Topology } from "../ring/topology.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 
-export interface JoinParts
+export interface JoinDeps
   extends Pick<
-    SyncParts,
+    SyncDeps,
     "clock" | "limits" | "log" | "rpc" | "ring" | "storage" | "readiness" | "entryAges" | "isAlive" | "incarnationsWith"
   > {
   readonly acceptor: Acceptor;
@@ -84,23 +84,23 @@ export class AgreementJoin {
   private cancelTick: Cancel | undefined;
 
   constructor(
-    private readonly parts: JoinParts,
+    private readonly deps: JoinDeps,
     private readonly others: readonly NodeId[],
     private readonly actor: () => bigint,
     /** Whether any bucket is agreed. If not, a store without all of its promises may stay so. */
     private readonly isNeeded: () => boolean,
   ) {
-    const record = readOwnRecord(parts.storage, OLDER_KEY);
+    const record = readOwnRecord(deps.storage, OLDER_KEY);
     this.olderIncarnation = record === undefined ? NO_INCARNATION : new Reader(record).u64();
   }
 
-  /** What peers have told counts only for the owners and the phase in which they did. */
+  /** What peers have told counts only for the replicas and the phase in which they did. */
   follow(previous: Topology): void {
-    if (!isSameStage(previous, this.parts.ring.topology)) {
+    if (!isSameStage(previous, this.deps.ring.topology)) {
       this.synced.clear();
       this.ready.clear();
     }
-    // At once: a node that has just become an owner is asked to accept from now on.
+    // At once: a node that has just become a replica is asked to accept from now on.
     this.stepNow();
   }
 
@@ -110,29 +110,29 @@ export class AgreementJoin {
   }
 
   tick(): void {
-    const { clock, acceptorStatus, readiness } = this.parts;
+    const { clock, acceptorStatus, readiness } = this.deps;
     if (!acceptorStatus.isAdmitted) this.step();
     const isStarting = this.isPending && readiness.rebuilding > 0;
     this.cancelTick = clock.after(isStarting ? FIRST_MS : RETRY_MS, () => this.tick());
   }
 
   /**
-   * Whether agreed buckets miss this owner. Until it takes part, no other disk should be lost: that might have the only
-   * copy of a state that this store had accepted.
+   * Whether agreed buckets miss this replica. Until it takes part, no other disk should be lost: that might have the
+   * only copy of a state that this store had accepted.
    */
   get isPending(): boolean {
-    return this.isNeeded() && !this.parts.acceptorStatus.isAdmitted && this.ownsAny;
+    return this.isNeeded() && !this.deps.acceptorStatus.isAdmitted && this.ownsAny;
   }
 
   private get ownsAny(): boolean {
-    const { ring } = this.parts;
+    const { ring } = this.deps;
     return placementsOf(ring).some((placement) => ring.ownedBy(ring.self, placement).length > 0);
   }
 
   /** Why the node is not ready as long as this store takes no part, for its operator. */
   get waitsFor(): string | undefined {
     if (!this.isPending || this.olderIncarnation === this.actor()) return undefined;
-    const { entryAges, isAlive } = this.parts;
+    const { entryAges, isAlive } = this.deps;
     const leftMs = this.floorUs / 1000 - entryAges.passedMs;
     const down = this.others.filter((node) => !this.synced.has(node) && !isAlive(node)).sort();
     const remedy = down.length === 0 || leftMs > 0 ? "it asks the other replicas" : `start ${down.join(", ")}`;
@@ -145,13 +145,15 @@ export class AgreementJoin {
     this.cancelTick?.();
   }
 
-  /** Answers another owner that has lost its records: raises the floor, and sends one page of this store's records. */
+  /**
+   * Answers another replica that has lost its records: raises the floor, and sends one page of this store's records.
+   */
   onRequest(
     from: NodeId,
     { floorUs, from: position }: AskRecords,
     reply: (reply: RecordsReply | Refused) => void,
   ): void {
-    const { acceptor, entryAges, limits } = this.parts;
+    const { acceptor, entryAges, limits } = this.deps;
     // Its clock or this one is wrong: the present ballots would be refused too.
     if (floorUs > entryAges.nowUs() + limits.clockSkewMsMax * 1000)
       return reply({ kind: "refused", reason: "not-ready" });
@@ -164,7 +166,7 @@ export class AgreementJoin {
 
   /** One page of the records whose rows `node` owns, or undefined if the disk cannot read them. */
   private recordsFor(node: NodeId, position: Uint8Array): Omit<RecordsReply, "kind"> | undefined {
-    const { storage, limits, ring, acceptorStatus } = this.parts;
+    const { storage, limits, ring, acceptorStatus } = this.deps;
     const from = position.length === 0 ? ALL_AGREEMENTS.from : position;
     const records: AgreementRecord[] = [];
     let { isAdmitted } = acceptorStatus;
@@ -186,16 +188,16 @@ export class AgreementJoin {
   }
 
   private recordOf(row: Uint8Array): AgreementRecord | "damaged" | undefined {
-    return unlessUnusable(() => this.parts.acceptor.recordOf(row), "damaged");
+    return unlessUnusable(() => this.deps.acceptor.recordOf(row), "damaged");
   }
 
   /** Takes the next step without waiting for the next tick. */
   private stepNow(): void {
-    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.acceptorStatus.isAdmitted) this.step();
+    if (!this.isStopped && this.cancelTick !== undefined && !this.deps.acceptorStatus.isAdmitted) this.step();
   }
 
   private step(): void {
-    const { readiness, acceptorStatus, entryAges, isFirstStore, limits, storage } = this.parts;
+    const { readiness, acceptorStatus, entryAges, isFirstStore, limits, storage } = this.deps;
     const actor = this.actor();
     if (!this.isNeeded()) this.noteOlder(actor);
     // An old copy of a store may learn only from its peers that there are agreed buckets.
@@ -209,7 +211,7 @@ export class AgreementJoin {
       this.synced.clear();
       this.ready.clear();
     }
-    // Chosen by a wrong clock: anew when that is right.
+    // Chosen by a wrong clock: again when that is right.
     if (entryAges.isClockOff) this.incarnation = undefined;
     if (readiness.rebuilding > 0 || this.isAsking) return;
     // A node that owns nothing may have lost its disk, and not know yet what it owns.
@@ -226,7 +228,7 @@ export class AgreementJoin {
   private noteOlder(incarnation: bigint): void {
     if (incarnation === this.olderIncarnation) return;
     this.olderIncarnation = incarnation;
-    this.parts.storage.commit([ownRecord(OLDER_KEY, new Writer(8).u64(incarnation).finish())], () => {});
+    this.deps.storage.commit([ownRecord(OLDER_KEY, new Writer(8).u64(incarnation).finish())], () => {});
   }
 
   /**
@@ -234,7 +236,7 @@ export class AgreementJoin {
    * because what they have told is deleted too.
    */
   private deleteOldRecords(from: Uint8Array): void {
-    const { storage, limits } = this.parts;
+    const { storage, limits } = this.deps;
     const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
     const last = keys.at(-1);
     if (last === undefined) {
@@ -254,16 +256,16 @@ export class AgreementJoin {
 
   /** Whether enough admitted acceptors were asked to know each decided state of a row. */
   private isKnownToAcceptors(row: Uint8Array): boolean {
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     if (!isRow(row) || !ownsAt(ring, row)) return true;
     const placement = placementOfRow(row);
     const partition = partitionOfRow(row, ring.partitions);
-    const isSole = ring.readOwnersOf(placement, partition).every((owner) => owner === ring.self);
+    const isSole = ring.readReplicasOf(placement, partition).every((replica) => replica === ring.self);
     return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
   }
 
   private finish(): void {
-    const { acceptor, log, acceptorStatus } = this.parts;
+    const { acceptor, log, acceptorStatus } = this.deps;
     // What this store may have promised lies below the floor too. The two commits become durable in this order.
     acceptor.raiseFloor(this.floorUs, () => {});
     log.info("this node takes part in the consensus of agreed buckets again");
@@ -272,7 +274,7 @@ export class AgreementJoin {
 
   private isCovered(): boolean {
     const { synced, ready } = this;
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     for (let placement = 0; placement < ring.placements; placement++) {
       const partitions = ring.ownedBy(ring.self, placement);
       if (!partitions.every((partition) => readiness.isCovered(placement, partition, { synced, ready }))) return false;
@@ -281,21 +283,21 @@ export class AgreementJoin {
   }
 
   private askNext(): void {
-    const { isAlive, canAgree } = this.parts;
+    const { isAlive, canAgree } = this.deps;
     const inTurn = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
     const node = inTurn.find((other) => !this.synced.has(other) && isAlive(other) && canAgree(other));
     if (node === undefined) return;
     this.asked.delete(node);
     this.asked.add(node);
-    const { step } = this.parts.ring;
-    const incarnations = this.parts.incarnationsWith(node);
+    const { topologyVersion } = this.deps.ring;
+    const incarnations = this.deps.incarnationsWith(node);
     const { floorUs } = this;
     this.isAsking = true;
     this.ask(node, NO_BYTES, true, (isAdmitted) => {
       if (isAdmitted === undefined) return this.onAsked();
-      this.parts.antiEntropy.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
-        const isSame = incarnations === this.parts.incarnationsWith(node) && floorUs === this.floorUs;
-        if (end !== "complete" || !isSame || step !== this.parts.ring.step) return this.onAsked();
+      this.deps.antiEntropy.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
+        const isSame = incarnations === this.deps.incarnationsWith(node) && floorUs === this.floorUs;
+        if (end !== "complete" || !isSame || topologyVersion !== this.deps.ring.topologyVersion) return this.onAsked();
         this.synced.add(node);
         if (isAdmitted) this.ready.add(node);
         this.onProgress();
@@ -320,7 +322,7 @@ export class AgreementJoin {
     wasAdmitted: boolean,
     onDone: (isAdmitted: boolean | undefined) => void,
   ): void {
-    const { rpc, limits, acceptor } = this.parts;
+    const { rpc, limits, acceptor } = this.deps;
     const request = { kind: "agreement-records", floorUs: this.floorUs, from } as const;
     rpc.call(node, request, limits.syncDeadlineMs, (reply) => {
       if (reply?.kind !== "agreement-records-reply") return onDone(undefined);

@@ -8,14 +8,14 @@ import { jitter } from "../../util/seeded-random.js";
 import { busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read } from "../ports.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { shareOfWalk } from "../replica/slice.js";
 
-interface UpkeepParts extends Pick<SyncParts, "jobs" | "ring" | "random" | "limits" | "storage" | "entryAges"> {
+interface UpkeepDeps extends Pick<SyncDeps, "jobs" | "ring" | "random" | "limits" | "storage" | "entryAges"> {
   readonly acceptor: Acceptor;
   readonly hybridClock: Pick<HybridClock, "advance">;
   /** Whether a peer has answered since the start. Until then nothing shows whether this node's clock is right. */
@@ -41,39 +41,39 @@ export class AgreementUpkeep implements Job {
   private position: Uint8Array = ALL_AGREEMENTS.from;
 
   constructor(
-    private readonly parts: UpkeepParts,
+    private readonly deps: UpkeepDeps,
     private readonly isNeeded: () => boolean,
   ) {
-    this.job = parts.jobs.add(this);
+    this.job = deps.jobs.add(this);
   }
 
   /** Begins later: until this node has compared its clock with others, it may be wrong, and the floor never falls. */
   start(): void {
-    const { acceptor, storage } = this.parts;
+    const { acceptor, storage } = this.deps;
     const { from, to } = ALL_AGREEMENTS;
     acceptor.directory.isComplete = unlessDamaged(() => storage.scan(from, to, 1).length === 0, false);
     this.job.start(this.about(INTERVAL_MS));
   }
 
   shareDone(): number {
-    return shareOfWalk(this.position, this.parts.ring.placements);
+    return shareOfWalk(this.position, this.deps.ring.placements);
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.deps.limits;
     return this.isNeeded() ? [{ from: this.position, to: ALL_AGREEMENTS.to, rowsMax, bytesMax }] : [];
   }
 
   /** Prunes and settles one slice of records. */
   step(step: JobStep): void {
     if (!this.isNeeded()) return step.end(idle(this.about(INTERVAL_MS)));
-    const { storage, limits, acceptor, entryAges, hybridClock, isConfirmed, settle } = this.parts;
+    const { storage, limits, acceptor, entryAges, hybridClock, isConfirmed, settle } = this.deps;
     const from = this.position;
     const isFirst = from === ALL_AGREEMENTS.from;
     if (isFirst && isConfirmed() && !entryAges.isClockOff) {
       acceptor.raiseFloor(Math.floor((entryAges.passedMs - FLOOR_AGE_MS) * 1000), () => {});
     }
-    // If the scan meets damage, the walk begins anew, so that the floor still rises.
+    // If the scan meets damage, the walk begins again, so that the floor still rises.
     this.position = ALL_AGREEMENTS.from;
     const keys = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.scanBytesMax).map(({ key }) => key);
     step.count(keys.length);
@@ -88,6 +88,6 @@ export class AgreementUpkeep implements Job {
   }
 
   private about(pauseMs: number): number {
-    return jitter(this.parts.random, pauseMs, SPREAD);
+    return jitter(this.deps.random, pauseMs, SPREAD);
   }
 }

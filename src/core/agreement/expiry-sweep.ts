@@ -10,13 +10,13 @@ import { each } from "../../util/each.js";
 import { busy, done, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read } from "../ports.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import { EXPIRY_LANE, entryIn, type Schedule, type ScheduleEntry, standsFor } from "../repair/collection/schedule.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 
-interface ExpirySweepParts extends Pick<SyncParts, "jobs" | "limits" | "storage"> {
+interface ExpirySweepDeps extends Pick<SyncDeps, "jobs" | "limits" | "storage"> {
   readonly schedule: Schedule;
   readonly hybridClock: Pick<HybridClock, "nowMs">;
   /** Brings a cell to a decided state. `onEnd` is called even if that fails, unless the node stops. */
@@ -36,12 +36,12 @@ export class ExpirySweep implements Job {
   private pass: { readonly entries: readonly ScheduleEntry[]; readonly to: Uint8Array } | undefined;
   private width = WIDTH_MIN;
 
-  constructor(private readonly parts: ExpirySweepParts) {
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: ExpirySweepDeps) {
+    this.job = deps.jobs.add(this);
   }
 
   start(): void {
-    this.job.start(this.parts.limits.reapIntervalMs);
+    this.job.start(this.deps.limits.reapIntervalMs);
   }
 
   nextReads(): Read[] {
@@ -49,7 +49,7 @@ export class ExpirySweep implements Job {
   }
 
   step(step: JobStep): void {
-    const { schedule, storage, hybridClock, limits, settle } = this.parts;
+    const { schedule, storage, hybridClock, limits, settle } = this.deps;
     if (this.pass === undefined) {
       const { from, to } = schedule.dueBounds("expiry", EXPIRY_LANE, hybridClock.nowMs());
       this.width = WIDTH_MIN;
@@ -72,7 +72,7 @@ export class ExpirySweep implements Job {
 
   /** Reads the entries of the next step, and returns whether there are any. */
   private readEntries(from: Uint8Array, to: Uint8Array): boolean {
-    const { schedule, storage, limits } = this.parts;
+    const { schedule, storage, limits } = this.deps;
     const entries = schedule.read(() => storage.scan(from, to, Math.min(this.width, limits.scanRowsMax)).map(entryIn));
     this.pass = entries?.length ? { entries, to } : undefined;
     return this.pass !== undefined;

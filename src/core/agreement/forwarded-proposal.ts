@@ -1,17 +1,17 @@
 /**
- * How a coordinator hands a request for an agreed cell to one of its owners, where the changes of the cell queue
+ * How a coordinator hands a request for an agreed cell to one of its replicas, where the changes of the cell queue
  * (agreed-cells.ts).
  */
 
 import type {
-  CoordinatorParts,
+  CoordinatorDeps,
   Failure,
   FailureKind,
   ReadRequest,
   RowLocation,
   Takeover,
 } from "../coordinator/coordinator.js";
-import { type Owner, quorumOf } from "../coordinator/quorum.js";
+import { quorumOf, type ReplicaNode } from "../coordinator/quorum.js";
 import { ReplicaCalls } from "../coordinator/quorum-request.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { Stamp } from "../crdt/stamp.js";
@@ -19,10 +19,14 @@ import type { NodeId } from "../ports.js";
 import type { AgreedRequest, Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 
-/** The location, in which owners that are not connected, or run an earlier release, count as down. */
-export function withAbleOwners(parts: CoordinatorParts, { row, owners, otherLayoutOwners }: RowLocation): RowLocation {
-  const ifAble = (owner: Owner) => (!owner.alive || parts.canAgree(owner.node) ? owner : { ...owner, alive: false });
-  return { row, owners: owners.map(ifAble), otherLayoutOwners: otherLayoutOwners?.map(ifAble) };
+/** The location, in which replicas that are not connected, or run an earlier release, count as down. */
+export function withAbleReplicas(
+  deps: CoordinatorDeps,
+  { row, replicas, otherLayoutReplicas }: RowLocation,
+): RowLocation {
+  const ifAble = (replica: ReplicaNode) =>
+    !replica.alive || deps.canAgree(replica.node) ? replica : { ...replica, alive: false };
+  return { row, replicas: replicas.map(ifAble), otherLayoutReplicas: otherLayoutReplicas?.map(ifAble) };
 }
 
 export const READING: AgreedRequest = {
@@ -37,7 +41,7 @@ interface ProposalInput {
   readonly wanted: AgreedRequest & Pick<Propose, "step">;
   readonly version: Stamp;
   readonly level: ReadRequest["level"];
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly takeover?: Takeover | undefined;
 }
 
@@ -46,28 +50,28 @@ export type ProposalEnd =
   | (Omit<ProposeReply, "state"> & { readonly state: Agreed | undefined });
 
 /**
- * Forwards a change to one owner, which proposes it. If that owner refuses or goes down, the next one gets it. Both may
- * then be working on it: the version tells each whether the other has made the change.
+ * Forwards a change to one replica, which proposes it. If that replica refuses or goes down, the next one gets it. Both
+ * may then be working on it: the version tells each whether the other has made the change.
  */
 export class ForwardedProposal {
   private readonly calls: ReplicaCalls;
   private readonly candidates: NodeId[];
-  /** The owners that were asked and may still be working on the change. */
+  /** The replicas that were asked and may still be working on the change. */
   private readonly undecided = new Set<NodeId>();
   private isRepeated = false;
   private mayHaveApplied = false;
   private detail = "";
 
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly place: RowLocation,
     private readonly order: ProposalInput,
     private readonly done: (end: ProposalEnd, calls: ReplicaCalls) => void,
   ) {
-    const replicas = place.owners.filter(({ alive }) => alive).map(({ node }) => node);
+    const replicas = place.replicas.filter(({ alive }) => alive).map(({ node }) => node);
     const isSingleWrite = order.wanted.op !== undefined && order.wanted.step === undefined;
-    this.candidates = parts.lastProposers.ordered(place.row, replicas, isSingleWrite, order.takeover);
-    this.calls = new ReplicaCalls(parts, order.deadlineMs, () => this.fail("timeout"));
+    this.candidates = deps.lastProposers.ordered(place.row, replicas, isSingleWrite, order.takeover);
+    this.calls = new ReplicaCalls(deps, order.timeoutMs, () => this.fail("timeout"));
   }
 
   begin(): void {
@@ -80,8 +84,8 @@ export class ForwardedProposal {
       if (this.undecided.size === 0) this.fail("unavailable");
       return;
     }
-    // The owner has gone down since this request began. Asking it in vain would leave the outcome open.
-    if (!this.parts.isAlive(node)) return this.askNext();
+    // The replica has gone down since this request began. Asking it in vain would leave the outcome open.
+    if (!this.deps.isAlive(node)) return this.askNext();
     const { wanted, version } = this.order;
     const { remainingMs } = this.calls;
     const isRepeated = this.isRepeated && wanted.op !== undefined;
@@ -99,13 +103,13 @@ export class ForwardedProposal {
   }
 
   /**
-   * Asks the next owner when this one goes down. While it is up it may have a long queue, and a second proposer would make
-   * that worse.
+   * Asks the next replica when this one goes down. While it is up it may have a long queue, and a second proposer would
+   * make that worse.
    */
   private watch(node: NodeId): void {
-    this.calls.after(this.parts.limits.mintRepeatAfterMs, () => {
+    this.calls.after(this.deps.limits.mintRepeatAfterMs, () => {
       if (!this.undecided.has(node)) return;
-      if (this.parts.isAlive(node) || this.parts.isDraining?.(node)) return this.watch(node);
+      if (this.deps.isAlive(node) || this.deps.isDraining?.(node)) return this.watch(node);
       this.isRepeated = true;
       this.askNext();
     });
@@ -141,11 +145,11 @@ export class ForwardedProposal {
   }
 
   private fail(kind: FailureKind, detail?: string): void {
-    const { owners } = this.place;
-    const required = quorumOf(owners.length);
-    const alive = owners.filter((owner) => owner.alive).length;
+    const { replicas } = this.place;
+    const required = quorumOf(replicas.length);
+    const alive = replicas.filter((replica) => replica.alive).length;
     const isOpen = this.undecided.size > 0 || this.mayHaveApplied;
-    const waited = `no majority of the replicas reached consensus in ${Math.round(this.order.deadlineMs)} ms`;
+    const waited = `no majority of the replicas reached consensus in ${Math.round(this.order.timeoutMs)} ms`;
     const failure = {
       kind: isOpen ? ("timeout" as const) : kind,
       detail: detail ?? (this.detail === "" ? waited : `no majority of the replicas reached consensus: ${this.detail}`),

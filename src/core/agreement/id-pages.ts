@@ -6,7 +6,7 @@
  * - A page is cut from a decided state, so all that it says is true, whether or not a state ever names it.
  * - Ids leave the state only after a majority has stored their page.
  * - No request with an id is judged without all pages that the state names. So a lost page makes such requests fail
- *   until its time is over, and makes no answer wrong.
+ *   until its time is over, and makes no response wrong.
  */
 
 import { bytesToMapKey, copyOf } from "../../util/bytes.js";
@@ -16,7 +16,7 @@ import type { NodeId } from "../ports.js";
 import { rowOfPage } from "../replica/page-rows.js";
 import { type Cut, cutOf, hasIdsForPage, withoutExpiredPages, withPage } from "./page-cut.js";
 import { PageIndex } from "./page-index.js";
-import { acceptorsOf, allOf, areMajorities, type ProposalParts } from "./proposer.js";
+import { acceptorsOf, allOf, areMajorities, type ProposalDeps } from "./proposer.js";
 
 /** The most ids in memory, at about 100 bytes each. Beyond that, the pages of other cells make room for those that are read. */
 const IDS_MAX = 1_000_000;
@@ -27,9 +27,9 @@ const IDS_MAX = 1_000_000;
 const CUT_SHARE_MAX = 0.75;
 const SWEEP_INTERVAL_MS = 1000;
 
-export interface IdPagesParts
+export interface IdPagesDeps
   extends Pick<
-    ProposalParts,
+    ProposalDeps,
     "self" | "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "canAgree"
   > {
   /** Whether all members can read pages. */
@@ -49,7 +49,7 @@ export class IdPages {
   private nextSweepMs = 0;
 
   constructor(
-    private readonly parts: IdPagesParts,
+    private readonly deps: IdPagesDeps,
     private readonly idsMax = IDS_MAX,
   ) {}
 
@@ -59,12 +59,12 @@ export class IdPages {
 
   /** Whether all pages that these names lead to are in memory, as far as they are still needed. */
   hasAll(row: Uint8Array, names: Uint8Array): boolean {
-    return (this.indexOf(row) ?? new PageIndex()).missing(names, this.parts.hybridClock.nowMs()).length === 0;
+    return (this.indexOf(row) ?? new PageIndex()).missing(names, this.deps.hybridClock.nowMs()).length === 0;
   }
 
   /** Reads the missing pages, from this node if it has them. They are sure to stay in memory only during `done`. */
   load(row: Uint8Array, names: Uint8Array, timeoutMs: number, done: (hasAll: boolean) => void): void {
-    const { self, ring, canAgree, hybridClock, meter } = this.parts;
+    const { self, ring, canAgree, hybridClock, meter } = this.deps;
     const cell = this.cellOf(row) ?? { index: new PageIndex() };
     const others = allOf(acceptorsOf(ring, row).acceptSets).filter((node) => node !== self && canAgree(node));
     const end = (hasAll: boolean): void => {
@@ -83,7 +83,7 @@ export class IdPages {
 
   /** Stores the older ids of a decided state as a page, if they are enough. No request waits for that. */
   onDecided(row: Uint8Array, decided: Agreed): void {
-    const { limits, hybridClock, mayCut } = this.parts;
+    const { limits, hybridClock, mayCut } = this.deps;
     if (this.cells.size > 0) this.sweep();
     if (!hasIdsForPage(decided, limits) || this.weight >= this.idsMax * CUT_SHARE_MAX || !mayCut()) return;
     const cell: Cell = this.cellOf(row) ?? { index: new PageIndex() };
@@ -111,7 +111,7 @@ export class IdPages {
       state = withPage(judged, cell.next);
       cell.next = undefined;
     }
-    state = withoutExpiredPages(state, this.parts.hybridClock.nowMs());
+    state = withoutExpiredPages(state, this.deps.hybridClock.nowMs());
     if (state !== judged) cell?.index.onRenamed(judged.pages, state.pages);
     return state;
   }
@@ -122,7 +122,7 @@ export class IdPages {
 
   /** Writes a page as a write at QUORUM is written. `done` is called once. */
   private store(row: Uint8Array, { name, page }: Cut, done: (isStored: boolean) => void): void {
-    const { call, ring, limits, entryAges, canAgree, meter } = this.parts;
+    const { call, ring, limits, entryAges, canAgree, meter } = this.deps;
     const entries = [{ row: rowOfPage(row, name), state: agreed.encode(page), createdAtUs: entryAges.nowUs() }];
     const { acceptSets } = acceptorsOf(ring, row);
     const holders = new Set<NodeId>();
@@ -148,7 +148,7 @@ export class IdPages {
     onSome: () => void,
     onNone: () => void,
   ): void {
-    const { call, meter } = this.parts;
+    const { call, meter } = this.deps;
     const rows = missing.map((name) => rowOfPage(row, name));
     let isOver = false;
     const readAt = (node: NodeId, onEnd: (nothing: undefined) => void) =>
@@ -180,7 +180,7 @@ export class IdPages {
   }
 
   private sweep(): void {
-    const { clock, hybridClock } = this.parts;
+    const { clock, hybridClock } = this.deps;
     if (clock.nowMs() < this.nextSweepMs) return;
     this.nextSweepMs = clock.nowMs() + SWEEP_INTERVAL_MS;
     const nowMs = hybridClock.nowMs();

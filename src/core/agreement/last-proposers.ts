@@ -8,7 +8,7 @@
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap } from "../../util/transient-map.js";
-import type { CoordinatorParts, ProposerChoice, Takeover } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps, ProposerChoice, Takeover } from "../coordinator/coordinator.js";
 import { headOf } from "../crdt/agreed.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
@@ -25,7 +25,7 @@ const TAKEOVERS_EXPECTED_MS = 600_000;
 /** The most keys, and the most buckets, that are remembered. */
 const REMEMBERED_MAX = 10_000;
 
-interface LastProposersParts extends Pick<CoordinatorParts, "self" | "clock" | "ring" | "isAlive"> {
+interface LastProposersDeps extends Pick<CoordinatorDeps, "self" | "clock" | "ring" | "isAlive"> {
   /** Whether all members follow the last proposer. Those of earlier releases would keep outbidding it. */
   readonly doAllFollow: () => boolean;
 }
@@ -43,7 +43,7 @@ export class LastProposers implements ProposerChoice {
   private readonly byRow = new TransientMap<string, LastProposer>();
   private readonly takeoverAtMs = new TransientMap<string, number>();
 
-  constructor(private readonly parts: LastProposersParts) {}
+  constructor(private readonly deps: LastProposersDeps) {}
 
   /** Promises count too: a proposer whose conditions keep failing sends no state, but outbids others all the same. */
   observe(from: NodeId, request: Prepare | Accept): void {
@@ -52,7 +52,7 @@ export class LastProposers implements ProposerChoice {
       return;
     }
 
-    const { ring, clock, isAlive } = this.parts;
+    const { ring, clock, isAlive } = this.deps;
     for (const { row, state } of request.proposals) {
       const head = unlessUnusable(() => headOf(state), undefined);
       if (head !== undefined) this.note(from, row, head.stamp, head.hasSlot);
@@ -65,7 +65,7 @@ export class LastProposers implements ProposerChoice {
 
   ordered(row: Uint8Array, replicas: NodeId[], isSingleWrite: boolean, takeover?: Takeover): NodeId[] {
     const chosen = this.choose(row, isSingleWrite, takeover);
-    if (chosen === undefined || replicas.indexOf(chosen) <= 0 || !this.parts.doAllFollow()) return replicas;
+    if (chosen === undefined || replicas.indexOf(chosen) <= 0 || !this.deps.doAllFollow()) return replicas;
     return [chosen, ...replicas.filter((node) => node !== chosen)];
   }
 
@@ -76,12 +76,12 @@ export class LastProposers implements ProposerChoice {
 
   expectsTakeovers(bucket: string): boolean {
     const atMs = this.takeoverAtMs.get(bucket);
-    return atMs !== undefined && this.parts.clock.nowMs() - atMs < TAKEOVERS_EXPECTED_MS;
+    return atMs !== undefined && this.deps.clock.nowMs() - atMs < TAKEOVERS_EXPECTED_MS;
   }
 
   /** Returns undefined for the first replica. */
   private choose(row: Uint8Array, isSingleWrite: boolean, takeover: Takeover | undefined): NodeId | undefined {
-    const { self, clock } = this.parts;
+    const { self, clock } = this.deps;
     const last = this.lastOf(bytesToMapKey(row));
     if (last === undefined) return takeover === undefined ? undefined : self;
 
@@ -96,7 +96,7 @@ export class LastProposers implements ProposerChoice {
     const last = this.lastOf(name);
     if (last !== undefined && compareStamps(ballot, last.ballot) < 0) return;
 
-    const atMs = this.parts.clock.nowMs();
+    const atMs = this.deps.clock.nowMs();
     const slotAtMs = hasSlot ? atMs : (last?.slotAtMs ?? Number.NEGATIVE_INFINITY);
     remember(this.byRow, name, { node, ballot, atMs, hasSlot: hasSlot ?? last?.hasSlot ?? false, slotAtMs });
   }
@@ -104,7 +104,7 @@ export class LastProposers implements ProposerChoice {
   /** A proposer is followed for as long as it keeps its promised ballot. */
   private lastOf(name: string): LastProposer | undefined {
     const last = this.byRow.get(name);
-    return last !== undefined && this.parts.clock.nowMs() - last.atMs <= PROMISED_MS_MAX ? last : undefined;
+    return last !== undefined && this.deps.clock.nowMs() - last.atMs <= PROMISED_MS_MAX ? last : undefined;
   }
 }
 

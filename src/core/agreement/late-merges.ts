@@ -1,27 +1,27 @@
 /**
- * Late merges: how the decided states of agreed cells reach the rows of their owners.
+ * Late merges: how the decided states of agreed cells reach the rows of their replicas.
  *
  * Nobody waits for these merges: a majority has accepted each state, so every read of a majority finds it. So they wait
- * for one another, and cost each owner one message and one commit for many cells. Of a cell that changes all the time,
- * only the last state is sent.
+ * for one another, and cost each replica one message and one commit for many cells. Of a cell that changes all the
+ * time, only the last state is sent.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, NodeId } from "../ports.js";
 import type { Entry, Request } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
+import type { RpcCall } from "../rpc/rpc.js";
 
 /** How long decided states wait for others at most. Reads below a majority lack them meanwhile. */
 const LATE_MS_MAX = 10;
 
-export interface LateMergesParts {
-  readonly call: Call;
+export interface LateMergesDeps {
+  readonly call: RpcCall;
   readonly clock: Pick<Clock, "after">;
   readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "requestDeadlineMs">;
 }
 
-/** The next message to one owner. */
+/** The next message to one replica. */
 interface Waiting {
   /** The last decided state of each row. */
   readonly entries: Map<string, Entry>;
@@ -30,7 +30,7 @@ interface Waiting {
 }
 
 /** Calls as `parts.call` does, but sends merges a moment later, and never replies to them. */
-export function withLateMerges({ call, clock, limits }: LateMergesParts): Call {
+export function withLateMerges({ call, clock, limits }: LateMergesDeps): RpcCall {
   const byOwner = new Map<NodeId, Waiting>();
 
   const send = (to: NodeId, { entries, cancelTimer }: Waiting) => {

@@ -4,18 +4,18 @@
  *
  *   prepare   a majority promises to accept nothing under a lower ballot, and tells what it has. The state with the
  *             highest ballot is current, and the requests make the next one of it (agreed-change.ts)
- *   accept    once a majority has accepted the next state, it is decided, and the clients get their answers
- *   merge     the decided state goes into the rows of all owners (late-merges.ts), unless it only adds a lock
+ *   accept    once a majority has accepted the next state, it is decided, and the clients get their responses
+ *   merge     the decided state goes into the rows of all replicas (late-merges.ts), unless it only adds a lock
  *
- * With each state, the owners promise the ballot of the proposer's next change too. So that change begins with `accept`,
- * and takes one round trip.
+ * With each state, the replicas promise the ballot of the proposer's next change too. So that change begins with
+ * `accept`, and takes one round trip.
  *
- * While the cell moves, the owners of one layout promise, and a majority in each of the two must accept. A ballot belongs
- * to one step of the topology: in the next one the proposer begins again.
+ * While the cell moves, the replicas of one layout promise, and a majority in each of the two must accept. A ballot
+ * belongs to one topology version: in the next one the proposer begins again.
  *
  * Two rules are easily broken:
  * - "Nothing changes" is answered only if the current state is decided, and no state of these requests is on its way.
- *   Otherwise a later reader could find another answer, with no write in between. So the current state is confirmed first.
+ *   Otherwise a later reader could find another response, with no write in between. So the current state is confirmed first.
  * - A state that was sent may be decided later, by another proposer that finds it. So a request goes on only if the present
  *   version shows that it was not made.
  */
@@ -23,7 +23,7 @@
 import { timeLeftMs } from "../../util/request-time.js";
 import { fraction } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
-import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../coordinator/coordinator.js";
 import { quorumOf } from "../coordinator/quorum.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import { dueAtMs } from "../crdt/agreed-expiry.js";
@@ -33,37 +33,42 @@ import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import { isDropped } from "../ring/generations.js";
-import type { AgreementAnswer, AgreementReply, ProposeReply } from "../rpc/agreement-messages.js";
+import type { AgreementReply, AgreementResponse, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
-import { answerIn, reasonOf } from "./acceptor-replies.js";
+import type { RpcCall } from "../rpc/rpc.js";
+import { reasonOf, responseIn } from "./acceptor-replies.js";
 import { confirmed, type JudgedBatch, judgeAll, type QueuedRequest, type RequestOutcome } from "./agreed-change.js";
 import type { JudgingContext } from "./agreed-rules.js";
-import type { AnswerTimes } from "./answer-times.js";
 import type { IdPages } from "./id-pages.js";
+import type { ResponseTimes } from "./response-times.js";
 import { outlineOf } from "./transactions/transaction-change.js";
 
-type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "writeOwnerSetsOf">;
+type Ring = Pick<CoordinatorDeps["ring"], "topologyVersion" | "topology" | "partitions" | "writeReplicaSetsOf">;
 
-/** Who decides the changes of a cell in one step of the topology. */
+/** Who decides the changes of a cell in one topology version. */
 export interface Acceptors {
-  readonly step: number;
-  /** The owners of which a majority must promise a ballot. */
+  readonly topologyVersion: number;
+  /** The replicas of which a majority must promise a ballot. */
   readonly prepareSet: readonly NodeId[];
-  /** The sets of owners in each of which a majority must accept a state. */
+  /** The sets of replicas in each of which a majority must accept a state. */
   readonly acceptSets: readonly (readonly NodeId[])[];
   /** The time that new ballots must exceed. */
   readonly aboveUs: number;
 }
 
 export function acceptorsOf(ring: Ring, row: Uint8Array): Acceptors {
-  const acceptSets = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  return { step: ring.step, prepareSet: acceptSets[0] ?? [], acceptSets, aboveUs: ring.topology.aboveUs };
+  const acceptSets = ring.writeReplicaSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return {
+    topologyVersion: ring.topologyVersion,
+    prepareSet: acceptSets[0] ?? [],
+    acceptSets,
+    aboveUs: ring.topology.aboveUs,
+  };
 }
 
-export interface ProposalParts extends Pick<CoordinatorParts, "self" | "stepOf" | "isAlive"> {
+export interface ProposalDeps extends Pick<CoordinatorDeps, "self" | "topologyVersionOf" | "isAlive"> {
   readonly ring: Ring;
-  readonly call: Call;
+  readonly call: RpcCall;
   readonly clock: Clock;
   readonly random: Random;
   readonly meter: Meter;
@@ -72,15 +77,15 @@ export interface ProposalParts extends Pick<CoordinatorParts, "self" | "stepOf" 
   readonly entryAges: Pick<EntryAges, "nowUs" | "isClockOff">;
   /** Whether a node is connected and understands these messages. */
   readonly canAgree: (node: NodeId) => boolean;
-  readonly answerTimes: AnswerTimes;
+  readonly responseTimes: ResponseTimes;
   readonly idPages: IdPages;
 }
 
-/** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
+/** What a proposer knows after a change, for its next one: the replicas have promised this ballot. */
 export interface PromisedBallot {
   readonly ballot: Stamp;
-  /** The step of the topology in which the owners promised the ballot. */
-  readonly step: number;
+  /** The topology version in which the replicas promised the ballot. */
+  readonly topologyVersion: number;
   /**
    * The decided state, encoded. It is only a base for a change: whether it is still current shows when the next one is
    * accepted.
@@ -91,9 +96,11 @@ export interface PromisedBallot {
 const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 /** The first wait after a refused ballot; it grows with each try. */
 const PAUSE_MS = 4;
-/** Slow owners get so many times the usual wait, or half of the requests' time. The rest is kept for another try. */
+/** Slow replicas get so many times the usual wait, or half of the requests' time. The rest is kept for another try. */
 const SLOW_WAITS = 5;
-/** After so many ballots, an outbid proposer leaves the steps of transactions to the key's first replica. */
+/**
+ * After so many ballots, an outbid proposer leaves the topology versions of transactions to the key's first replica.
+ */
 const RIVAL_TRIES_MAX = 2;
 const GIVES_WAY = "another replica proposes for this key";
 const CLOCK_OFF = "a replica whose clock is off cannot tell whether the key has expired";
@@ -104,14 +111,16 @@ const PAGE_MISSING =
 export class Proposer {
   private acceptors: Acceptors;
   private readonly timers = new Set<Cancel>();
-  /** The requests that have no answer yet, the one with the lowest version first. */
+  /** The requests that have no response yet, the one with the lowest version first. */
   private waiting: readonly QueuedRequest[];
   /** The number of the present round of messages. Answers to an earlier round do not count. */
   private round = 0;
   private tries = 0;
-  /** The highest ballot that an owner has told. */
+  /** The highest ballot that a replica has told. */
   private above = NO_STAMP;
-  /** Whether the owners have refused a ballot from the future, so that this proposer does without those who need one. */
+  /**
+   * Whether the replicas have refused a ballot from the future, so that this proposer does without those who need one.
+   */
   private avoidsFuture = false;
   /** The states that this proposer has sent to be accepted. */
   private readonly sent: Sent[] = [];
@@ -119,21 +128,21 @@ export class Proposer {
   private readonly reasons = new Map<NodeId, string>();
 
   constructor(
-    private readonly parts: ProposalParts,
+    private readonly deps: ProposalDeps,
     private readonly row: Uint8Array,
     batch: readonly QueuedRequest[],
-    /** Called when all requests have their answers. */
+    /** Called when all requests have their responses. */
     private readonly onEnd: (promised: PromisedBallot | undefined) => void,
   ) {
     this.waiting = [...batch].sort((a, b) => compareStamps(a.request.version, b.request.version));
-    this.acceptors = acceptorsOf(parts.ring, row);
+    this.acceptors = acceptorsOf(deps.ring, row);
     this.watchDeadlines();
   }
 
   /** Begins to decide the requests. `promised` is what the last proposer of this cell has left, if anything. */
   begin(promised: PromisedBallot | undefined): void {
     if (this.isInDroppedBucket) return this.tryAgain();
-    if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
+    if (promised?.topologyVersion !== this.acceptors.topologyVersion || this.isSent) return this.tryAgain();
     // Acceptors check only ballots against their clocks. Under the old ballot they would take a version from a wrong
     // clock, and then refuse all later ballots, which must be above that version.
     if (this.isInFuture(this.waiting.at(-1)?.request.version)) return this.tryAgain();
@@ -141,9 +150,9 @@ export class Proposer {
     const known = agreed.decode(promised.state);
     if (this.lacksClockFor(known)) return this.fail(CLOCK_OFF);
     if (this.lacksPagesOf(known)) return this.loadPages(known, () => this.begin(promised));
-    const { state, answers } = judgeAll(known, this.waiting, this.judgingContextOf(ballot));
+    const { state, answers: responses } = judgeAll(known, this.waiting, this.judgingContextOf(ballot));
     if (state === undefined || state === known) this.readWithoutPromise(promised);
-    else this.accept(state, answers, onlyAddsLock(known, state));
+    else this.accept(state, responses, onlyAddsLock(known, state));
   }
 
   /**
@@ -155,14 +164,14 @@ export class Proposer {
       const { current, isDecided } = this.latestIn(found);
       if (this.lacksClockFor(current)) return this.fail(CLOCK_OFF);
       if (this.lacksPagesOf(current)) return this.tryAgain();
-      const { state, answers } = judgeAll(current, this.waiting, this.judgingContextOf(promised.ballot));
+      const { state, answers: responses } = judgeAll(current, this.waiting, this.judgingContextOf(promised.ballot));
       if (state !== current || !isDecided) this.tryAgain();
-      else this.finish(answers, promised);
+      else this.finish(responses, promised);
     });
   }
 
   /**
-   * Stops without an answer, because this node stops. The coordinators hear nothing, and take the outcome for unknown.
+   * Stops without a response, because this node stops. The coordinators hear nothing, and take the outcome for unknown.
    */
   stop(): void {
     this.isOver = true;
@@ -170,8 +179,8 @@ export class Proposer {
   }
 
   private tryAgain(): void {
-    const { hybridClock } = this.parts;
-    this.acceptors = acceptorsOf(this.parts.ring, this.row);
+    const { hybridClock } = this.deps;
+    this.acceptors = acceptorsOf(this.deps.ring, this.row);
     if (this.endsAtDrop()) return;
     const aboveUs = Math.max(
       this.acceptors.aboveUs,
@@ -180,22 +189,22 @@ export class Proposer {
     );
     this.round++;
     this.tries++;
-    const { step } = this.acceptors;
+    const { topologyVersion } = this.acceptors;
     hybridClock.tick(aboveUs, (ballot) => {
-      if (this.isOver || step !== this.acceptors.step) return;
+      if (this.isOver || topologyVersion !== this.acceptors.topologyVersion) return;
       if (ballot === undefined) this.fail("this node cannot stamp, because its disk is full or has failed");
       else this.prepare(ballot);
     });
   }
 
   private get isInDroppedBucket(): boolean {
-    const { topology } = this.parts.ring;
+    const { topology } = this.deps.ring;
     return topology.drops !== undefined && isDropped(topology, bucketOfRow(this.row));
   }
 
   /**
    * Refuses new values, locks and commits in a dropped bucket, and returns whether no request is left. Acceptors that
-   * know of the drop refuse a proposer that does not, by its step.
+   * know of the drop refuse a proposer that does not, by its topology version.
    */
   private endsAtDrop(): boolean {
     if (!this.isInDroppedBucket) return false;
@@ -211,31 +220,31 @@ export class Proposer {
   private askToPrepare(ballot: Stamp | undefined, onMajority: OnMajority): void {
     const { row } = this;
     const ask = (node: NodeId, onReply: OnReply) =>
-      this.parts.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
+      this.deps.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
     this.askAcceptors([this.acceptors.prepareSet], ask, onMajority, () => {});
   }
 
   /** Goes on after a majority has promised the ballot, and told what it has. */
-  private onPromised(ballot: Stamp, found: readonly AgreementAnswer[]): void {
+  private onPromised(ballot: Stamp, found: readonly AgreementResponse[]): void {
     const { current, isDecided } = this.latestIn(found);
     if (this.lacksClockFor(current)) return this.fail(CLOCK_OFF);
     if (this.lacksPagesOf(current)) return this.loadPages(current, () => this.onPromised(ballot, found));
-    // A state of an earlier try has all that these requests have changed, and their answers are known.
+    // A state of an earlier try has all that these requests have changed, and their responses are known.
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
-    const { state, answers } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
+    const { state, answers: responses } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
     if (own === undefined && state !== undefined && state !== current)
-      this.accept(state, answers, isDecided && onlyAddsLock(current, state));
+      this.accept(state, responses, isDecided && onlyAddsLock(current, state));
     // An owner outside of this majority may wait for a decision above the commit that it alone has accepted.
-    else if (this.isInDroppedBucket) this.accept(confirmed(current, ballot), answers);
-    else if (isDecided && !this.isSent) this.finish(answers);
-    else this.accept(confirmed(current, ballot), answers);
+    else if (this.isInDroppedBucket) this.accept(confirmed(current, ballot), responses);
+    else if (isDecided && !this.isSent) this.finish(responses);
+    else this.accept(confirmed(current, ballot), responses);
   }
 
   /**
-   * The latest state in the answers. If it is decided but no owner knows that yet, its proposer may be gone, so this
-   * one tells the owners.
+   * The latest state in the responses. If it is decided but no replica knows that yet, its proposer may be gone, so
+   * this one tells the replicas.
    */
-  private latestIn(found: readonly AgreementAnswer[]): LatestState {
+  private latestIn(found: readonly AgreementResponse[]): LatestState {
     const latest = latestOf(found, this.acceptors);
     const { current, isDecided, isKnown } = latest;
     if (current !== undefined && isDecided && !isKnown) this.broadcastDecided(agreed.encode(current));
@@ -243,47 +252,47 @@ export class Proposer {
   }
 
   private lacksPagesOf(state: Agreed | undefined): boolean {
-    return state?.pages !== undefined && this.waiting.some(hasId) && !this.parts.idPages.hasAll(this.row, state.pages);
+    return state?.pages !== undefined && this.waiting.some(hasId) && !this.deps.idPages.hasAll(this.row, state.pages);
   }
 
   /** Reads the pages of ids that a state names. If one cannot be had, only the requests without an id go on. */
   private loadPages(state: Agreed | undefined, goOn: () => void): void {
     this.round++;
-    // A silent owner must leave time for the requests that need no page.
-    this.parts.idPages.load(this.row, state?.pages as Uint8Array, this.remainingMs / 2, (hasAll) => {
+    // A silent replica must leave time for the requests that need no page.
+    this.deps.idPages.load(this.row, state?.pages as Uint8Array, this.remainingMs / 2, (hasAll) => {
       if (this.isOver) return;
       if (!hasAll) this.failSome(hasId, PAGE_MISSING);
       if (!this.isOver) goOn();
     });
   }
 
-  private accept(judged: Agreed, answers: Answers, isOnlyLock = false): void {
-    const next = this.parts.idPages.shrunk(this.row, judged);
+  private accept(judged: Agreed, responses: Responses, isOnlyLock = false): void {
+    const next = this.deps.idPages.shrunk(this.row, judged);
     this.round++;
     const { round, row } = this;
-    this.parts.hybridClock.tick(next.stamp.timeUs, (ballot) => {
+    this.deps.hybridClock.tick(next.stamp.timeUs, (ballot) => {
       if (this.isOver || round !== this.round) return;
       const state = agreed.encode(next);
       const ask = (node: NodeId, onReply: OnReply) =>
-        this.parts.call(node, { kind: "accept", proposals: [{ row, state, next: ballot }] }, this.remainingMs, onReply);
-      const onOutbidByAll = this.noteSent(next, answers);
-      const { acceptSets, step } = this.acceptors;
+        this.deps.call(node, { kind: "accept", proposals: [{ row, state, next: ballot }] }, this.remainingMs, onReply);
+      const onOutbidByAll = this.noteSent(next, responses);
+      const { acceptSets, topologyVersion } = this.acceptors;
       const onAccepted = () => {
         // A replica that misses a lock gets it only through the rows, and needs it to resolve it on a full disk.
         const isMissed = () => this.reasons.size > 0 || !allOf(acceptSets).every((node) => this.isUp(node));
         if (!isOnlyLock || isMissed()) this.broadcastDecided(state);
-        this.parts.idPages.onDecided(row, next);
-        this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
+        this.deps.idPages.onDecided(row, next);
+        this.finish(responses, ballot === undefined ? undefined : { ballot, topologyVersion, state });
       };
       this.askAcceptors(acceptSets, ask, onAccepted, onOutbidByAll);
     });
   }
 
-  /** Notes which changes an owner may have from now on. Returns a function that takes this note back. */
-  private noteSent(state: Agreed, answers: Answers): () => void {
-    const changes = this.waiting.filter((waiting) => !waiting.isSent && isMade(waiting, answers.get(waiting)));
+  /** Notes which changes a replica may have from now on. Returns a function that takes this note back. */
+  private noteSent(state: Agreed, responses: Responses): () => void {
+    const changes = this.waiting.filter((waiting) => !waiting.isSent && isMade(waiting, responses.get(waiting)));
     for (const waiting of changes) waiting.isSent = true;
-    this.sent.push({ ballot: state.stamp, state, answers });
+    this.sent.push({ ballot: state.stamp, state, answers: responses });
     return () => {
       for (const waiting of changes) waiting.isSent = false;
     };
@@ -293,9 +302,9 @@ export class Proposer {
     return this.waiting.some(({ isSent }) => isSent);
   }
 
-  /** Sends the decided state to all owners. An owner that misses it gets it by a sync. */
+  /** Sends the decided state to all replicas. A replica that misses it gets it by a sync. */
   private broadcastDecided(state: Uint8Array): void {
-    const { call, entryAges, limits } = this.parts;
+    const { call, entryAges, limits } = this.deps;
     const entries = [{ row: this.row, state, createdAtUs: entryAges.nowUs() }];
     for (const node of allOf(this.acceptors.acceptSets)) {
       call(node, { kind: "merge", cause: "read-repair", entries }, limits.requestDeadlineMs, () => {});
@@ -303,8 +312,8 @@ export class Proposer {
   }
 
   /**
-   * Asks all owners, and begins again under a higher ballot when a set can have no majority any more, or is late.
-   * `onOutbidByAll` is called if none of the owners has done anything, nor will.
+   * Asks all replicas, and begins again under a higher ballot when a set can have no majority any more, or is late.
+   * `onOutbidByAll` is called if none of the replicas has done anything, nor will.
    */
   private askAcceptors(
     sets: Acceptors["acceptSets"],
@@ -312,63 +321,63 @@ export class Proposer {
     onMajority: OnMajority,
     onOutbidByAll: () => void,
   ): void {
-    const { ring, stepOf, canAgree, clock, answerTimes } = this.parts;
-    const { step } = this.acceptors;
-    if (ring.step !== step) {
+    const { ring, topologyVersionOf: stepOf, canAgree, clock, responseTimes } = this.deps;
+    const { topologyVersion } = this.acceptors;
+    if (ring.topologyVersion !== topologyVersion) {
       onOutbidByAll();
       return this.tryAgain();
     }
     this.round++;
     const { round } = this;
-    const owners = allOf(sets);
-    const asked = owners.filter((node) => canAgree(node));
+    const replicas = allOf(sets);
+    const asked = replicas.filter((node) => canAgree(node));
     const possible = new Set(asked);
-    const agreeing = new Map<NodeId, AgreementAnswer>();
+    const agreeing = new Map<NodeId, AgreementResponse>();
     let outbid = 0;
-    let isOutOfStep = false;
+    let hasOtherTopology = false;
     let isSkewed = false;
     if (!areMajorities(sets, possible)) {
-      for (const node of owners) if (!possible.has(node)) this.reasons.set(node, "is not connected");
+      for (const node of replicas) if (!possible.has(node)) this.reasons.set(node, "is not connected");
       return this.isSent ? this.pause() : this.fail();
     }
     const askedMs = clock.nowMs();
     for (const node of asked) {
       ask(node, (reply) => {
-        if (reply?.kind === "agreement-reply") answerTimes.note(node, clock.nowMs() - askedMs);
+        if (reply?.kind === "agreement-reply") responseTimes.note(node, clock.nowMs() - askedMs);
         if (round !== this.round || this.isOver) return;
-        const answer = answerIn(reply);
-        if (answer?.status === "ok") {
+        const response = responseIn(reply);
+        if (response?.status === "ok") {
           if (areMajorities(sets, agreeing)) return;
-          agreeing.set(node, answer);
+          agreeing.set(node, response);
           return areMajorities(sets, agreeing) ? onMajority([...agreeing.values()]) : undefined;
         }
         possible.delete(node);
-        isOutOfStep ||= reply !== undefined && stepOf(node) !== step;
-        isSkewed ||= answer?.status === "clock-skew";
-        if (answer?.status !== "behind") this.reasons.set(node, reasonOf(answer, reply));
-        else if (this.avoidsFuture && this.isInFuture(answer.above)) this.reasons.set(node, PROMISED_FUTURE);
+        hasOtherTopology ||= reply !== undefined && stepOf(node) !== topologyVersion;
+        isSkewed ||= response?.status === "clock-skew";
+        if (response?.status !== "behind") this.reasons.set(node, reasonOf(response, reply));
+        else if (this.avoidsFuture && this.isInFuture(response.above)) this.reasons.set(node, PROMISED_FUTURE);
         else {
           outbid++;
-          this.noteHigherBallot(answer.above);
+          this.noteHigherBallot(response.above);
         }
-        if (outbid === owners.length) onOutbidByAll();
+        if (outbid === replicas.length) onOutbidByAll();
         if (areMajorities(sets, possible)) return;
         if (isSkewed && this.isInFuture(this.above)) this.returnToPresent();
-        else if (outbid === 0 && !this.isSent && !isOutOfStep) this.fail();
+        else if (outbid === 0 && !this.isSent && !hasOtherTopology) this.fail();
         else this.pause();
       });
     }
     this.watchRound(round, () => [...possible].filter((node) => !agreeing.has(node)));
   }
 
-  /** Begins again when the answers of the `awaited` owners are overdue. */
+  /** Begins again when the responses of the `awaited` replicas are overdue. */
   private watchRound(round: number, awaited: () => readonly NodeId[]): void {
-    const { limits, answerTimes } = this.parts;
+    const { limits, responseTimes } = this.deps;
     const usualMs = limits.mintRepeatAfterMs * Math.max(1, this.tries);
     const look = (waitedMs: number): void => {
       if (round !== this.round || this.isOver) return;
       const longestMs = Math.max(SLOW_WAITS * usualMs, (waitedMs + this.remainingMs) / 2);
-      if (waitedMs >= Math.min(longestMs, answerTimes.overdueAfterMs(awaited()))) this.tryAgain();
+      if (waitedMs >= Math.min(longestMs, responseTimes.overdueAfterMs(awaited()))) this.tryAgain();
       else this.after(usualMs, () => look(waitedMs + usualMs));
     };
     this.after(usualMs, () => look(usualMs));
@@ -379,11 +388,11 @@ export class Proposer {
   }
 
   private isInFuture(ballot: Stamp | undefined): boolean {
-    return ballot !== undefined && ballot.timeUs > this.parts.hybridClock.latestSaneUs();
+    return ballot !== undefined && ballot.timeUs > this.deps.hybridClock.latestSaneUs();
   }
 
   /**
-   * Tries again with a ballot of the present. An owner has asked for one from the future, which the others refuse, and
+   * Tries again with a ballot of the present. A replica has asked for one from the future, which the others refuse, and
    * these may be a majority without it. The choice of a ballot never matters for safety.
    */
   private returnToPresent(): void {
@@ -396,9 +405,10 @@ export class Proposer {
   /** Waits for a random time, so that two proposers do not outbid one another for ever. */
   private pause(): void {
     const { round } = this;
-    this.after(PAUSE_MS * (1 + this.tries) * fraction(this.parts.random), () => {
+    this.after(PAUSE_MS * (1 + this.tries) * fraction(this.deps.random), () => {
       if (round !== this.round || this.isOver) return;
-      // The coordinator of a step then asks the first replica. A step may be made twice, unlike a single write.
+      // The coordinator of a topology version then asks the first replica. A topology version may be made twice, unlike
+      // a single write.
       if (this.shouldGiveWay) this.failSome(({ request }) => request.step !== undefined, GIVES_WAY);
       if (!this.isOver) this.tryAgain();
     });
@@ -406,30 +416,30 @@ export class Proposer {
 
   private get shouldGiveWay(): boolean {
     if (this.tries < RIVAL_TRIES_MAX || this.above === NO_STAMP) return false;
-    return this.acceptors.prepareSet.find((node) => this.isUp(node)) !== this.parts.self;
+    return this.acceptors.prepareSet.find((node) => this.isUp(node)) !== this.deps.self;
   }
 
   private isUp(node: NodeId): boolean {
-    return this.parts.canAgree(node) && this.parts.isAlive(node);
+    return this.deps.canAgree(node) && this.deps.isAlive(node);
   }
 
-  /** Whether the value expires and this node cannot tell when, so that the next owner must be the proposer. */
+  /** Whether the value expires and this node cannot tell when, so that the next replica must be the proposer. */
   private lacksClockFor(state: Agreed | undefined): boolean {
-    return state !== undefined && dueAtMs(state) !== undefined && this.parts.entryAges.isClockOff;
+    return state !== undefined && dueAtMs(state) !== undefined && this.deps.entryAges.isClockOff;
   }
 
   private judgingContextOf(ballot: Stamp): JudgingContext {
-    const { hybridClock, limits, idPages } = this.parts;
+    const { hybridClock, limits, idPages } = this.deps;
     return { ballot, nowMs: hybridClock.nowMs(), limits, pages: idPages.indexOf(this.row) };
   }
 
   private get remainingMs(): number {
     const untilMs = this.waiting.reduce((latest, waiting) => Math.max(latest, waiting.untilMs), 0);
-    return timeLeftMs(untilMs, this.parts.clock.nowMs());
+    return timeLeftMs(untilMs, this.deps.clock.nowMs());
   }
 
   private after(delayMs: number, fn: () => void): void {
-    const cancel = this.parts.clock.after(delayMs, () => {
+    const cancel = this.deps.clock.after(delayMs, () => {
       this.timers.delete(cancel);
       fn();
     });
@@ -438,7 +448,7 @@ export class Proposer {
 
   /** Answers each request at its own deadline. The others go on. */
   private watchDeadlines(): void {
-    const nowMs = this.parts.clock.nowMs();
+    const nowMs = this.deps.clock.nowMs();
     const nextMs = this.waiting.reduce((first, { untilMs }) => Math.min(first, untilMs), Number.POSITIVE_INFINITY);
     // After a pause of the process, the next deadline may have passed too.
     this.after(Math.max(0, nextMs - nowMs), () => {
@@ -467,9 +477,9 @@ export class Proposer {
     return { kind: "propose-reply", ...outcome, detail: detail ?? reasons };
   }
 
-  private finish(answers: Answers, promised?: PromisedBallot): void {
+  private finish(responses: Responses, promised?: PromisedBallot): void {
     for (const waiting of this.waiting) {
-      const { status, version, state } = answers.get(waiting) as RequestOutcome;
+      const { status, version, state } = responses.get(waiting) as RequestOutcome;
       const bytes = state === undefined ? undefined : stateForReply(waiting, status, state);
       const mayHaveApplied = status === "unknown";
       waiting.reply({ kind: "propose-reply", status, state: bytes, version, mayHaveApplied, detail: "" });
@@ -484,7 +494,7 @@ export class Proposer {
   }
 }
 
-type Answers = JudgedBatch["answers"];
+type Responses = JudgedBatch["answers"];
 
 interface Sent extends JudgedBatch {
   readonly ballot: Stamp;
@@ -500,13 +510,13 @@ function stateForReply(
   return request.op === undefined || status !== "done" ? agreed.encode(state) : undefined;
 }
 
-/** Whether the state after this answer has the change, so that nobody else has to make it. */
-function isMade({ request }: QueuedRequest, answer: RequestOutcome | undefined): boolean {
+/** Whether the state after this response has the change, so that nobody else has to make it. */
+function isMade({ request }: QueuedRequest, response: RequestOutcome | undefined): boolean {
   // Most steps of transactions make no version, so each counts as a change.
   if (request.step !== undefined) return true;
-  if (request.op === undefined || answer?.status !== "done") return false;
+  if (request.op === undefined || response?.status !== "done") return false;
   // A change with an id may have got another version: see restamp.ts.
-  return request.id !== undefined || compareStamps(answer.version, request.version) === 0;
+  return request.id !== undefined || compareStamps(response.version, request.version) === 0;
 }
 
 /**
@@ -530,8 +540,8 @@ export function areMajorities(sets: Acceptors["acceptSets"], nodes: { has(node: 
   return sets.every((set) => set.filter((node) => nodes.has(node)).length >= quorumOf(set.length));
 }
 
-/** Called with the answers once a majority of each set has given them. */
-type OnMajority = (answers: readonly AgreementAnswer[]) => void;
+/** Called with the responses once a majority of each set has given them. */
+type OnMajority = (responses: readonly AgreementResponse[]) => void;
 
 type OnReply = (reply: AgreementReply | Refused | undefined) => void;
 
@@ -540,34 +550,34 @@ const PROMISED_FUTURE = "made a promise while a clock was far ahead, and takes p
 export interface LatestState {
   /** The state with the highest ballot. */
   readonly current: Agreed | undefined;
-  /** Whether that state is decided: an owner knows it as decided, or a majority has accepted it. */
+  /** Whether that state is decided: a replica knows it as decided, or a majority has accepted it. */
   readonly isDecided: boolean;
-  /** Whether an owner knows that state as decided. */
+  /** Whether a replica knows that state as decided. */
   readonly isKnown: boolean;
 }
 
 export function latestOf(
-  answers: readonly AgreementAnswer[],
+  responses: readonly AgreementResponse[],
   { prepareSet, acceptSets, aboveUs }: Acceptors,
 ): LatestState {
   let current: Agreed | undefined;
   let isKnown = true;
-  let owners = 0;
-  for (const answer of answers) {
-    if (answer.state === undefined) continue;
-    const state = agreed.decode(answer.state) as Agreed;
+  let replicas = 0;
+  for (const response of responses) {
+    if (response.state === undefined) continue;
+    const state = agreed.decode(response.state) as Agreed;
     const order = current === undefined ? 1 : compareStamps(state.stamp, current.stamp);
     if (order > 0) {
       current = state;
-      isKnown = answer.isDecided;
-      owners = 1;
+      isKnown = response.isDecided;
+      replicas = 1;
     } else if (order === 0) {
-      isKnown ||= answer.isDecided;
-      owners++;
+      isKnown ||= response.isDecided;
+      replicas++;
     }
   }
-  // A state from before the last move may have been copied to these owners, and not accepted by them.
+  // A state from before the last move may have been copied to these replicas, and not accepted by them.
   const isTheirs = acceptSets.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
   const majority = quorumOf(prepareSet.length);
-  return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
+  return { current, isDecided: isKnown || (isTheirs && replicas >= majority), isKnown };
 }

@@ -2,13 +2,13 @@
  * The wiring of agreed buckets: the proposer of their cells, transactions, and the background work of both.
  */
 
-import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../coordinator/coordinator.js";
 import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
 import { AgreedCells } from "./agreed-cells.js";
 import { AGREEMENT, proposeRead, settle } from "./agreement.js";
 import { AgreementJoin } from "./agreement-join.js";
 import { AgreementUpkeep } from "./agreement-upkeep.js";
-import { consensusPartsOf } from "./consensus-parts.js";
+import { consensusDepsOf } from "./consensus-deps.js";
 import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { LastProposers } from "./last-proposers.js";
@@ -23,15 +23,15 @@ import { Transactions } from "./transactions/transactions.js";
  * Upkeep has the time of so many requests to finish a transaction, which takes several rounds of Paxos in a row. With
  * that of one, slow disks and links would make each of its tries fail at the same step.
  */
-const SETTLE_DEADLINES = 5;
+const SETTLE_TIMEOUTS = 5;
 
 /** What each coordinator carries for agreed buckets. It is made before the coordinators, and all the rest after them. */
-export interface AgreementHooks extends Pick<CoordinatorParts, "agreement" | "completing" | "expiryRefusal"> {
+export interface AgreementHooks extends Pick<CoordinatorDeps, "agreement" | "completing" | "expiryRefusal"> {
   readonly lastProposers: LastProposers;
   readonly backupHold: BackupHold;
 }
 
-export interface AgreementParts {
+export interface AgreementDeps {
   readonly agreedCells: AgreedCells;
   readonly transactions: Transactions;
   readonly lastProposers: LastProposers;
@@ -54,10 +54,10 @@ export function agreementHooksOf({ self, ring, isAlive, world, config, memberAbi
   };
 }
 
-export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: AgreementHooks): AgreementParts {
+export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: AgreementHooks): AgreementDeps {
   const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
-  const single = consensusPartsOf(core);
+  const single = consensusDepsOf(core);
   const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random: world.random });
   const background = {
     ...world,
@@ -74,7 +74,7 @@ export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: A
     canAgree: single.canAgree,
     isFirstStore: () => incarnation.isFirstStore,
     isConfirmed: () => network.peers.isConfirmed,
-    settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_DEADLINES * limits.requestDeadlineMs),
+    settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_TIMEOUTS * limits.requestDeadlineMs),
   };
   const tickets = new Tickets(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
   const versionHere = (row: Uint8Array) => versionIn(world.storage, row);

@@ -32,8 +32,8 @@ export type FeatureChange = { readonly bucket: string } & (
 const NONE: BucketFeatures = { indexes: [] };
 
 /**
- * The topology after these changes. Its step rises, because a node that sees a later step in a frame fetches the state:
- * so no node goes on for long without a feature that its peers have.
+ * The topology after these changes. Its version rises, because a node that sees a later version in a frame fetches the
+ * state: so no node goes on for long without a feature that its peers have.
  */
 export function altered(topology: Topology, changes: readonly FeatureChange[], atMs: number): Topology {
   const features = new Map(topology.features);

@@ -1,7 +1,7 @@
 /**
  * The cluster log on one node: its timers and messages, proposals and reads, and the work of a leader.
  *
- * A proposal needs no answer. It names its revision, so it can be sent to the leader again and again; the history of
+ * A proposal needs no response. It names its revision, so it can be sent to the leader again and again; the history of
  * the next state shows whether it was this one that had an effect.
  */
 
@@ -32,10 +32,10 @@ import {
 } from "./next-command.js";
 import {
   ask,
-  type ClusterLogAnswer,
   type ClusterLogQuestion,
+  type ClusterLogResponse,
   decodeTold,
-  encodeAnswer,
+  encodeResponse,
   encodeTold,
   type Told,
 } from "./questions.js";
@@ -45,7 +45,7 @@ import { releaseRefusal } from "./release-refusal.js";
 import { type ClusterState, type Command, commandRefusal, type Decision, isLater, positionOf } from "./state.js";
 import { foundersOf, nextVoterChange } from "./voters.js";
 
-export interface ClusterLogParts {
+export interface ClusterLogDeps {
   readonly world: World;
   readonly limits: Limits;
   readonly self: NodeId;
@@ -113,19 +113,19 @@ export class ClusterLog {
   private nextPollMs = 0;
   private isPolling = false;
   private isFetching = false;
-  /** The latest step that a peer's frame has named, while this node waits for Raft to bring it. */
+  /** The latest topology version that a peer's frame has named, while this node waits for Raft to bring it. */
   private awaited: { readonly from: NodeId; readonly step: number; readonly cancel: Cancel } | undefined;
   private cancelTick: Cancel | undefined;
 
-  constructor(private readonly parts: ClusterLogParts) {
-    const { world, self } = parts;
-    this.driver = new RaftDriver(world, parts.stored, {
+  constructor(private readonly deps: ClusterLogDeps) {
+    const { world, self } = deps;
+    this.driver = new RaftDriver(world, deps.stored, {
       self,
       nodes: () => this.nodes(),
       send: (envelope) => this.tell(envelope.message.to, envelope),
       onState: (record) => this.onState(record),
       onRead: (id) => this.reads.get(id)?.answer(),
-      onFatal: (message) => parts.onFatal(message),
+      onFatal: (message) => deps.onFatal(message),
     });
   }
 
@@ -149,7 +149,7 @@ export class ClusterLog {
 
   get whyNoState(): string {
     const nodes = this.nodes();
-    const absent = this.parts.first.members.flatMap(({ id }) => (nodes.includes(id) ? [] : id));
+    const absent = this.deps.first.members.flatMap(({ id }) => (nodes.includes(id) ? [] : id));
     if (absent.length === 0) return BEING_FOUNDED;
     return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
   }
@@ -161,12 +161,12 @@ export class ClusterLog {
 
   releaseRefusal(command: Command): string | undefined {
     if (this.state === undefined) return command.kind === "alter" ? this.whyNoState : undefined;
-    return releaseRefusal({ ...this.parts, topology: this.state.topology, up: this.nodes() }, command);
+    return releaseRefusal({ ...this.deps, topology: this.state.topology, up: this.nodes() }, command);
   }
 
   /** Runs the timers that are due, and schedules the next tick. */
   tick(): void {
-    const { world, limits } = this.parts;
+    const { world, limits } = this.deps;
     const nowMs = world.clock.nowMs();
     this.cancelTick = world.clock.after(limits.pingIntervalMs / TICKS_PER_HEARTBEAT, () => this.tick());
     if (nowMs >= this.electionDeadlineMs) this.onElectionTimer(nowMs);
@@ -193,7 +193,7 @@ export class ClusterLog {
     const couldWin = this.voters.length === 0 || up.length * 2 > this.voters.length;
     const hasFailed = before !== "follower" && raft.role !== "leader" && couldWin;
     this.backOff = Math.min(BACK_OFF_MAX, Math.max(1, this.backOff * (hasFailed ? 2 : BACK_OFF_KEPT)));
-    this.electionDeadlineMs = nowMs + jitter(this.parts.world.random, this.electionTimeoutMs, 1 / ELECTION_HEARTBEATS);
+    this.electionDeadlineMs = nowMs + jitter(this.deps.world.random, this.electionTimeoutMs, 1 / ELECTION_HEARTBEATS);
     this.catchUpWithoutLeader();
   }
 
@@ -211,7 +211,7 @@ export class ClusterLog {
   }
 
   private get electionTimeoutMs(): number {
-    return this.backOff * ELECTION_HEARTBEATS * this.parts.limits.pingIntervalMs;
+    return this.backOff * ELECTION_HEARTBEATS * this.deps.limits.pingIntervalMs;
   }
 
   private noteLeader(): void {
@@ -220,12 +220,12 @@ export class ClusterLog {
     this.leaderlessTimeouts = 0;
     if (leader === this.lastLeader) return;
     this.lastLeader = leader;
-    this.parts.world.log.info(`${leader} leads the cluster log`, { term: this.driver.raft.currentTerm });
+    this.deps.world.log.info(`${leader} leads the cluster log`, { term: this.driver.raft.currentTerm });
   }
 
   /** Stops the timers. A leader transfers its leadership, so that the others need not wait for an election timeout. */
   stop(): void {
-    const { self } = this.parts;
+    const { self } = this.deps;
     const { raft, logId } = this.driver;
     this.cancelTick?.();
     this.awaited?.cancel();
@@ -247,21 +247,25 @@ export class ClusterLog {
   }
 
   /**
-   * A peer's frame has named a later step. Mostly that frame commits the change, or the one that does is on its way. So the
-   * state, which has all buckets, is fetched only if Raft has not brought the step by then.
+   * A peer's frame has named a later topology version. Mostly that frame commits the change, or the one that does is on
+   * its way. So the state, which has all buckets, is fetched only if Raft has not brought the step by then.
    */
-  onLaterStep(from: NodeId, step: number): void {
+  onLaterTopology(from: NodeId, topologyVersion: number): void {
     if (this.state === undefined) return this.fetch(from);
-    if (step <= (this.awaited?.step ?? 0)) return;
-    const { world, limits } = this.parts;
+    if (topologyVersion <= (this.awaited?.step ?? 0)) return;
+    const { world, limits } = this.deps;
     const { raft } = this.driver;
     const waitMs = raft.lastIndex > raft.commitIndex ? limits.pingIntervalMs / TICKS_PER_HEARTBEAT : 0;
     const fetchIfUnknown = () => {
       const { awaited } = this;
       this.awaited = undefined;
-      if (awaited !== undefined && awaited.step > this.driver.latestStep) this.fetch(awaited.from);
+      if (awaited !== undefined && awaited.step > this.driver.latestTopologyVersion) this.fetch(awaited.from);
     };
-    this.awaited = { from, step, cancel: this.awaited?.cancel ?? world.clock.after(waitMs, fetchIfUnknown) };
+    this.awaited = {
+      from,
+      step: topologyVersion,
+      cancel: this.awaited?.cancel ?? world.clock.after(waitMs, fetchIfUnknown),
+    };
   }
 
   /** Fetches the state of a peer that may have a later one. That needs no leader. */
@@ -286,19 +290,19 @@ export class ClusterLog {
 
   onAsk({ body }: MessageOf<"log-ask">, reply: (reply: Reply) => void): void {
     const question = decode<ClusterLogQuestion>(body);
-    const answer = (value: ClusterLogAnswer) => reply({ kind: "log-answer", body: encodeAnswer(value) });
+    const answer = (value: ClusterLogResponse) => reply({ kind: "log-answer", body: encodeResponse(value) });
     if (question.kind === "report") {
-      const holdings = question.buckets && this.parts.holdings?.(question.buckets);
+      const holdings = question.buckets && this.deps.holdings?.(question.buckets);
       return answer({ report: { ...this.report(question.withFacts), holdings } });
     }
-    if (question.kind === "join") return answer({ state: this.state, first: this.parts.first });
+    if (question.kind === "join") return answer({ state: this.state, first: this.deps.first });
     const id = ++this.lastReadId;
     const answerState = () => {
       this.reads.delete(id);
       answer({ state: isLater(positionOf(this.state), question.known) ? this.state : undefined });
     };
     if (question.kind === "state") return answerState();
-    const { world, limits } = this.parts;
+    const { world, limits } = this.deps;
     this.reads.set(id, { untilMs: world.clock.nowMs() + limits.peerSilenceMsMax, answer: answerState });
     this.beginReads();
   }
@@ -322,7 +326,7 @@ export class ClusterLog {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
     const refusal = this.releaseRefusal(command);
     if (refusal !== undefined) return done({ kind: "refused", message: refusal });
-    const decision: Decision = { ...command, ...this.attribution(by), after, id: this.parts.world.random.u32() };
+    const decision: Decision = { ...command, ...this.attribution(by), after, id: this.deps.world.random.u32() };
     const attempt = () => {
       const outcome = this.outcomeOf(decision);
       if (outcome !== undefined) done(outcome);
@@ -345,10 +349,10 @@ export class ClusterLog {
       if (isRead) done(this.state);
       if (least !== undefined || isAsking || this.leader === undefined) return isRead;
       isAsking = true;
-      this.askState(this.leader, "read", (answer) => {
+      this.askState(this.leader, "read", (response) => {
         isAsking = false;
-        if (answer === undefined) return;
-        least = positionOf(answer.state);
+        if (response === undefined) return;
+        least = positionOf(response.state);
         this.attemptAll();
       });
       return false;
@@ -358,14 +362,14 @@ export class ClusterLog {
 
   /** Asks all nodes that are up, including this one, for their reports. Those that do not answer are left out. */
   collectReports(withFacts: boolean, done: (reports: ProgressReports) => void, buckets?: readonly string[]): void {
-    const { rpc, limits, self, world } = this.parts;
+    const { rpc, limits, self, world } = this.deps;
     const nodes = this.nodes();
     const reports = new Map<NodeId, ProgressReport>();
     let left = nodes.length;
     for (const node of nodes) {
       const asked = node === self || world.transport.can?.(node, "holdings") ? buckets : undefined;
-      ask(rpc, node, { kind: "report", withFacts, buckets: asked }, limits.peerSilenceMsMax, (answer) => {
-        if (answer?.report !== undefined) reports.set(node, answer.report);
+      ask(rpc, node, { kind: "report", withFacts, buckets: asked }, limits.peerSilenceMsMax, (response) => {
+        if (response?.report !== undefined) reports.set(node, response.report);
         if (--left === 0) done(reports);
       });
     }
@@ -381,7 +385,7 @@ export class ClusterLog {
       this.askState(node, "state", () => {
         const attempt = () => {
           if (this.state === undefined || isLater(position, positionOf(this.state))) return false;
-          this.foundAnew(this.state, by, reports);
+          this.foundAgain(this.state, by, reports);
           this.read((state) => done({ kind: state === undefined ? "no-majority" : "done" }));
           return true;
         };
@@ -397,7 +401,7 @@ export class ClusterLog {
   private cancel(after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     this.collectReports(false, (reports) => {
       const topology = this.state?.topology;
-      const message = topology && whyCancelWaits(topology, reports, this.parts.nowUs(), this.parts.limits);
+      const message = topology && whyCancelWaits(topology, reports, this.deps.nowUs(), this.deps.limits);
       if (message !== undefined) return done({ kind: "refused", message });
       const aboveUs = topology === undefined ? 0 : highestOldBallotUs(topology, reports);
       this.propose({ kind: "cancel", aboveUs }, after, by, done);
@@ -421,25 +425,25 @@ export class ClusterLog {
    * would never learn of a change.
    */
   private oldReleases(): NodeId[] {
-    return this.state?.topology.step === 1 ? this.parts.peers().filter((node) => !this.runsClusterLog(node)) : [];
+    return this.state?.topology.step === 1 ? this.deps.peers().filter((node) => !this.runsClusterLog(node)) : [];
   }
 
   private wait(attempt: () => boolean, giveUp: () => void): void {
     const untilMs =
-      this.parts.world.clock.nowMs() + Math.max(WAIT_MS_MIN, WAIT_ELECTION_TIMEOUTS * this.electionTimeoutMs);
+      this.deps.world.clock.nowMs() + Math.max(WAIT_MS_MIN, WAIT_ELECTION_TIMEOUTS * this.electionTimeoutMs);
     if (!attempt()) this.waiting.add({ untilMs, attempt, giveUp });
   }
 
   private attemptAll(): void {
     for (const call of [...this.waiting]) {
       if (!this.waiting.delete(call) || call.attempt()) continue;
-      if (this.parts.world.clock.nowMs() < call.untilMs) this.waiting.add(call);
+      if (this.deps.world.clock.nowMs() < call.untilMs) this.waiting.add(call);
       else call.giveUp();
     }
   }
 
   private onState(record: StateRecord): void {
-    this.parts.onState(record);
+    this.deps.onState(record);
     this.nextPollMs = 0;
     this.attemptAll();
   }
@@ -449,7 +453,7 @@ export class ClusterLog {
    * leader and all members are up.
    */
   private pollNodes(): void {
-    const { world, limits, self, first } = this.parts;
+    const { world, limits, self, first } = this.deps;
     const { state, driver } = this;
     const topology = state?.topology ?? firstTopology(first);
     const members = nodesOf(topology);
@@ -481,7 +485,7 @@ export class ClusterLog {
     const { voterId } = change;
     this.driver.step(change);
     const effect = this.voters.includes(voterId) ? "becomes a voter" : "ceases to be a voter";
-    this.parts.world.log.info(`the store ${voterId} ${effect} of the cluster log`);
+    this.deps.world.log.info(`the store ${voterId} ${effect} of the cluster log`);
   }
 
   /**
@@ -491,7 +495,7 @@ export class ClusterLog {
    * follows only a higher name.
    */
   private foundIfLost(reports: ProgressReports): void {
-    const { self, first } = this.parts;
+    const { self, first } = this.deps;
     const { state, driver } = this;
     if (!driver.isIdleLeader && (hasMajority(reports) || this.leader !== undefined)) return;
     const [node, { position }] = newestOf(reports);
@@ -506,14 +510,14 @@ export class ClusterLog {
       (report) => report.position.logId === state?.logId && report.voters.length > 0,
     );
     if (isFounding && !hasHadVoters && !hasJoinedLostLog(reports)) return;
-    if (state !== undefined) return this.foundAnew(state, self, reports);
+    if (state !== undefined) return this.foundAgain(state, self, reports);
     const topology = firstTopology(first);
-    const founded = firstState(topology, this.parts.fileBuckets(), reports, this.attribution(), self);
+    const founded = firstState(topology, this.deps.fileBuckets(), reports, this.attribution(), self);
     driver.found(founded, foundersOf(topology, self, reports));
   }
 
-  private foundAnew(state: ClusterState, by: string, reports: ProgressReports): void {
-    const { self, world } = this.parts;
+  private foundAgain(state: ClusterState, by: string, reports: ProgressReports): void {
+    const { self, world } = this.deps;
     world.log.warn("the cluster log has lost the majority of its voters: a new log begins with its newest state");
     const logId = [state.logId, ...joinedLogIds(reports)].reduce((highest, each) => (each > highest ? each : highest));
     const recovered = recoveredState({ ...state, logId }, this.attribution(by), self);
@@ -527,12 +531,12 @@ export class ClusterLog {
   private noteFileBucket(): void {
     const { state, leader } = this;
     if (state === undefined || leader === undefined) return;
-    for (const [name, { settings, placement }] of this.parts.fileBuckets()) {
+    for (const [name, { settings, placement }] of this.deps.fileBuckets()) {
       if (state.buckets.has(name)) continue;
       const command = { kind: "bucket", name, settings, placementInFile: placement } as const;
       return this.tell(leader, { ...command, ...this.attribution(), after: state.revision });
     }
-    const keeping = this.parts.keepingCommand?.();
+    const keeping = this.deps.keepingCommand?.();
     if (keeping !== undefined) this.tell(leader, { ...keeping, ...this.attribution(), after: state.revision });
   }
 
@@ -540,17 +544,17 @@ export class ClusterLog {
   private transferTarget(): NodeId | undefined {
     const { raft } = this.driver;
     const complete = this.voters.filter((voter) => raft.matchIndexOf(voter) === raft.lastIndex).map(nodeOfVoter);
-    return this.nodes().find((node) => node !== this.parts.self && complete.includes(node));
+    return this.nodes().find((node) => node !== this.deps.self && complete.includes(node));
   }
 
   private report(withFacts: boolean): ProgressReport {
     const { voterId, voters } = this;
-    const facts = withFacts ? this.parts.facts() : undefined;
+    const facts = withFacts ? this.deps.facts() : undefined;
     const position = positionOf(this.state);
-    const declared = declarationsOf([...this.parts.fileBuckets()].map(([name, { settings }]) => [name, settings]));
+    const declared = declarationsOf([...this.deps.fileBuckets()].map(([name, { settings }]) => [name, settings]));
     const declarations = declared.size === 0 ? undefined : declared;
-    const { address } = this.parts;
-    const report = { ...this.parts.progress(), voterId, address, position, voters: [], facts, declarations };
+    const { address } = this.deps;
+    const report = { ...this.deps.progress(), voterId, address, position, voters: [], facts, declarations };
     const { raft, logId } = this.driver;
     // A founder whose first state is still being written must not take its own log for a lost one.
     if (logId !== position.logId) return this.driver.lacksStateOfLog ? { ...report, joinedLogId: logId } : report;
@@ -561,28 +565,28 @@ export class ClusterLog {
   private askState(
     node: NodeId,
     kind: "state" | "read",
-    onAnswer: (answer: ClusterLogAnswer | undefined) => void,
+    onResponse: (response: ClusterLogResponse | undefined) => void,
   ): void {
-    const { rpc, limits } = this.parts;
-    ask(rpc, node, { kind, known: positionOf(this.state) }, limits.peerSilenceMsMax, (answer) => {
-      if (answer?.state !== undefined) this.driver.learn(answer.state);
-      onAnswer(answer);
+    const { rpc, limits } = this.deps;
+    ask(rpc, node, { kind, known: positionOf(this.state) }, limits.peerSilenceMsMax, (response) => {
+      if (response?.state !== undefined) this.driver.learn(response.state);
+      onResponse(response);
     });
   }
 
   private tell(to: NodeId, told: Told): void {
-    if (this.runsClusterLog(to)) this.parts.rpc.tell(to, { kind: "log-tell", body: encodeTold(told) });
+    if (this.runsClusterLog(to)) this.deps.rpc.tell(to, { kind: "log-tell", body: encodeTold(told) });
   }
 
   private nodes(): NodeId[] {
-    return [this.parts.self, ...this.parts.peers().filter((node) => this.runsClusterLog(node))];
+    return [this.deps.self, ...this.deps.peers().filter((node) => this.runsClusterLog(node))];
   }
 
   private runsClusterLog(node: NodeId): boolean {
-    return node === this.parts.self || this.parts.world.transport.can?.(node, "log") === true;
+    return node === this.deps.self || this.deps.world.transport.can?.(node, "log") === true;
   }
 
-  private attribution(by = this.parts.self): { by: string; atMs: number } {
-    return { by, atMs: Math.floor(this.parts.world.clock.wallMs()) };
+  private attribution(by = this.deps.self): { by: string; atMs: number } {
+    return { by, atMs: Math.floor(this.deps.world.clock.wallMs()) };
   }
 }

@@ -55,7 +55,7 @@ export class RaftDriver {
   private vote: { currentTerm: number; votedFor: VoterId | undefined } = { currentTerm: 0, votedFor: undefined };
   private isVoterUnsaved = false;
   private isStateUnsaved = false;
-  /** How often `raft` was made anew. The messages of an earlier generation must not leave. */
+  /** How often `raft` was made again. The messages of an earlier generation must not leave. */
   private generation = 0;
   private isStopped = false;
   private readonly hadRows: boolean;
@@ -81,7 +81,7 @@ export class RaftDriver {
   }
 
   /** The step of the newest state, which may still be on its way to the disk. */
-  get latestStep(): number {
+  get latestTopologyVersion(): number {
     return this.latest?.state.topology.step ?? 0;
   }
 

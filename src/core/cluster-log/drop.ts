@@ -60,8 +60,9 @@ function withoutBucket(
   { name, isAgreed, placement, isDeclared }: Extract<DropCommand, { kind: "drop-bucket" }>,
   atMs: number,
 ): Partial<ClusterState> {
-  // Nodes take requests from the steps beside their own. One that has not heard of the drop must be refused.
-  const step = state.topology.step + 2;
+  // Nodes take requests from the topology versions beside their own. One that has not heard of the drop must be
+  // refused.
+  const topologyVersion = state.topology.step + 2;
   const buckets = new Map(state.buckets);
   const settings = buckets.get(name)?.settings;
   if (isDeclared && settings !== undefined) buckets.set(name, { settings, placement, isFromFile: true });
@@ -69,17 +70,19 @@ function withoutBucket(
   const drops = copyOf(state.topology.drops);
   const { generations } = drops;
   if (isAgreed) drops.closed.set(storedNameOf(drops, name), { placement, isFenced: false });
-  const next: Generation = { ...generations.get(name), step };
+  const next: Generation = { ...generations.get(name), step: topologyVersion };
   generations.delete(name);
   generations.set(name, next);
   const disposed = [...generations].filter(([each, { isDisposable }]) => isDisposable && !buckets.has(each));
   for (const [each] of disposed.slice(0, -DISPOSED_MAX)) generations.delete(each);
   const changes = featureChanges(state.topology, name, isDeclared);
   const topology = changes.length === 0 ? state.topology : altered(state.topology, changes, atMs);
-  return { buckets, topology: { ...topology, step, drops } };
+  return { buckets, topology: { ...topology, step: topologyVersion, drops } };
 }
 
-/** Ends the feed and the indexes. Those of the files begin anew at once, since the leader would wait for all members. */
+/**
+ * Ends the feed and the indexes. Those of the files begin again at once, since the leader would wait for all members.
+ */
 function featureChanges({ features }: Topology, bucket: string, isDeclared: boolean): FeatureChange[] {
   const { feed, indexes = [] } = features?.get(bucket) ?? {};
   const changes: FeatureChange[] = feed === undefined ? [] : [{ kind: "feed-off", bucket }];
@@ -92,7 +95,7 @@ function featureChanges({ features }: Topology, bucket: string, isDeclared: bool
   return changes;
 }
 
-/** Returns a node's report if it is of the present step and store. */
+/** Returns a node's report if it is of the present topology version and store. */
 type ReportOf = (node: string) => ProgressReport | undefined;
 
 /** The command that takes closed generations further; undefined if they have to wait. */
@@ -103,7 +106,7 @@ export function nextDropCommand(topology: Topology, reportOf: ReportOf): DropCom
     .map(([stored, { placement }]) => [stored, highestVersionUs(topology, placement, reportOf)] as const)
     .filter(([, timeUs]) => Number.isFinite(timeUs));
   if (aboveUs.length > 0) return { kind: "fence-buckets", aboveUs: new Map(aboveUs) };
-  // The record of a commit may be on its way from a former owner.
+  // The record of a commit may be on its way from a former replica.
   if (topology.phase !== "stable" || topology.leaving.length > 0) return undefined;
   const reports = topology.old.members.map(({ id }) => reportOf(id));
   const isFinished = (stored: string) => {
@@ -116,15 +119,15 @@ export function nextDropCommand(topology: Topology, reportOf: ReportOf): DropCom
 }
 
 /**
- * The lowest time of which it is sure that no decided version of a placement exceeds it, or infinity if too few owners
- * have reported. Each majority of a partition's owners has one of any half of them.
+ * The lowest time of which it is sure that no decided version of a placement exceeds it, or infinity if too few
+ * replicas have reported. Each majority of a partition's replicas has one of any half of them.
  */
 function highestVersionUs(topology: Topology, placement: number, reportOf: ReportOf): number {
   const unready = PHASES[topology.phase].reads === "old" ? "unreadyOld" : "unreadyNew";
   let highestUs = topology.aboveUs;
-  for (const owners of layoutForReads(topology).owners[placement] ?? []) {
-    const timesUs = owners.map(reportOf).flatMap((report) => (report?.[unready] === 0 ? report.highestBallotUs : []));
-    const ofHalf = timesUs.sort((a, b) => a - b)[Math.ceil(owners.length / 2) - 1];
+  for (const replicas of layoutForReads(topology).owners[placement] ?? []) {
+    const timesUs = replicas.map(reportOf).flatMap((report) => (report?.[unready] === 0 ? report.highestBallotUs : []));
+    const ofHalf = timesUs.sort((a, b) => a - b)[Math.ceil(replicas.length / 2) - 1];
     highestUs = Math.max(highestUs, ofHalf ?? Number.POSITIVE_INFINITY);
   }
   return highestUs;

@@ -8,7 +8,7 @@ import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Definition } from "../replica/stored-buckets.js";
-import { type Layout, ownersIn } from "../ring/layout.js";
+import { type Layout, replicasIn } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
 import { declaredChanges } from "./alter.js";
@@ -78,7 +78,7 @@ export function nextCommand(state: ClusterState, reports: ProgressReports): Comm
     return node === undefined ? undefined : { kind: "left", node };
   }
   if (awaited(state, reports).length > 0) return undefined;
-  // Ballots that only old owners know must never win later. So the new ones begin above all of them.
+  // Ballots that only old replicas know must never win later. So the new ones begin above all of them.
   return { kind: "next", aboveUs: topology.phase === "pause" ? highestOldBallotUs(topology, reports) : 0 };
 }
 
@@ -97,7 +97,7 @@ export function livingNodesOf(topology: Topology): NodeId[] {
 }
 
 /**
- * A time that no ballot exceeds which a majority of old owners has promised. It is the lowest that is sure: one node
+ * A time that no ballot exceeds which a majority of old replicas has promised. It is the lowest that is sure: one node
  * whose clock is hours ahead must not lift it, because all others would refuse such ballots for those hours.
  */
 export function highestOldBallotUs(topology: Topology, reports: ProgressReports): number {
@@ -116,7 +116,7 @@ export function highestOldBallotUs(topology: Topology, reports: ProgressReports)
 /**
  * Why the change must not be cancelled yet; undefined if it may be. Acceptors refuse ballots that are far ahead of their
  * clocks. So if a wrong clock would lift new ballots into the future, agreed buckets would fail until that time, and it
- * is better to wait for the old owners whose reports may show that a lower bound is enough.
+ * is better to wait for the old replicas whose reports may show that a lower bound is enough.
  */
 export function whyCancelWaits(
   topology: Topology,
@@ -152,15 +152,16 @@ export function awaited({ topology }: ClusterState, reports: ProgressReports): A
   const nodes = new Set([...lacking(old, isHere, dead), ...lacking(next, isHere)]);
   const spared = absentBystanders(old, next, reports);
   if (phase === "copy") for (const id of idsOf(next, spared)) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
-  // Majorities are not enough for ONE and ALL. A write at ONE may be on any old owner, so all are copied from. And one
-  // that still takes itself for asked would answer at ONE without the writes that only the new owners get.
+  // Majorities are not enough for ONE and ALL. A write at ONE may be on any old replica, so all are copied from. And
+  // one that still takes itself for asked would answer at ONE without the writes that only the new replicas get.
   if (phase === "copy" || phase === "pause")
     for (const id of idsOf(old, spared)) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
   const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
   if (phase === "pause") for (const node of lacking(old, isReadyOld, dead)) nodes.add(node);
-  const givenUp = areOldOwnersNeeded(topology, reports) ? [] : (dead ?? []).filter((node) => nodes.has(node));
+  const givenUp = areOldReplicasNeeded(topology, reports) ? [] : (dead ?? []).filter((node) => nodes.has(node));
   for (const node of givenUp) nodes.delete(node);
-  // No majority of the old owners is left to tell its highest ballot. So all nodes that may know it have to tell theirs.
+  // No majority of the old replicas is left to tell its highest ballot. So all nodes that may know it have to tell
+  // theirs.
   if (phase === "pause" && givenUp.length > 0) for (const { id } of next.members) if (!isHere(id)) nodes.add(id);
   const unready = (report: ProgressReport) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
   return explained([...nodes].sort(), (report) => `has ${partitionsText(unready(report))} to copy`);
@@ -172,7 +173,7 @@ export function indispensable(
   reports: ProgressReports,
   nodes: readonly NodeId[],
 ): NodeId[] {
-  if (!areOldOwnersNeeded(topology, reports)) return [];
+  if (!areOldReplicasNeeded(topology, reports)) return [];
   const dead = [...(topology.dead ?? []), ...nodes];
   const needed = lacking(topology.old, (node) => !dead.includes(node), dead);
   return nodes.filter((node) => needed.has(node));
@@ -180,8 +181,8 @@ export function indispensable(
 
 /**
  * The members that do not answer, and that a change can do without: nothing changes in any partition that they own, and
- * enough other owners answer there. Such a node has nothing to copy or to hand over. If it is only cut off, the owners of
- * moving partitions have gone on, and refuse the requests of its earlier step.
+ * enough other replicas answer there. Such a node has nothing to copy or to hand over. If it is only cut off, the
+ * replicas of moving partitions have gone on, and refuse the requests of its earlier topology version.
  */
 export function absentBystanders(old: Layout, next: Layout, reports: ProgressReports): NodeId[] {
   const absent = idsOf(old, []).filter((id) => !reports.has(id) && next.members.some((each) => each.id === id));
@@ -189,9 +190,9 @@ export function absentBystanders(old: Layout, next: Layout, reports: ProgressRep
   const needed = lacking(old, (node) => reports.has(node));
   const [before, after] = [describerOf(old), describerOf(next)];
   for (const [placement, partitions] of old.owners.entries()) {
-    for (const [partition, owners] of partitions.entries()) {
+    for (const [partition, replicas] of partitions.entries()) {
       if (before(placement, partition) === after(placement, partition)) continue;
-      for (const node of [...owners, ...ownersIn(next, placement, partition)]) needed.add(node);
+      for (const node of [...replicas, ...replicasIn(next, placement, partition)]) needed.add(node);
     }
   }
   return absent.filter((id) => !needed.has(id));
@@ -202,8 +203,8 @@ function describerOf(layout: Layout): (placement: number, partition: number) => 
   const datacenters = new Map(layout.members.map(({ id, datacenter }) => [id, datacenter]));
   const replications = layout.placements.map(({ replication }) => replicationText(replication));
   return (placement, partition) => {
-    const owners = ownersIn(layout, placement, partition).map((id) => `${id} ${datacenters.get(id)}`);
-    return [replications[placement], ...owners.sort()].join();
+    const replicas = replicasIn(layout, placement, partition).map((id) => `${id} ${datacenters.get(id)}`);
+    return [replications[placement], ...replicas.sort()].join();
   };
 }
 
@@ -211,32 +212,36 @@ function idsOf({ members }: Layout, except: readonly NodeId[]): NodeId[] {
   return members.map(({ id }) => id).filter((id) => !except.includes(id));
 }
 
-/** Whether a change runs whose new owners do not have all rows yet. */
-function areOldOwnersNeeded(topology: Topology, reports: ProgressReports): boolean {
+/** Whether a change runs whose new replicas do not have all rows yet. */
+function areOldReplicasNeeded(topology: Topology, reports: ProgressReports): boolean {
   const { phase, old, new: next } = topology;
   if (phase !== "copy" || next === undefined) return canBeCancelled(topology);
   const hasCopied = (id: NodeId) => presentReport(topology, reports, id)?.unreadyNew === 0;
   return !idsOf(next, absentBystanders(old, next, reports)).every(hasCopied);
 }
 
-/** A node's report, if it is of the present step and has the voter id that the state knows. */
-function presentReport({ step, stores }: Topology, reports: ProgressReports, node: NodeId): ProgressReport | undefined {
+/** A node's report, if it is of the present topology version and has the voter id that the state knows. */
+function presentReport(
+  { step: topologyVersion, stores }: Topology,
+  reports: ProgressReports,
+  node: NodeId,
+): ProgressReport | undefined {
   const report = reports.get(node);
-  return report !== undefined && report.step >= step && report.voterId === stores[node] ? report : undefined;
+  return report !== undefined && report.step >= topologyVersion && report.voterId === stores[node] ? report : undefined;
 }
 
 /**
- * The owners for which `counts` is false, in those partitions in which they are a majority by themselves. The majority
- * of one datacenter may be `dead`, but not that of all owners.
+ * The replicas for which `counts` is false, in those partitions in which they are a majority by themselves. The
+ * majority of one datacenter may be `dead`, but not that of all replicas.
  */
 function lacking(layout: Layout, counts: (node: NodeId) => boolean, dead: readonly NodeId[] = []): Set<NodeId> {
-  const { members, placements, owners } = layout;
+  const { members, placements, owners: replicas } = layout;
   const absent = new Set(members.map(({ id }) => id).filter((node) => !counts(node)));
   const found = new Set<NodeId>();
   if (absent.size === 0) return found;
   const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
   for (const [placement, { replication }] of placements.entries()) {
-    for (const all of owners[placement] ?? []) {
+    for (const all of replicas[placement] ?? []) {
       for (const set of setsOf(all, replication, datacenters)) {
         const missing = set.filter((node) => absent.has(node));
         if (missing.length * 2 <= set.length) continue;
@@ -247,7 +252,7 @@ function lacking(layout: Layout, counts: (node: NodeId) => boolean, dead: readon
   return found;
 }
 
-/** The sets of owners in which levels are counted: all, and those of each datacenter. */
+/** The sets of replicas in which levels are counted: all, and those of each datacenter. */
 function setsOf(all: readonly NodeId[], replication: Replication, datacenters: ReadonlyMap<NodeId, string>) {
   if (typeof replication === "number") return [all];
   return [all, ...Object.keys(replication).map((name) => all.filter((node) => datacenters.get(node) === name))];

@@ -12,7 +12,7 @@ import type { ProgressReport } from "./next-command.js";
 import { fromReleasedSpelling, toReleasedSpelling } from "./spelling.js";
 import type { ClusterState, Decision, Position } from "./state.js";
 
-/** What a node sends without waiting for an answer: a message of Raft, or a proposal for the leader. */
+/** What a node sends without waiting for a response: a message of Raft, or a proposal for the leader. */
 export type Told = Envelope | Decision;
 
 export type ClusterLogQuestion =
@@ -26,7 +26,7 @@ export type ClusterLogQuestion =
   /** A node with an empty data directory asks for the state and the first layout. */
   | { readonly kind: "join" };
 
-export interface ClusterLogAnswer {
+export interface ClusterLogResponse {
   readonly report?: ProgressReport;
   /** The state of the node that answers. It is left out unless it is later than the one that the asker knows. */
   readonly state?: ClusterState | undefined;
@@ -34,19 +34,22 @@ export interface ClusterLogAnswer {
   readonly first?: Layout;
 }
 
-/** A question or its answer may be lost while a link comes up. So nobody waits longer, however long peers may be silent. */
-const ANSWER_MS_MAX = 30_000;
+/**
+ * A question or its response may be lost while a link comes up. So nobody waits longer, however long peers may be
+ * silent.
+ */
+const RESPONSE_MS_MAX = 30_000;
 
-/** Sends a question. `onAnswer` is called once, with undefined if no intact answer came in time. */
+/** Sends a question. `onResponse` is called once, with undefined if no intact answer came in time. */
 export function ask(
   rpc: Pick<Rpc, "call">,
   to: NodeId,
   question: ClusterLogQuestion,
   timeoutMs: number,
-  onAnswer: (answer: ClusterLogAnswer | undefined) => void,
+  onResponse: (response: ClusterLogResponse | undefined) => void,
 ): void {
-  rpc.call(to, { kind: "log-ask", body: encode(question) }, Math.min(timeoutMs, ANSWER_MS_MAX), (reply) =>
-    onAnswer(reply?.kind === "log-answer" ? decodeAnswer(reply.body) : undefined),
+  rpc.call(to, { kind: "log-ask", body: encode(question) }, Math.min(timeoutMs, RESPONSE_MS_MAX), (reply) =>
+    onResponse(reply?.kind === "log-answer" ? decodeResponse(reply.body) : undefined),
   );
 }
 
@@ -60,15 +63,17 @@ export function decodeTold(body: Uint8Array): Told {
   return "message" in told ? { ...told, message: fromReleasedSpelling(told.message) } : told;
 }
 
-export function encodeAnswer(answer: ClusterLogAnswer): Uint8Array {
-  return encode(answer.report === undefined ? answer : { ...answer, report: toReleasedSpelling(answer.report) });
+export function encodeResponse(response: ClusterLogResponse): Uint8Array {
+  return encode(
+    response.report === undefined ? response : { ...response, report: toReleasedSpelling(response.report) },
+  );
 }
 
 /** Returns undefined if the body is damaged. */
-export function decodeAnswer(body: Uint8Array): ClusterLogAnswer | undefined {
+export function decodeResponse(body: Uint8Array): ClusterLogResponse | undefined {
   try {
-    const answer = decode<ClusterLogAnswer | undefined>(body);
-    return answer?.report ? { ...answer, report: fromReleasedSpelling(answer.report) } : answer;
+    const response = decode<ClusterLogResponse | undefined>(body);
+    return response?.report ? { ...response, report: fromReleasedSpelling(response.report) } : response;
   } catch (error) {
     if (error instanceof MalformedBytes) return undefined;
     throw error;

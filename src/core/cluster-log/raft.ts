@@ -33,7 +33,7 @@ export interface RaftOptions {
   readonly entriesMax: number;
 }
 
-/** The volatile state of a leader. It is made anew after each election, and dropped when the leader steps down. */
+/** The volatile state of a leader. It is made again after each election, and dropped when the leader steps down. */
 class LeaderState {
   /**
    * The index of the next entry to send to each node. It is optimistic: a rejection lowers it. It is never below 1 or

@@ -32,7 +32,7 @@ export interface LoggedBucket {
   readonly overrides?: BucketOverrides | undefined;
 }
 
-/** An entry that had an effect. Its layouts lack their owners. `phase` is the phase to which the entry led. */
+/** An entry that had an effect. Its layouts lack their replicas. `phase` is the phase to which the entry led. */
 export type HistoryEntry = { readonly index: number } & (
   | { readonly decision: Decision; readonly phase: Phase }
   | { readonly voters: readonly VoterId[] }
@@ -109,7 +109,7 @@ export function apply(state: ClusterState, decision: Decision): ClusterState | u
   const effect = effectOf(state, decision);
   if (effect === undefined) return undefined;
   const next = { ...state, ...effect, revision: state.revision + 1 };
-  return recorded(next, { decision: withoutOwners(decision), phase: next.topology.phase });
+  return recorded(next, { decision: withoutReplicas(decision), phase: next.topology.phase });
 }
 
 /** The state with one more entry in its history. */
@@ -138,7 +138,7 @@ function indexOf({ history }: ClusterState): number {
   return history.at(-1)?.index ?? 0;
 }
 
-function withoutOwners(decision: Decision): Decision {
+function withoutReplicas(decision: Decision): Decision {
   if (decision.kind === "plan") return { ...decision, layout: { ...decision.layout, owners: [] } };
   if (decision.kind !== "found") return decision;
   return { ...decision, topology: { ...decision.topology, old: { ...decision.topology.old, owners: [] } } };
@@ -162,7 +162,7 @@ export function commandRefusal(state: ClusterState, command: Command): string | 
 
 function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState> | undefined {
   const { topology } = state;
-  const step = topology.step + 1;
+  const topologyVersion = topology.step + 1;
   switch (decision.kind) {
     case "found":
     case "recover":
@@ -171,14 +171,20 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
       return { staged: decision.wanted };
     case "plan": {
       const { layout, dead, by, atMs } = decision;
-      const planned: Topology = { ...topology, step, phase: "write-both", dead, new: { ...layout, version: step } };
+      const planned: Topology = {
+        ...topology,
+        step: topologyVersion,
+        phase: "write-both",
+        dead,
+        new: { ...layout, version: topologyVersion },
+      };
       return { topology: planned, staged: undefined, change: { by, atMs } };
     }
     case "next": {
       const aboveUs = Math.max(topology.aboveUs, decision.aboveUs);
       const phase = PHASE_ORDER[PHASE_ORDER.indexOf(topology.phase) + 1];
       if (phase === undefined) return ended(state, "new", aboveUs);
-      return { topology: { ...topology, step, phase, aboveUs } };
+      return { topology: { ...topology, step: topologyVersion, phase, aboveUs } };
     }
     case "cancel":
       return ended(state, "old", Math.max(topology.aboveUs, decision.aboveUs ?? 0));
@@ -222,14 +228,14 @@ function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Parti
   const other = topology[kept === "old" ? "new" : "old"] as Layout;
   const leaving = new Set(topology.leaving);
   for (const [placement, partitions] of other.owners.entries()) {
-    for (const [partition, owners] of partitions.entries()) {
-      for (const node of owners) if (!layout.owners[placement]?.[partition]?.includes(node)) leaving.add(node);
+    for (const [partition, replicas] of partitions.entries()) {
+      for (const node of replicas) if (!layout.owners[placement]?.[partition]?.includes(node)) leaving.add(node);
     }
   }
-  const step = topology.step + 1;
+  const topologyVersion = topology.step + 1;
   const stable: Topology = {
     ...topology,
-    step,
+    step: topologyVersion,
     phase: "stable",
     old: layout,
     new: undefined,
@@ -255,7 +261,10 @@ function without(state: ClusterState, topology: Topology, nodes: readonly NodeId
   };
 }
 
-/** The step rises, so that a node which has missed the command fetches the state at the next frame of a peer. */
+/**
+ * The topology version rises, so that a node which has missed the command fetches the state at the next frame of a
+ * peer.
+ */
 function overridden(
   { buckets, topology }: ClusterState,
   command: Extract<Command, { kind: "override" }>,
@@ -277,8 +286,8 @@ function withBucket(state: ClusterState, command: BucketCommand): Partial<Cluste
   const { name, settings } = command;
   const isFromFile = command.placementInFile !== undefined;
   const buckets = new Map(state.buckets).set(name, { settings, placement: placementFor(state, command), isFromFile });
-  // Nodes take requests from the steps beside their own. With two steps between them, one that still takes the bucket
-  // for one of the default type exchanges no rows with one that knows it.
+  // Nodes take requests from the topology versions beside their own. With two versions between them, one that still
+  // takes the bucket for one of the default type exchanges no rows with one that knows it.
   const topology = { ...state.topology, step: state.topology.step + (isFromFile ? 0 : 2) };
   return { buckets, topology: command.isDisposable ? withDisposable(topology, name) : topology };
 }

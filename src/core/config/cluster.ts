@@ -91,7 +91,7 @@ export interface BucketConfig {
   readonly mergeFile: string | undefined;
   /** How long an increment of a counter waits for others, to be written together. If it is undefined, none waits. */
   readonly coalesceMs: number | undefined;
-  /** Whether a majority of the owners agrees on each write, one after the other. Only registers allow this. */
+  /** Whether a majority of the replicas agrees on each write, one after the other. Only registers allow this. */
   readonly isAgreed?: boolean;
   /** Only the cluster log gives a bucket this mark. */
   readonly dynamodb?: TableMark | undefined;
@@ -218,8 +218,8 @@ export interface SecurityConfig {
   readonly allowedOrigins: readonly string[];
 }
 
-/** How many owners a key has: N, or the sum over all datacenters. */
-export function ownersCount(replication: Replication): number {
+/** How many replicas a key has: N, or the sum over all datacenters. */
+export function replicationFactor(replication: Replication): number {
   if (typeof replication === "number") return replication;
   return Object.values(replication).reduce((sum, count) => sum + count, 0);
 }

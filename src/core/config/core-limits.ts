@@ -43,7 +43,7 @@ export const CORE_LIMITS = {
     10 * MINUTE_MS,
     "the longest time for which a circuit breaker keeps requests from a failing peer",
   ),
-  // This wait is short, because a slow owner must not hold up the others' reads.
+  // This wait is short, because a slow replica must not hold up the others' reads.
   coalesceWaitMs: limit(
     5,
     0,
@@ -325,7 +325,7 @@ export const CORE_LIMITS = {
     16 * MIB,
     "the most bytes of hints that are delivered in one message; a larger hint is sent alone",
   ),
-  // The rate is limited because an owner that is back has clients to serve.
+  // The rate is limited because a replica that is back has clients to serve.
   hintSecondBytes: limit(8 * MIB, KIB, 1024 * MIB, "the rate at which hints are delivered, in bytes per second"),
   hintRetryMs: limit(
     SECOND_MS,

@@ -5,7 +5,7 @@
 
 import type { Reply } from "../rpc/messages.js";
 
-/** Why a read gets no more memory: the node has none at present, or the request has all that one answer may have. */
+/** Why a read gets no more memory: the node has none at present, or the request has all that one response may have. */
 export interface NoRoom {
   readonly kind: "overloaded" | "too-large";
   readonly detail: string;
@@ -16,7 +16,7 @@ export interface Allowance {
   readonly isTight: boolean;
   /** Whether reads have met large rows lately. */
   readonly expectsLargeRows: boolean;
-  /** Whether to look up the size of the next row before asking its owners. */
+  /** Whether to look up the size of the next row before asking its replicas. */
   wantsEstimate(): boolean;
   /** Asks for room for states that have arrived, or that are expected. Returns undefined if there is room. */
   take(bytes: number, when: "arrived" | "expected"): NoRoom | undefined;

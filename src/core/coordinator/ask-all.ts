@@ -1,9 +1,9 @@
 /**
- * Asks all nodes one question, within one step of the topology.
+ * Asks all nodes one question, within one topology version.
  *
- * Feeds and indexes are kept by each node for its own rows, so their readers need all nodes and not the owners of one
- * key. Which replies are enough is left to the caller. All of them are from the step at which this node is in the end,
- * so the caller can judge them by the ring as it is then.
+ * Feeds and indexes are kept by each node for its own rows, so their readers need all nodes and not the replicas of one
+ * key. Which replies are enough is left to the caller. All of them are from the version at which this node is in the
+ * end, so the caller can judge them by the ring as it is then.
  */
 
 import { RequestTime } from "../../util/request-time.js";
@@ -14,10 +14,10 @@ import type { Refused, ReplyTo, Request, RequestOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import { type Allowance, fetchedBytesOf } from "./allowance.js";
 
-export interface AskAllParts {
+export interface AskAllDeps {
   readonly clock: Clock;
-  readonly ring: Pick<Ring, "self" | "step" | "topology" | "members">;
-  readonly rpc: Pick<Rpc, "call" | "stepOf">;
+  readonly ring: Pick<Ring, "self" | "topologyVersion" | "topology" | "members">;
+  readonly rpc: Pick<Rpc, "call" | "topologyVersionOf">;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
@@ -50,26 +50,26 @@ export interface AllReplies<Kind extends Request["kind"]> {
 /** The reason in `missing` for a node that was not asked. */
 export const IS_DOWN = "is down";
 
-/** The first wait for a node that is at another step. It doubles each time. */
+/** The first wait for a node that is at another topology version. It doubles each time. */
 const PAUSE_MS = 5;
 
 /** The members of both layouts, and the nodes that leave but may still have rows. */
-export function nodesWithRows({ members, topology }: AskAllParts["ring"]): NodeId[] {
+export function nodesWithRows({ members, topology }: AskAllDeps["ring"]): NodeId[] {
   return [...new Set([...members.map(({ id }) => id), ...topology.leaving])];
 }
 
 /** Asks the nodes that seem alive. `done` is called exactly once, after `patienceMs` at the latest. */
 export function askAll<Kind extends Request["kind"]>(
-  parts: AskAllParts,
+  deps: AskAllDeps,
   question: Question<Kind>,
   done: (all: AllReplies<Kind>) => void,
 ): void {
-  new AskAll(parts, question, done).begin();
+  new AskAll(deps, question, done).begin();
 }
 
-/** The replies of one step. */
+/** The replies of one topology version. */
 interface Round<Kind extends Request["kind"]> {
-  readonly step: number;
+  readonly topologyVersion: number;
   readonly nodes: readonly NodeId[];
   readonly replies: Map<NodeId, ReplyTo[Kind]>;
   readonly missing: Map<NodeId, string>;
@@ -80,31 +80,31 @@ interface Round<Kind extends Request["kind"]> {
 class AskAll<Kind extends Request["kind"]> {
   private readonly time: RequestTime;
   private readonly timers: Cancel[] = [];
-  /** The present round, or undefined when the caller has its answer. */
+  /** The present round, or undefined when the caller has its response. */
   private round: Round<Kind> | undefined;
 
   constructor(
-    private readonly parts: AskAllParts,
+    private readonly deps: AskAllDeps,
     private readonly question: Question<Kind>,
     private readonly done: (all: AllReplies<Kind>) => void,
   ) {
-    this.time = new RequestTime(parts.clock, question.timeoutMs);
+    this.time = new RequestTime(deps.clock, question.timeoutMs);
   }
 
   begin(): void {
-    this.timers.push(this.parts.clock.after(this.question.patienceMs, () => this.onOutOfPatience()));
+    this.timers.push(this.deps.clock.after(this.question.patienceMs, () => this.onOutOfPatience()));
     this.askRound();
   }
 
   private newRound(): Round<Kind> {
-    const { ring } = this.parts;
+    const { ring } = this.deps;
     const nodes = nodesWithRows(ring);
     const missing = new Map(nodes.map((node) => [node, "is late"]));
-    return { step: ring.step, nodes, replies: new Map(), missing, awaited: new Set() };
+    return { topologyVersion: ring.topologyVersion, nodes, replies: new Map(), missing, awaited: new Set() };
   }
 
   private askRound(): void {
-    const { ring, isAlive } = this.parts;
+    const { ring, isAlive } = this.deps;
     const round = this.newRound();
     this.round = round;
     for (const node of round.nodes) {
@@ -115,17 +115,17 @@ class AskAll<Kind extends Request["kind"]> {
   }
 
   private ask(round: Round<Kind>, node: NodeId, pauseMs: number): void {
-    const { rpc, ring, clock } = this.parts;
+    const { rpc, ring, clock } = this.deps;
     round.awaited.add(node);
     rpc.call<Kind>(node, this.question.requestFor(node), this.time.remainingMs, (reply) => {
       const { stalled, patienceMs } = this.question;
       if (reply !== undefined && this.time.elapsedMs < patienceMs) stalled?.delete(node);
       if (this.round !== round) return;
-      if (ring.step !== round.step) return this.askRound();
-      if (reply === undefined || rpc.stepOf(node) === round.step || node === ring.self) {
+      if (ring.topologyVersion !== round.topologyVersion) return this.askRound();
+      if (reply === undefined || rpc.topologyVersionOf(node) === round.topologyVersion || node === ring.self) {
         return this.onReply(round, node, reply);
       }
-      // The one of the two nodes that is behind has seen the later step in a frame, and learns it soon.
+      // The one of the two nodes that is behind has seen the later topology version in a frame, and learns it soon.
       round.missing.set(node, "is at another step of a change of the cluster");
       const askAgain = () => this.round === round && this.ask(round, node, 2 * pauseMs);
       this.timers.push(clock.after(pauseMs, askAgain));
@@ -153,13 +153,13 @@ class AskAll<Kind extends Request["kind"]> {
   private onOutOfPatience(): void {
     const { round } = this;
     for (const node of round?.awaited ?? []) this.question.stalled?.add(node);
-    this.finish(round?.step === this.parts.ring.step ? round : this.newRound());
+    this.finish(round?.topologyVersion === this.deps.ring.topologyVersion ? round : this.newRound());
   }
 
   private finish({ nodes, replies, missing }: Round<Kind>): void {
     this.round = undefined;
     for (const cancel of this.timers) cancel();
-    this.done({ topology: this.parts.ring.topology, nodes, replies, missing });
+    this.done({ topology: this.deps.ring.topology, nodes, replies, missing });
   }
 }
 

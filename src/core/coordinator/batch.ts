@@ -17,7 +17,7 @@ import { withFields } from "../../util/with-fields.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
 import { bytesOfView } from "../crdt/lattice.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   failureBeforeSending,
   type ReadOutcome,
   type ReadRequest,
@@ -64,8 +64,8 @@ export function batchWrites(writes: readonly WriteRequest[]): BatchWrite[] {
 }
 
 /**
- * The amount of an increment that may be summed with others; undefined for any other write. An owner keeps the id of an
- * increment and stamps it above its context, so those are never summed. Nor are those of a row's cells.
+ * The amount of an increment that may be summed with others; undefined for any other write. A replica keeps the id of
+ * an increment and stamps it above its context, so those are never summed. Nor are those of a row's cells.
  */
 export function amountToSum({ op, id, sort, context }: WriteRequest): number | undefined {
   return op.kind === "add" && id === undefined && sort === undefined && isEmptyContext(context) ? op.by : undefined;
@@ -93,12 +93,12 @@ class OpenSums {
 
 /** Whether two increments of the same key can be summed. */
 function isAlike(a: WriteRequest, b: WriteRequest): boolean {
-  return a === b || (a.bucket === b.bucket && a.level === b.level && a.deadlineMs === b.deadlineMs);
+  return a === b || (a.bucket === b.bucket && a.level === b.level && a.timeoutMs === b.timeoutMs);
 }
 
 /** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
-function sumNameOf({ bucket, key, level, deadlineMs }: WriteRequest): string {
-  return `${bucket}/${level}/${deadlineMs}/${bytesToMapKey(key)}`;
+function sumNameOf({ bucket, key, level, timeoutMs }: WriteRequest): string {
+  return `${bucket}/${level}/${timeoutMs}/${bytesToMapKey(key)}`;
 }
 
 export interface BatchRequest {
@@ -119,35 +119,35 @@ export interface BatchOutcome {
 /** Sums increments of several clients; see coalesced-increments.ts. */
 interface IncrementCoalescer {
   /** Takes a write that can be shared, and calls `done` exactly once. Returns false for any other write. */
-  take(request: WriteRequest, done: (outcome: WriteOutcome) => void, parts: CoordinatorParts): boolean;
+  take(request: WriteRequest, done: (outcome: WriteOutcome) => void, deps: CoordinatorDeps): boolean;
 }
 
 /** The parts of a coordinator that shares messages and timers between its requests. */
-export interface BatchingParts extends CoordinatorParts {
+export interface BatchingDeps extends CoordinatorDeps {
   readonly messages: MessageBatcher;
 }
 
 /** For `onFull` see `MessageBatcherHost`. */
-export function withSharedMessages(parts: CoordinatorParts, onFull: () => void): BatchingParts {
-  const clock = new GroupingClock(parts.clock, parts.later);
-  const { call, limits, later } = parts;
+export function withSharedMessages(deps: CoordinatorDeps, onFull: () => void): BatchingDeps {
+  const clock = new GroupingClock(deps.clock, deps.later);
+  const { call, limits, later } = deps;
   const messages = new MessageBatcher({ call, clock, limits, later, onFull });
-  return withFields(parts, { clock, messages, call: messages.call });
+  return withFields(deps, { clock, messages, call: messages.call });
 }
 
 /** Runs all items; `done` is called exactly once, when the last of them has its outcome. */
 export function batch(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   request: BatchRequest,
   done: (outcome: BatchOutcome) => void,
   increments?: IncrementCoalescer,
 ): void {
   if (request.reads.length + request.writes.length === 0) done({ reads: [], writes: [] });
-  else new BatchRun(parts, increments, request, done).startSlice(0);
+  else new BatchRun(deps, increments, request, done).startSlice(0);
 }
 
 class BatchRun {
-  private readonly parts: BatchingParts;
+  private readonly deps: BatchingDeps;
   private readonly startedMs: number;
   private readonly reads: (ReadOutcome | undefined)[];
   private readonly writes: (WriteOutcome | undefined)[];
@@ -156,13 +156,13 @@ class BatchRun {
   private valueBytes = 0;
 
   constructor(
-    alone: CoordinatorParts,
+    alone: CoordinatorDeps,
     private readonly increments: IncrementCoalescer | undefined,
     private readonly request: BatchRequest,
     private readonly done: (outcome: BatchOutcome) => void,
   ) {
-    this.parts = withSharedMessages(alone, () => this.refuseReads());
-    this.startedMs = this.parts.clock.nowMs();
+    this.deps = withSharedMessages(alone, () => this.refuseReads());
+    this.startedMs = this.deps.clock.nowMs();
     this.reads = new Array(request.reads.length);
     this.writes = new Array(request.writes.length);
     this.uniqueWrites = batchWrites(request.writes);
@@ -173,18 +173,18 @@ class BatchRun {
   startSlice(first: number): void {
     const { reads } = this.request;
     const count = reads.length + this.uniqueWrites.length;
-    const end = Math.min(first + this.parts.limits.batchTurnItemsMax, count);
+    const end = Math.min(first + this.deps.limits.batchTurnItemsMax, count);
     for (let index = first; index < end; index++) {
       if (index < reads.length) this.startRead(index);
       else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite);
     }
-    if (end < count) this.parts.clock.after(0, () => this.startSlice(end));
+    if (end < count) this.deps.clock.after(0, () => this.startSlice(end));
   }
 
   private startRead(index: number): void {
     const request = this.request.reads[index] as ReadRequest;
     if (this.reads[index] !== undefined) return;
-    read(this.parts, this.withTimeLeft(request), (outcome) => this.onRead(index, outcome));
+    read(this.deps, this.withTimeLeft(request), (outcome) => this.onRead(index, outcome));
   }
 
   private startWrite({ request: original, items }: BatchWrite): void {
@@ -194,15 +194,15 @@ class BatchRun {
       if (isTooLarge) this.writeEach(items);
       else this.onWritten(items, outcome);
     };
-    if (items.length > 1) this.parts.meter.count("murmur_increments_coalesced_total", {}, items.length - 1);
-    if (this.increments?.take(request, onWritten, this.parts) !== true) write(this.parts, request, onWritten);
+    if (items.length > 1) this.deps.meter.count("murmur_increments_coalesced_total", {}, items.length - 1);
+    if (this.increments?.take(request, onWritten, this.deps) !== true) write(this.deps, request, onWritten);
   }
 
   /** Writes each increment by itself, so that none fails because of the others. */
   private writeEach(items: readonly number[]): void {
     for (const index of items) {
       const request = this.withTimeLeft(this.request.writes[index] as WriteRequest);
-      write(this.parts, request, (outcome) => this.onWritten([index], outcome));
+      write(this.deps, request, (outcome) => this.onWritten([index], outcome));
     }
   }
 
@@ -216,7 +216,7 @@ class BatchRun {
     this.valueBytes += outcome.ok ? bytesOfView(outcome.view) : 0;
     // A single key may be larger than a batch. It takes no more memory here than in a read by itself.
     const isAlone = this.request.reads.length === 1;
-    if (!isAlone && this.valueBytes > this.parts.limits.batchAnswerBytesMax) return this.refuseReads();
+    if (!isAlone && this.valueBytes > this.deps.limits.batchAnswerBytesMax) return this.refuseReads();
     this.reads[index] = outcome;
     this.countDone();
   }
@@ -226,9 +226,9 @@ class BatchRun {
    * values.
    */
   private refuseReads(): void {
-    const { batchAnswerBytesMax } = this.parts.limits;
+    const { batchAnswerBytesMax } = this.deps.limits;
     const detail = `the values of this batch are larger than ${batchAnswerBytesMax} bytes together (batchAnswerBytesMax); read this key by itself`;
-    this.parts.messages.stop();
+    this.deps.messages.stop();
     for (const [index, { level }] of this.request.reads.entries()) {
       if (this.reads[index] !== undefined) continue;
       this.reads[index] = { ok: false, failure: failureBeforeSending("too-large", level, detail) };
@@ -244,7 +244,7 @@ class BatchRun {
   }
 
   private withTimeLeft<Item extends ReadRequest | WriteRequest>(item: Item): Item {
-    const deadlineMs = timeLeftMs(item.deadlineMs, this.parts.clock.nowMs() - this.startedMs);
-    return deadlineMs === item.deadlineMs ? item : { ...item, deadlineMs };
+    const timeoutMs = timeLeftMs(item.timeoutMs, this.deps.clock.nowMs() - this.startedMs);
+    return timeoutMs === item.timeoutMs ? item : { ...item, timeoutMs };
   }
 }

@@ -3,16 +3,16 @@
  * while, and counts as down.
  *
  * Membership cannot replace it: a peer whose disk hangs, or that is overloaded, still answers every ping. The ranking by
- * latency (replica-latency.ts) cannot either: it asks other replicas first, but a write goes to all owners, and a level that
- * needs the slow one waits for it. With an open breaker other nodes keep hints, and a level that cannot be met fails at once,
- * not at its deadline.
+ * latency (replica-latency.ts) cannot either: it asks other replicas first, but a write goes to all replicas, and a
+ * level that needs the slow one waits for it. With an open breaker other nodes keep hints, and a level that cannot be
+ * met fails at once, not at its deadline.
  */
 
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
 import { isOverload, type Refused, traitsOf } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
+import type { RpcCall } from "../rpc/rpc.js";
 
 /** Reads and writes have circuits of their own, because a peer whose disk hangs may still answer every read. */
 const WORKS = ["read", "write"] as const;
@@ -112,7 +112,7 @@ interface CircuitBreakerHost {
   readonly meter: Meter;
   readonly limits: Pick<Limits, "breakerPatienceMs">;
   /** Runs a step later in this turn; see turn.ts. */
-  readonly later: (step: () => void) => void;
+  readonly later: (callback: () => void) => void;
 }
 
 const OPEN: Refused = { kind: "refused", reason: "overloaded" };
@@ -122,7 +122,7 @@ const NO_CANCEL = () => {};
  * Refuses requests at once, without sending them, while the peer's circuit is open. Then a write becomes a hint, and a
  * read asks a spare replica.
  */
-export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBreaker, call: Call): Call {
+export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBreaker, call: RpcCall): RpcCall {
   const { self, clock, meter, limits, later } = host;
   const onAnswered = (peer: NodeId, work: Work) => {
     const nowMs = clock.nowMs();
@@ -134,7 +134,7 @@ export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBre
     meter.count("murmur_breaker_openings_total", { peer });
     meter.gauge("murmur_breaker_open", 1, { peer });
   };
-  const guardedCall: Call = (to, request, timeoutMs, onReply) => {
+  const guardedCall: RpcCall = (to, request, timeoutMs, onReply) => {
     if (to === self) return call(to, request, timeoutMs, onReply);
     const askedMs = clock.nowMs();
     if (breaker.isOpen(to, askedMs)) {

@@ -4,7 +4,7 @@
  * 1. A quorum is asked for a bound of its cells' stamps, and the clear is stamped above it. So it covers every cell that was
  *    acknowledged before, although clocks differ.
  * 2. The mark is written at the level, like any value.
- * 3. The client gets its answer when no member can stamp a write below the mark any more. A later put at a quorum would meet the
+ * 3. The client gets its response when no member can stamp a write below the mark any more. A later put at a quorum would meet the
  *    mark and be stamped again, but one at a lower level may not, and would be lost.
  *
  * Step 3 mostly costs nothing, because all wall clocks have passed the stamp by then. Otherwise a member is asked to raise its
@@ -22,7 +22,7 @@ import type { NodeId } from "../ports.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
 import type { Checked } from "./coordinator.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failed,
   type FailureKind,
   failureBeforeSending,
@@ -34,11 +34,11 @@ import {
   refusalToBegin,
   type WriteOutcome,
 } from "./coordinator.js";
-import { countedAnswers, planFor, readLevelBefore } from "./quorum.js";
+import { countedResponses, planFor, readLevelBefore } from "./quorum.js";
 import { QuorumRequest, ReplicaCalls } from "./quorum-request.js";
 import { cannotStamp, writeState } from "./write.js";
 
-export interface ClearParts extends CoordinatorParts {
+export interface ClearDeps extends CoordinatorDeps {
   readonly peers: {
     /** All other nodes that may coordinate a write. */
     readonly others: readonly NodeId[];
@@ -57,7 +57,7 @@ export interface ClearRequest extends Checked {
   /** The first sort key after the range. Without it the range ends with the key's last cell. */
   readonly to: Uint8Array | undefined;
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 /** Why a bucket refuses a clear. */
@@ -65,30 +65,30 @@ const ONLY_REGISTER_CELLS =
   "only cells of the type register can be cleared in one write, and not with `writes: agreed`: delete the cells of this bucket page by page";
 
 /** Clears one range; `done` is called exactly once. The context of the outcome has the stamp of the clear. */
-export function clear(parts: ClearParts, request: ClearRequest, done: (outcome: WriteOutcome) => void): void {
+export function clear(deps: ClearDeps, request: ClearRequest, done: (outcome: WriteOutcome) => void): void {
   const { bucket, level, from = NO_BYTES, to = BEHIND_ALL_SORTS } = request;
   const refuse = (kind: FailureKind, detail: string) =>
     done({ ok: false, failure: failureBeforeSending(kind, level, detail) });
-  const refusal = refusalToBegin(parts, request, parts.stampRefusal());
+  const refusal = refusalToBegin(deps, request, deps.stampRefusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
-  if (parts.latticeOf(bucket).hasMarks !== true) return refuse("type-mismatch", ONLY_REGISTER_CELLS);
-  const unable = parts.memberAbilities.lacking("clear").join(", ");
+  if (deps.latticeOf(bucket).hasMarks !== true) return refuse("type-mismatch", ONLY_REGISTER_CELLS);
+  const unable = deps.memberAbilities.lacking("clear").join(", ");
   if (unable !== "") {
     const remedy = `start ${unable} with 0.3.0 or later, or delete the cells page by page`;
     return refuse("unavailable", `a range can be cleared in one write only when all members know how: ${remedy}`);
   }
-  const { row, owners, otherLayoutOwners } = locate(parts, { bucket, key: request.key });
-  const plan = planFor(level, owners, hereOf(parts), otherLayoutOwners);
+  const { row, replicas, otherLayoutReplicas } = locate(deps, { bucket, key: request.key });
+  const plan = planFor(level, replicas, hereOf(deps), otherLayoutReplicas);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, level, plan.detail, plan) });
   if (compareBytes(from, to) >= 0) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
-  const path = new ClearPath(parts, request, { from, to }, done);
+  const path = new ClearPath(deps, request, { from, to }, done);
   const asking = {
     row,
-    level: readLevelBefore(level, owners.length),
-    deadlineMs: request.deadlineMs,
+    level: readLevelBefore(level, replicas.length),
+    timeoutMs: request.timeoutMs,
     hedge: DEFAULT_HEDGE,
   };
-  askOwners(parts, asking, (found) => path.stamp(found));
+  askReplicas(deps, asking, (found) => path.stamp(found));
 }
 
 /** What a quorum has of a key. */
@@ -98,15 +98,15 @@ interface Found {
   readonly mark: ClearMark | undefined;
 }
 
-interface Asking extends Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts"> {
+interface Asking extends Pick<ReadRequest, "level" | "timeoutMs" | "hedge" | "restarts"> {
   /** The row of the key's mark. */
   readonly row: Uint8Array;
 }
 
-function askOwners(parts: CoordinatorParts, request: Asking, done: (found: Found | Failed) => void): void {
-  const plan = planFor(request.level, locateRow(parts, request.row).owners, hereOf(parts));
+function askReplicas(deps: CoordinatorDeps, request: Asking, done: (found: Found | Failed) => void): void {
+  const plan = planFor(request.level, locateRow(deps, request.row).replicas, hereOf(deps));
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
-  new BoundQuestion(parts, request, plan, { kind: "before-clear", row: request.row }, done).begin();
+  new BoundQuestion(deps, request, plan, { kind: "before-clear", row: request.row }, done).begin();
 }
 
 class BoundQuestion extends QuorumRequest<"before-clear", Found> {
@@ -116,7 +116,7 @@ class BoundQuestion extends QuorumRequest<"before-clear", Found> {
   private mark: ClearMark | undefined;
 
   protected beginAgain(again: RestartOptions): void {
-    askOwners(this.parts, { ...this.request, ...again }, this.done);
+    askReplicas(this.deps, { ...this.request, ...again }, this.done);
   }
 
   protected onReply(node: NodeId, reply: MessageOf<"before-clear-reply"> | Refused): void {
@@ -133,13 +133,13 @@ class BoundQuestion extends QuorumRequest<"before-clear", Found> {
   }
 
   protected received(): number {
-    return countedAnswers(
+    return countedResponses(
       this.plan.groups,
-      ({ owners }) => owners.filter(({ node }) => this.answered.has(node)).length,
+      ({ replicas }) => replicas.filter(({ node }) => this.answered.has(node)).length,
     );
   }
 
-  protected answer(): void {
+  protected respond(): void {
     this.done({ ok: true, boundUs: this.boundUs, mark: this.mark });
   }
 }
@@ -150,49 +150,49 @@ class ClearPath {
   private readonly time: RequestTime;
 
   constructor(
-    private readonly parts: ClearParts,
+    private readonly deps: ClearDeps,
     private readonly request: ClearRequest,
     private readonly range: SortRange,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
-    this.time = new RequestTime(parts.clock, request.deadlineMs);
+    this.time = new RequestTime(deps.clock, request.timeoutMs);
   }
 
   stamp(found: Found | Failed): void {
-    const { parts } = this;
+    const { deps } = this;
     if (!found.ok) {
       const detail = `a clear must first ask a majority of the replicas for their timestamps: ${found.failure.detail}`;
       return this.done({ ok: false, failure: { ...found.failure, level: this.request.level, detail } });
     }
     // The age is taken before the clock ticks, so that the entry never seems younger than it is.
-    const createdAtUs = parts.entryAges.nowUs();
-    const calls = new ReplicaCalls(parts, this.time.remainingMs, () => {
+    const createdAtUs = deps.entryAges.nowUs();
+    const calls = new ReplicaCalls(deps, this.time.remainingMs, () => {
       calls.finish();
-      this.refuse("timeout", `the disk of ${parts.self} is too slow to give this clear a timestamp in time`);
+      this.refuse("timeout", `the disk of ${deps.self} is too slow to give this clear a timestamp in time`);
     });
     const aboveUs = Math.max(found.boundUs, found.mark?.lastTimeUsIn(this.range) ?? 0);
-    parts.hybridClock.tick(aboveUs, (stamp) => {
+    deps.hybridClock.tick(aboveUs, (stamp) => {
       if (calls.isFinished) return;
       calls.finish();
-      if (stamp === undefined) this.refuse("disk-full", cannotStamp(parts.self));
-      else if (stamp.timeUs > parts.hybridClock.latestSaneUs()) this.refuseAhead(aboveUs);
+      if (stamp === undefined) this.refuse("disk-full", cannotStamp(deps.self));
+      else if (stamp.timeUs > deps.hybridClock.latestSaneUs()) this.refuseAhead(aboveUs);
       else this.write(found.mark, stamp, createdAtUs);
     });
   }
 
   /** No member would raise its clock above an insane mark, so that mark would cover puts that come after the clear. */
   private refuseAhead(aboveUs: number): void {
-    const seconds = Math.max(1, Math.ceil((aboveUs - this.parts.hybridClock.latestSaneUs()) / 1e6));
+    const seconds = Math.max(1, Math.ceil((aboveUs - this.deps.hybridClock.latestSaneUs()) / 1e6));
     const cause = "a replica has a cell or a cleared range whose timestamp is more than clockSkewMsMax ahead";
     const remedy = `check the clocks, and try again in ${seconds} s or delete the cells page by page`;
     this.refuse("unavailable", `${cause}: ${remedy}`);
   }
 
   private write(present: ClearMark | undefined, stamp: Stamp, createdAtUs: number): void {
-    const { parts, time } = this;
+    const { deps, time } = this;
     const { bucket, key, level } = this.request;
     const mark = new ClearMark([{ ...this.range, stamp }]);
-    const { clearedRangesMax } = parts.limits;
+    const { clearedRangesMax } = deps.limits;
     if (
       present !== undefined &&
       present.merge(mark).ranges.length > Math.max(clearedRangesMax, present.ranges.length)
@@ -204,24 +204,24 @@ class ClearPath {
         `the key has ${present.ranges.length} cleared ranges (clearedRangesMax): ${remedy}`,
       );
     }
-    const late = parts.peers.others.filter(
-      (node) => !parts.isAlive(node) && this.behindMs(node, stamp) >= time.remainingMs,
+    const late = deps.peers.others.filter(
+      (node) => !deps.isAlive(node) && this.behindMs(node, stamp) >= time.remainingMs,
     );
     if (late.length > 0) return this.refuse("unavailable", this.whyLate(late, stamp));
-    const request = { bucket, key, level, deadlineMs: time.remainingMs };
-    writeState(parts, request, { state: mark, stamp, createdAtUs }, (outcome) => {
+    const request = { bucket, key, level, timeoutMs: time.remainingMs };
+    writeState(deps, request, { state: mark, stamp, createdAtUs }, (outcome) => {
       if (!outcome.ok) return this.done(outcome);
-      parts.meter.count("murmur_clears_total");
+      deps.meter.count("murmur_clears_total");
       this.awaitClocks(stamp, outcome);
     });
   }
 
   /** Answers when each member has raised its hybrid clock above the stamp, or its wall clock has passed it. */
   private awaitClocks(stamp: Stamp, written: Written): void {
-    const { parts } = this;
-    const behind = new Set(parts.peers.others.filter((node) => this.behindMs(node, stamp) > 0));
+    const { deps } = this;
+    const behind = new Set(deps.peers.others.filter((node) => this.behindMs(node, stamp) > 0));
     if (behind.size === 0) return this.done(written);
-    const calls = new ReplicaCalls(parts, this.time.remainingMs, () => {
+    const calls = new ReplicaCalls(deps, this.time.remainingMs, () => {
       calls.finish();
       const detail = `the range is cleared, but ${this.whyLate([...behind], stamp)}`;
       const failure = failureBeforeSending("timeout", this.request.level, detail);
@@ -242,7 +242,7 @@ class ClearPath {
 
   /** For how long a member's wall clock will not be above a stamp. */
   private behindMs(node: NodeId, { timeUs }: Stamp): number {
-    const { clock, limits, peers } = this.parts;
+    const { clock, limits, peers } = this.deps;
     const offsetMs = peers.skew.offsetMs(node) ?? 0;
     // A measured lead may be an error of the measurement. A node that lags by more than the limit coordinates nothing.
     const lagMs = offsetMs < -limits.clockSkewMsMax ? 0 : Math.max(0, -offsetMs);

@@ -3,12 +3,12 @@
  * that add 1, 1 and 3 cause one write of 5.
  *
  * The increments of a window (`coalesce` in the cluster file) are summed and written once, and all are acknowledged
- * when that write is durable at their level. So a counter costs its owners a bounded number of writes per second,
+ * when that write is durable at their level. So a counter costs its replicas a bounded number of writes per second,
  * however often it is incremented. All sums of one window are written together, as a batch is (message-batching.ts).
  * The cost: an increment takes longer, by one window at most.
  *
- * - While `sumsPendingMax` sums of one counter are being written, its window goes on: slow owners get larger sums, not
- *   more of them. This wait has a limit too, because one silent owner is enough to make a sum slow.
+ * - While `sumsPendingMax` sums of one counter are being written, its window goes on: slow replicas get larger sums, not
+ *   more of them. This wait has a limit too, because one silent replica is enough to make a sum slow.
  * - An increment waits for at most half of its deadline; if needed, the whole window ends sooner.
  * - Each increment gets the outcome of its sum, but within its own deadline. If a sum is refused as too large, every
  *   increment is written by itself, so that none fails because of another.
@@ -27,7 +27,7 @@ import type { Cancel } from "../ports.js";
 import { amountToSum, withSharedMessages } from "./batch.js";
 import type { WriteOutcome, WriteRequest } from "./coordinator.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type FailureKind,
   failureBeforeSending,
   hereOf,
@@ -40,7 +40,7 @@ import { write } from "./write.js";
 type OnWritten = (outcome: WriteOutcome) => void;
 
 export interface IncrementsHost {
-  readonly parts: CoordinatorParts;
+  readonly deps: CoordinatorDeps;
   /** How long increments of a bucket wait for others, or undefined if they do not wait. */
   windowMsOf(bucket: string): number | undefined;
 }
@@ -77,7 +77,7 @@ const WAIT_SHARE = 0.5;
 const WAIT_WINDOWS_MAX = 20;
 /** The window of increments with ids. */
 const IDS_WINDOW_MS = 10;
-/** The most increments with ids in one write. An owner makes them all in one turn. */
+/** The most increments with ids in one write. A replica makes them all in one turn. */
 const IDS_MAX = 64;
 /** The refusals that a single increment of a shared write can cause. */
 const CAUSED_BY_ONE: readonly FailureKind[] = ["out-of-range", "id-reused", "too-many-ids"];
@@ -96,8 +96,8 @@ export class CoalescedIncrements {
    * Takes an increment that can share a write, and calls `done` exactly once. Returns false for every other write. An
    * increment that need not wait is written with its caller's `parts`.
    */
-  take(request: WriteRequest, done: OnWritten, parts: CoordinatorParts): boolean {
-    if (request.id !== undefined) return this.takeWithId(request, done, parts);
+  take(request: WriteRequest, done: OnWritten, deps: CoordinatorDeps): boolean {
+    if (request.id !== undefined) return this.takeWithId(request, done, deps);
     const by = amountToSum(request);
     const windowMs = by === undefined ? undefined : this.host.windowMsOf(request.bucket);
     if (by === undefined || windowMs === undefined) return false;
@@ -122,25 +122,25 @@ export class CoalescedIncrements {
     this.windows.clear();
   }
 
-  private takeWithId(request: WriteRequest, done: OnWritten, parts: CoordinatorParts): boolean {
-    if (request.op.kind !== "add" || !isEmptyContext(request.context) || isAgreed(parts, request.bucket)) return false;
+  private takeWithId(request: WriteRequest, done: OnWritten, deps: CoordinatorDeps): boolean {
+    if (request.op.kind !== "add" || !isEmptyContext(request.context) || isAgreed(deps, request.bucket)) return false;
     const name = sumNameOf(request);
     const isBusy = this.underWay.has(name) || this.windows.get(IDS_WINDOW_MS)?.sums.has(name) === true;
     if (isBusy && this.mayWait(request)) this.join(IDS_WINDOW_MS, request, 0, done);
-    else this.writeAs(name, parts, request, done);
+    else this.writeAs(name, deps, request, done);
     return true;
   }
 
   private mayWait(request: WriteRequest): boolean {
-    const { parts } = this.host;
-    const { owners } = locate(parts, request);
+    const { deps } = this.host;
+    const { replicas } = locate(deps, request);
     return (
-      this.refusal(request) === undefined && owners.every(({ node, alive }) => !alive || parts.canMakeFurther(node))
+      this.refusal(request) === undefined && replicas.every(({ node, alive }) => !alive || deps.canMakeFurther(node))
     );
   }
 
   private refusal(request: WriteRequest): WriteOutcome | undefined {
-    const { limits } = this.host.parts;
+    const { limits } = this.host.deps;
     if (this.isStopped) return unsent(STOPPING)(request);
     if (this.usedBytes + bytesOf(request) <= limits.incrementBytesMax) return undefined;
     const detail = `${limits.incrementBytesMax} bytes of increments wait for their acknowledgement (incrementBytesMax); try again later`;
@@ -148,13 +148,13 @@ export class CoalescedIncrements {
   }
 
   private join(windowMs: number, request: WriteRequest, by: number, done: OnWritten): void {
-    const nowMs = this.host.parts.clock.nowMs();
-    const patienceMs = request.deadlineMs * WAIT_SHARE;
+    const nowMs = this.host.deps.clock.nowMs();
+    const patienceMs = request.timeoutMs * WAIT_SHARE;
     const { sums } = this.windowFor(windowMs, nowMs + Math.min(windowMs, patienceMs), nowMs);
     const sum = this.sumIn(sums, request, by);
     sum.amount.add(by);
     sum.goesByMs = Math.min(sum.goesByMs, nowMs + Math.min(windowMs * WAIT_WINDOWS_MAX, patienceMs));
-    sum.increments.push({ request, untilMs: nowMs + request.deadlineMs, done });
+    sum.increments.push({ request, untilMs: nowMs + request.timeoutMs, done });
     this.usedBytes += bytesOf(request);
   }
 
@@ -163,10 +163,10 @@ export class CoalescedIncrements {
     const name = sumNameOf(request);
     const known = sums.get(name);
     if (known?.amount.fits(by) && (request.id === undefined || known.increments.length < IDS_MAX)) {
-      this.host.parts.meter.count("murmur_increments_coalesced_total");
+      this.host.deps.meter.count("murmur_increments_coalesced_total");
       return known;
     }
-    if (known !== undefined) this.writeSum(this.host.parts, known);
+    if (known !== undefined) this.writeSum(this.host.deps, known);
     const sum = { name, amount: new ExactSum(), goesByMs: Number.POSITIVE_INFINITY, increments: [] };
     sums.set(name, sum);
     return sum;
@@ -179,14 +179,14 @@ export class CoalescedIncrements {
     open?.cancel();
     const window = open ?? { sums: new Map(), endsMs, cancel: () => {} };
     window.endsMs = endsMs;
-    window.cancel = this.host.parts.clock.after(endsMs - nowMs, () => this.close(windowMs, window));
+    window.cancel = this.host.deps.clock.after(endsMs - nowMs, () => this.close(windowMs, window));
     this.windows.set(windowMs, window);
     return window;
   }
 
   private close(windowMs: number, window: Window): void {
     this.windows.delete(windowMs);
-    const nowMs = this.host.parts.clock.nowMs();
+    const nowMs = this.host.deps.clock.nowMs();
     const ready: Sum[] = [];
     for (const sum of window.sums.values()) {
       if (this.mayGo(sum, nowMs)) ready.push(sum);
@@ -196,26 +196,26 @@ export class CoalescedIncrements {
   }
 
   private mayGo({ name, goesByMs, increments }: Sum, nowMs: number): boolean {
-    const pendingMax = increments[0]?.request.id === undefined ? this.host.parts.limits.sumsPendingMax : 1;
+    const pendingMax = increments[0]?.request.id === undefined ? this.host.deps.limits.sumsPendingMax : 1;
     return goesByMs <= nowMs || (this.underWay.get(name) ?? 0) < pendingMax;
   }
 
   /** Begins many sums over several turns, as a batch does with its items. The sums of one turn share their messages. */
   private writeSlice(sums: readonly Sum[], first: number): void {
-    const { parts } = this.host;
-    const end = Math.min(first + parts.limits.batchTurnItemsMax, sums.length);
-    const shared = withSharedMessages(parts, () => {});
+    const { deps } = this.host;
+    const end = Math.min(first + deps.limits.batchTurnItemsMax, sums.length);
+    const shared = withSharedMessages(deps, () => {});
     for (const sum of sums.slice(first, end)) this.writeSum(shared, sum);
-    if (end < sums.length) parts.clock.after(0, () => this.writeSlice(sums, end));
+    if (end < sums.length) deps.clock.after(0, () => this.writeSlice(sums, end));
   }
 
-  private writeSum(parts: CoordinatorParts, sum: Sum): void {
+  private writeSum(deps: CoordinatorDeps, sum: Sum): void {
     const { name, increments } = sum;
-    const nowMs = parts.clock.nowMs();
+    const nowMs = deps.clock.nowMs();
     const untilMs = increments.reduce((latestMs, each) => Math.max(latestMs, each.untilMs), 0);
-    const deadlineMs = timeLeftMs(untilMs, nowMs);
+    const timeoutMs = timeLeftMs(untilMs, nowMs);
     const cancel = this.watch(increments, untilMs, nowMs);
-    this.writeAs(name, parts, { ...requestOf(sum), deadlineMs }, (outcome) => {
+    this.writeAs(name, deps, { ...requestOf(sum), timeoutMs }, (outcome) => {
       cancel();
       const isRefused = !outcome.ok && CAUSED_BY_ONE.includes(outcome.failure.kind) && increments.length > 1;
       if (isRefused) this.writeEach(increments, outcome.failure.mayHaveApplied);
@@ -224,9 +224,9 @@ export class CoalescedIncrements {
   }
 
   /** Makes a write, which counts as under way until it has its outcome. */
-  private writeAs(name: string, parts: CoordinatorParts, request: WriteRequest, done: OnWritten): void {
+  private writeAs(name: string, deps: CoordinatorDeps, request: WriteRequest, done: OnWritten): void {
     this.underWay.set(name, (this.underWay.get(name) ?? 0) + 1);
-    write(parts, request, (outcome) => {
+    write(deps, request, (outcome) => {
       this.onWritten(name);
       done(outcome);
     });
@@ -238,16 +238,19 @@ export class CoalescedIncrements {
     else this.underWay.delete(name);
   }
 
-  /** With `mayHaveApplied`, a silent owner may have made the write that another one has refused. Its ids allow the repeat. */
+  /**
+   * With `mayHaveApplied`, a silent replica may have made the write that another one has refused. Its ids allow the
+   * repeat.
+   */
   private writeEach(increments: readonly Increment[], mayHaveApplied: boolean): void {
     const withDoubt = (outcome: WriteOutcome): WriteOutcome =>
       outcome.ok || !mayHaveApplied ? outcome : { ok: false, failure: { ...outcome.failure, mayHaveApplied } };
-    const { parts } = this.host;
-    const shared = withSharedMessages(parts, () => {});
+    const { deps } = this.host;
+    const shared = withSharedMessages(deps, () => {});
     for (const increment of increments) {
       if (increment.done === undefined) continue;
-      const deadlineMs = timeLeftMs(increment.untilMs, parts.clock.nowMs());
-      write(shared, { ...increment.request, deadlineMs }, (outcome) =>
+      const timeoutMs = timeLeftMs(increment.untilMs, deps.clock.nowMs());
+      write(shared, { ...increment.request, timeoutMs }, (outcome) =>
         this.finish([increment], () => withDoubt(outcome)),
       );
     }
@@ -255,7 +258,7 @@ export class CoalescedIncrements {
 
   /** Fails each increment at its own deadline, if that is before the latest one. */
   private watch(increments: readonly Increment[], latestMs: number, nowMs: number): Cancel {
-    const { clock } = this.host.parts;
+    const { clock } = this.host.deps;
     const sooner = increments.filter(({ done, untilMs }) => done !== undefined && untilMs < latestMs);
     if (sooner.length === 0) return () => {};
     const nextMs = sooner.reduce((least, { untilMs }) => Math.min(least, untilMs), Number.POSITIVE_INFINITY);
@@ -268,10 +271,10 @@ export class CoalescedIncrements {
   }
 
   private timeout(request: WriteRequest): WriteOutcome {
-    const { parts } = this.host;
-    const { level, deadlineMs } = request;
-    const plan = planFor(level, locate(parts, request).owners, hereOf(parts));
-    const detail = `this increment was written together with others, and not acknowledged in ${Math.round(deadlineMs)} ms; it may still be applied`;
+    const { deps } = this.host;
+    const { level, timeoutMs } = request;
+    const plan = planFor(level, locate(deps, request).replicas, hereOf(deps));
+    const detail = `this increment was written together with others, and not acknowledged in ${Math.round(timeoutMs)} ms; it may still be applied`;
     return { ok: false, failure: { ...failureBeforeSending("timeout", level, detail, plan), mayHaveApplied: true } };
   }
 

@@ -1,12 +1,12 @@
 /**
- * Coalesced reads: identical reads of one key share one request to its owners.
+ * Coalesced reads: identical reads of one key share one request to its replicas.
  *
- * A read never joins one that is already running: another client's write may have been acknowledged after the owners
+ * A read never joins one that is already running: another client's write may have been acknowledged after the replicas
  * answered. Instead, all reads that come in the meantime wait, and share the next request. It begins when the running
- * read has its answer, or after `coalesceWaitMs`, so that reads do not wait long for a slow owner when another one is
- * fast. So a key costs its owners a bounded number of requests, however many clients read it.
+ * read has its response, or after `coalesceWaitMs`, so that reads do not wait long for a slow replica when another one
+ * is fast. So a key costs its replicas a bounded number of requests, however many clients read it.
  *
- * The cache goes further, and is off by default (`hotKeyCacheMs`): a read of a hot key at ONE may get the answer of a
+ * The cache goes further, and is off by default (`hotKeyCacheMs`): a read of a hot key at ONE may get the response of a
  * read that began at most so many milliseconds ago, even if the key was written since.
  */
 
@@ -29,11 +29,11 @@ export interface CoalescedReadsHost {
   readonly meter: Meter;
   readonly limits: Pick<Limits, "coalesceWaitMs" | "hotKeyCacheMs">;
   readonly hotKeys: HotKeys;
-  /** Reads from the owners; `done` is called exactly once. */
+  /** Reads from the replicas; `done` is called exactly once. */
   read(request: ReadRequest, done: OnOutcome): void;
 }
 
-/** Identical reads of one cell, which share their requests to the owners. */
+/** Identical reads of one cell, which share their requests to the replicas. */
 interface SharedRead {
   readonly request: ReadRequest;
   running: number;
@@ -61,7 +61,7 @@ export class CoalescedReads {
 
   constructor(private readonly host: CoalescedReadsHost) {}
 
-  /** Reads one key; `done` is called exactly once. Except from the cache, the answer is no older than this call. */
+  /** Reads one key; `done` is called exactly once. Except from the cache, the response is no older than this call. */
   read(request: ReadRequest, done: OnOutcome): void {
     const keyName = keyNameOf(request.bucket, request.key);
     const bucket = publicNameOf(request.bucket);
@@ -100,7 +100,7 @@ export class CoalescedReads {
     shared.waiting = [];
     shared.allowances = [];
     const waitedMs = this.host.clock.nowMs() - waitingSinceMs;
-    this.start(name, shared, { ...request, allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) }, waiting);
+    this.start(name, shared, { ...request, allowance, timeoutMs: timeLeftMs(request.timeoutMs, waitedMs) }, waiting);
   }
 
   private start(name: string, shared: SharedRead, request: ReadRequest, sharers: readonly OnOutcome[]): void {
@@ -155,7 +155,7 @@ function isIdentical(a: ReadRequest, b: ReadRequest): boolean {
     a.level === b.level &&
     a.readRepair === b.readRepair &&
     a.isInParts === b.isInParts &&
-    a.deadlineMs === b.deadlineMs &&
+    a.timeoutMs === b.timeoutMs &&
     isSameHedge(a.hedge, b.hedge)
   );
 }

@@ -4,29 +4,29 @@
  */
 
 import { withFields } from "../../util/with-fields.js";
-import type { OnReply, RowAnswer } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
-import type { CoordinatorParts } from "./coordinator.js";
+import type { OnReply, RowResponse } from "../rpc/messages.js";
+import type { RpcCall } from "../rpc/rpc.js";
+import type { CoordinatorDeps } from "./coordinator.js";
 
 /** The dependencies for one read of `row`. They hold the compared state, which the cache may evict meanwhile. */
-export function withConditionalReads(parts: CoordinatorParts, row: Uint8Array): CoordinatorParts {
-  const expected = parts.collections.expected(row);
-  if (expected === undefined) return parts;
+export function withConditionalReads(deps: CoordinatorDeps, row: Uint8Array): CoordinatorDeps {
+  const expected = deps.collections.expected(row);
+  if (expected === undefined) return deps;
   const conditional = { kind: "conditional-read", rows: [{ row, digest: expected.digestIn(row) }] } as const;
 
-  const call: Call = (to, request, timeoutMs, onReply) => {
-    if (request.kind !== "read" || !parts.canReadConditionally(to)) return parts.call(to, request, timeoutMs, onReply);
+  const call: RpcCall = (to, request, timeoutMs, onReply) => {
+    if (request.kind !== "read" || !deps.canReadConditionally(to)) return deps.call(to, request, timeoutMs, onReply);
     const onRead = onReply as OnReply<"read">;
-    return parts.call(to, conditional, timeoutMs, (reply) => {
+    return deps.call(to, conditional, timeoutMs, (reply) => {
       if (reply?.kind !== "conditional-read-reply") return onRead(reply);
-      const answers = reply.answers.map(({ status, isReady, state }): RowAnswer => {
-        parts.meter.count("murmur_conditional_reads_total", { outcome: status === "same" ? "same" : "changed" });
+      const responses = reply.answers.map(({ status, isReady, state }): RowResponse => {
+        deps.meter.count("murmur_conditional_reads_total", { outcome: status === "same" ? "same" : "changed" });
         return status === "same"
           ? { status: "found", isReady, state: expected.value.bytes }
           : { status, isReady, state };
       });
-      onRead({ kind: "read-reply", answers });
+      onRead({ kind: "read-reply", answers: responses });
     });
   };
-  return withFields(parts, { call });
+  return withFields(deps, { call });
 }

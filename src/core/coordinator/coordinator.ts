@@ -16,7 +16,7 @@ import { agreed } from "../crdt/agreed.js";
 import { type Context, lastStampOf } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
 import { type ChangeId, type Op, withoutRemovals } from "../crdt/operation.js";
-import type { EditAnswer } from "../crdt/redis-value.js";
+import type { EditResponse } from "../crdt/redis-value.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Seen } from "../crdt/seen.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
@@ -25,36 +25,36 @@ import type { CollectionCache } from "../replica/collection-cache.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { LostData } from "../replica/lost-data.js";
-import type { Owners } from "../replica/readiness.js";
+import type { Ownership } from "../replica/readiness.js";
 import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { FurtherChange } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
+import type { RpcCall } from "../rpc/rpc.js";
 import type { Caller } from "../rpc/ticket-messages.js";
 import type { Allowance } from "./allowance.js";
 import type { DeadCells } from "./dead-cells.js";
 import type { LostUpdates } from "./lost-updates.js";
-import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
+import type { Here, NoPlan, Plan, ReplicaNode } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
 import type { Latencies } from "./replica-latency.js";
 
-/** The owners of each partition, and the placement of each bucket; see core/ring/ring.ts. */
-interface Ring extends Owners {
-  readonly step: number;
+/** The replicas of each partition, and the placement of each bucket; see core/ring/ring.ts. */
+interface Ring extends Ownership {
+  readonly topologyVersion: number;
   readonly topology: Pick<Topology, "aboveUs" | "step" | "drops">;
-  /** The sets of owners that must hold a write; the first is the one that reads ask. */
-  writeOwnerSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
+  /** The sets of replicas that must hold a write; the first is the one that reads ask. */
+  writeReplicaSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
   placementOf(bucket: string): number;
-  /** Nodes that can keep hints for an owner that is down, the next on the ring first. */
+  /** Nodes that can keep hints for a replica that is down, the next on the ring first. */
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
 }
 
 /** Requests to buckets with `writes: agreed` leave read.ts and write.ts through this interface, for Paxos. */
 export interface Agreement {
   /** Returns false if the read need not be linearizable, and takes the ordinary path. */
-  beginsRead(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean;
-  write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
+  beginsRead(deps: CoordinatorDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean;
+  write(deps: CoordinatorDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
 }
 
 /** Which keys a step may take over: only those without a recent proposer, or also those between two transactions. */
@@ -73,16 +73,16 @@ export interface ProposerChoice {
 /** What transactions wait for while a backup holds them; see core/agreement/transactions/backup-hold.ts. */
 interface TransactionGate {
   beforeAttempt(begin: (onEnd: () => void) => void): Cancel;
-  beforeStep(send: () => void): Cancel;
+  beforePhase(send: () => void): Cancel;
 }
 
-export interface CoordinatorParts {
+export interface CoordinatorDeps {
   readonly self: NodeId;
   readonly clock: Clock;
   /** Sends a request to a replica. */
-  readonly call: Call;
+  readonly call: RpcCall;
   /** The topology version of a node's latest response. */
-  readonly stepOf: (node: NodeId) => number;
+  readonly topologyVersionOf: (node: NodeId) => number;
   readonly meter: Meter;
   readonly limits: Limits;
   readonly hybridClock: HybridClock;
@@ -104,7 +104,7 @@ export interface CoordinatorParts {
   /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly isAlive: (node: NodeId) => boolean;
-  /** Partitions whose owners all had their disks replaced at once: a missing key may have existed there. */
+  /** Partitions whose replicas all had their disks replaced at once: a missing key may have existed there. */
   readonly lostData: Pick<LostData, "covers">;
   /** Why this node must not coordinate now; undefined when it may. */
   readonly refusal: () => string | undefined;
@@ -117,7 +117,7 @@ export interface CoordinatorParts {
   /** Whether a node is a connected peer that understands `clock-check`. */
   readonly canCheckClock: (node: NodeId) => boolean;
   /** Whether reads have switched to the replicas of another layout since that time, or this node has restarted. */
-  readonly haveOwnersChangedSince: (timeUs: number) => boolean;
+  readonly haveReplicasChangedSince: (timeUs: number) => boolean;
   /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether a node is connected and understands the messages of core/rpc/agreement-messages.ts. */
@@ -141,49 +141,49 @@ export interface CoordinatorParts {
   /** The size of this node's copy of a row, or 0 if that cannot be told at once. */
   readonly storedBytesOf?: (row: Uint8Array) => number;
   /** Runs a callback later in this turn of the node; see turn.ts. */
-  readonly later: (step: () => void) => void;
+  readonly later: (callback: () => void) => void;
 }
 
-/** A row or a position, and its owners in preference order. */
+/** A row or a position, and its replicas in preference order. */
 export interface RowLocation {
   readonly row: Uint8Array;
-  /** The owners that reads ask. */
-  readonly owners: readonly Owner[];
-  /** While the row moves, its owners in the other layout, where a write must meet its level too. */
-  readonly otherLayoutOwners: readonly Owner[] | undefined;
+  /** The replicas that reads ask. */
+  readonly replicas: readonly ReplicaNode[];
+  /** While the row moves, its replicas in the other layout, where a write must meet its level too. */
+  readonly otherLayoutReplicas: readonly ReplicaNode[] | undefined;
 }
 
 type CellAddress = Pick<ReadRequest, "bucket" | "key" | "sort">;
 
-/** The row of a key or cell, and its owners in preference order. */
-export function locate(parts: CoordinatorParts, address: CellAddress, lateNode?: NodeId): RowLocation {
-  return locateRow(parts, rowOf(parts, address), lateNode);
+/** The row of a key or cell, and its replicas in preference order. */
+export function locate(deps: CoordinatorDeps, address: CellAddress, lateNode?: NodeId): RowLocation {
+  return locateRow(deps, rowOf(deps, address), lateNode);
 }
 
 /** A *row* is the storage key of a value: placement, token, bucket, key and sort key. The key is hashed here. */
-export function rowOf({ ring }: CoordinatorParts, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
+export function rowOf({ ring }: CoordinatorDeps, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
   return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
 }
 
-/** The owners of a row, or of a position. For `lateNode`, see `ReadRequest`. */
-export function locateRow(parts: CoordinatorParts, row: Uint8Array, lateNode?: NodeId): RowLocation {
-  const { ring } = parts;
-  const nowMs = parts.clock.nowMs();
-  const canHedge = parts.budget.canSpend;
-  const ownerOf = (node: NodeId) => ({
+/** The replicas of a row, or of a position. For `lateNode`, see `ReadRequest`. */
+export function locateRow(deps: CoordinatorDeps, row: Uint8Array, lateNode?: NodeId): RowLocation {
+  const { ring } = deps;
+  const nowMs = deps.clock.nowMs();
+  const canHedge = deps.budget.canSpend;
+  const replicaOf = (node: NodeId) => ({
     node,
     datacenter: ring.datacenterOf(node),
-    alive: parts.isAlive(node),
-    avoided: node !== parts.self && (node === lateNode || parts.latencies.isAvoided(node, nowMs, canHedge)),
+    alive: deps.isAlive(node),
+    avoided: node !== deps.self && (node === lateNode || deps.latencies.isAvoided(node, nowMs, canHedge)),
   });
 
-  const [asked = [], other] = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  return { row, owners: asked.map(ownerOf), otherLayoutOwners: other?.map(ownerOf) };
+  const [asked = [], other] = ring.writeReplicaSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return { row, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
 }
 
 /** Whether the changes of a bucket are agreed on. */
-export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: string): boolean {
-  return parts.latticeOf(bucket).tag === agreed.tag;
+export function isAgreed(deps: Pick<CoordinatorDeps, "latticeOf">, bucket: string): boolean {
+  return deps.latticeOf(bucket).tag === agreed.tag;
 }
 
 /**
@@ -193,7 +193,7 @@ export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: str
 export const EXPIRIES_AT_ONCE_MAX = 100;
 
 /** This node and its datacenter, for `planFor`. */
-export function hereOf({ self, ring }: CoordinatorParts): Here {
+export function hereOf({ self, ring }: CoordinatorDeps): Here {
   return { self, datacenter: ring.datacenterOf(self) };
 }
 
@@ -216,12 +216,12 @@ export function failureBeforeSending(
 
 /** Why this request must not begin; undefined when it may. `skew` is why this node's clock does not allow it. */
 export function refusalToBegin(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   { bucket, level }: Pick<ReadRequest, "bucket" | "level">,
   skew: string | undefined,
 ): Failure | undefined {
   if (skew !== undefined) return failureBeforeSending("clock-skew", level, skew);
-  const unknown = parts.bucketRefusal(bucket);
+  const unknown = deps.bucketRefusal(bucket);
   return unknown === undefined ? undefined : failureBeforeSending("unavailable", level, unknown);
 }
 
@@ -231,7 +231,7 @@ export interface Checked {
    * The topology version at the time of the checks, by default the present one. The node refuses the request if its
    * bucket has since been dropped, or has got another type.
    */
-  readonly checkedAtStep?: number | undefined;
+  readonly checkedAtVersion?: number | undefined;
 }
 
 export interface ReadRequest extends Checked {
@@ -242,9 +242,9 @@ export interface ReadRequest extends Checked {
   readonly sort?: Uint8Array | undefined;
   readonly level: Level;
   /** How long the read may take, in milliseconds from now. */
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly hedge: Hedge;
-  /** Whether owners that are behind are repaired. If not, the read takes the first answers that the level needs. */
+  /** Whether replicas that are behind are repaired. If not, the read takes the first responses that the level needs. */
   readonly readRepair: boolean;
   /** Whether the caller looks at parts of a collection only. The view is then that of `Lattice.viewInParts`. */
   readonly isInParts?: boolean | undefined;
@@ -267,7 +267,7 @@ interface KnownStates {
 }
 
 /** What differs when a read begins again. */
-export type RestartOptions = Pick<ReadRequest, "deadlineMs" | "restarts">;
+export type RestartOptions = Pick<ReadRequest, "timeoutMs" | "restarts">;
 
 /** The merged state that a read has found. */
 export interface MergedState {
@@ -296,7 +296,7 @@ export interface WriteRequest extends Checked {
   readonly found?: MergedState;
   /** What the write's session has seen of the key; see sessions.ts. */
   readonly seen?: Seen | undefined;
-  /** A state that the owner must merge before it makes the change. Unlike `found`, it replaces no read. */
+  /** A state that the replica must merge before it makes the change. Unlike `found`, it replaces no read. */
   readonly follows?: MergedState | undefined;
   /** The client's own timestamp, in microseconds since 1970, for registers whose bucket allows it. It is never raised. */
   readonly stampUs?: number | undefined;
@@ -313,7 +313,7 @@ export interface WriteRequest extends Checked {
   /** A fencing token, in agreed buckets only. The change is refused if the cell has seen a higher one. */
   readonly fence?: number | undefined;
   /**
-   * Which attempt this is, for a put or delete of a register that the client repeats if it gets no answer; see
+   * Which attempt this is, for a put or delete of a register that the client repeats if it gets no response; see
    * repeated-write.ts.
    */
   readonly attempt?: Attempt | undefined;
@@ -322,7 +322,7 @@ export interface WriteRequest extends Checked {
   /** Whether the caller does without the new value, so that the outcome has no view. */
   readonly isMinimal?: boolean | undefined;
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 /** The operation without removals of values that the client has not seen; undefined if nothing is left to do. */
@@ -349,13 +349,13 @@ export interface ReplicaCall {
   readonly node: NodeId;
   /** When the replica was asked, in milliseconds since the request began. */
   readonly askedMs: number;
-  /** When the replica answered, in milliseconds since the request began; undefined while there is no answer. */
+  /** When the replica answered, in milliseconds since the request began; undefined while there is no response. */
   readonly answeredMs: number | undefined;
   /**
    * - `first`: asked at once.
    * - `hedge`: a spare.
    * - `self`: the coordinator's own replica.
-   * - `late`: no answer yet when the client got its own.
+   * - `late`: no response yet when the client got its own.
    * - `hint`: a node that keeps the write for a replica that did not store it.
    */
   readonly role: "first" | "hedge" | "self" | "late" | "hint";
@@ -363,15 +363,15 @@ export interface ReplicaCall {
    * - `same`: has what the client was answered.
    * - `behind`: had less, and is repaired.
    * - `failed`: refused or damaged.
-   * - `pending`: no answer yet.
+   * - `pending`: no response yet.
    */
   readonly state: "same" | "behind" | "failed" | "pending";
-  /** The owner for which this node was asked to keep a hint. */
+  /** The replica for which this node was asked to keep a hint. */
   readonly hintFor?: NodeId;
 }
 
 export type FailureKind =
-  /** Too few owners are reachable, and nothing was sent. */
+  /** Too few replicas are reachable, and nothing was sent. */
   | "unavailable"
   /** Too few owners answered before the deadline. */
   | "timeout"
@@ -441,7 +441,7 @@ export type ReadOutcome =
       readonly ok: true;
       readonly view: View;
       readonly replicas: readonly ReplicaCall[];
-      /** Owners that were sent the merged state because they were behind. */
+      /** Replicas that were sent the merged state because they were behind. */
       readonly repaired: readonly NodeId[];
       /** Whether all replicas have lost what the read's session had seen. */
       readonly isReset?: boolean | undefined;
@@ -454,8 +454,8 @@ export type WriteOutcome =
       readonly context: Context;
       /** The value after an add or an edit; a put or a delete does not return it. */
       readonly view?: View;
-      /** The answer to each edit of an `edit-redis`, which has these in place of a view. */
-      readonly answers?: readonly EditAnswer[];
+      /** The response to each edit of an `edit-redis`, which has these in place of a view. */
+      readonly answers?: readonly EditResponse[];
       /** What the write's session has seen now, and whether all replicas have lost what it had seen before. */
       readonly seen?: Seen;
       readonly isReset?: boolean | undefined;

@@ -1,17 +1,17 @@
 /**
- * Relays: a write crosses to another datacenter once, not once for each owner there. For example, if the owners there
- * are n4, n5 and n6:
+ * Relays: a write crosses to another datacenter once, not once for each replica there. For example, if the replicas
+ * there are n4, n5 and n6:
  *
  *   without a relay   n1 -> n4   n1 -> n5   n1 -> n6
  *   with a relay      n1 -> n4   n4 -> n5   n4 -> n6
  *
- * Traffic between datacenters is slow and costs money. So a write for several owners in another datacenter is one
- * message to one of them, the relay. It stores the write and forwards it to the others (as Cassandra does). Each owner
- * answers the coordinator directly: a relay's answer counts for itself only.
+ * Traffic between datacenters is slow and costs money. So a write for several replicas in another datacenter is one
+ * message to one of them, the relay. It stores the write and forwards it to the others (as Cassandra does). Each
+ * replica answers the coordinator directly: a relay's response counts for itself only.
  *
- * A bad relay must not make a write fail. An owner with a late answer is sent the write directly, and at once if the
+ * A bad relay must not make a write fail. A replica with a late response is sent the write directly, and at once if the
  * relay refused; to merge a write twice does no harm. A relay that was silent, or did not forward, is not chosen for a
- * while. If no relay is up, all owners are asked directly.
+ * while. If no relay is up, all replicas are asked directly.
  */
 
 import { Quantiles } from "../../util/quantile.js";
@@ -21,16 +21,16 @@ import { TokenBucket } from "../../util/token-bucket.js";
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { Entry, Merge, MergeReply, Refused, Request } from "../rpc/messages.js";
-import type { Call, Rpc } from "../rpc/rpc.js";
+import type { Rpc, RpcCall } from "../rpc/rpc.js";
 
 type Reply = MergeReply | Refused | undefined;
 
-/** The write for one owner. */
-interface OwnerCall {
+/** The write for one replica. */
+interface TrackedCall {
   readonly to: NodeId;
   readonly merge: Merge;
   readonly timeoutMs: number;
-  /** Gets the owner's reply, exactly once. */
+  /** Gets the replica's reply, exactly once. */
   readonly onReply: (reply: Reply) => void;
 }
 
@@ -38,9 +38,9 @@ interface RelayedWriteHost {
   readonly clock: Clock;
   readonly meter: Meter;
   readonly rpc: Pick<Rpc, "call" | "callThrough">;
-  /** How long answers take. */
+  /** How long responses take. */
   readonly quantiles: Quantiles;
-  /** Pays for writes that are sent to an owner twice. */
+  /** Pays for writes that are sent to a replica twice. */
   readonly budget: Pick<TokenBucket, "spend">;
   /** Keeps this relay from being chosen for a while. */
   readonly avoidRelay: () => void;
@@ -49,19 +49,19 @@ interface RelayedWriteHost {
 }
 
 interface Delivery {
-  readonly call: OwnerCall;
-  /** Paths (relayed, direct) that may still bring an answer. */
+  readonly call: TrackedCall;
+  /** Paths (relayed, direct) that may still bring a response. */
   openPaths: number;
   isAnswered: boolean;
-  /** Whether an answer came through the relay, which shows that it has forwarded the write. */
+  /** Whether a response came through the relay, which shows that it has forwarded the write. */
   isForwarded: boolean;
 }
 
 /**
- * One write on its way through a relay, until every owner has answered or its time is over.
+ * One write on its way through a relay, until every replica has answered or its time is over.
  *
- * The write may reach an owner on two paths: through the relay, and directly if that is late. The owner's first answer counts.
- * It is silent only if neither path brought an answer.
+ * The write may reach a replica on two paths: through the relay, and directly if that is late. The replica's first
+ * answer counts. It is silent only if neither path brought a response.
  */
 class RelayedWrite {
   private readonly time: RequestTime;
@@ -73,9 +73,9 @@ class RelayedWrite {
   constructor(
     private readonly host: RelayedWriteHost,
     private readonly relay: NodeId,
-    calls: readonly OwnerCall[],
+    calls: readonly TrackedCall[],
     private readonly timeoutMs: number,
-    /** How long an answer may take before it is late. */
+    /** How long a response may take before it is late. */
     private readonly patienceMs: number,
   ) {
     this.time = new RequestTime(host.clock, timeoutMs);
@@ -85,8 +85,8 @@ class RelayedWrite {
 
   send(): void {
     const { clock, meter, rpc } = this.host;
-    const owners = this.deliveries.map(({ call }) => call.to);
-    const further = owners.filter((owner) => owner !== this.relay);
+    const replicas = this.deliveries.map(({ call }) => call.to);
+    const further = replicas.filter((replica) => replica !== this.relay);
     const entries = this.deliveries[0]?.call.merge.entries ?? [];
     meter.count("murmur_relayed_writes_total");
     this.cancelPatience = clock.after(this.patienceMs, () => this.onLate());
@@ -116,8 +116,8 @@ class RelayedWrite {
   }
 
   /**
-   * Sends the write directly to the owners that have not answered. If the relay itself has answered, the owners are probably
-   * slow, and a second message makes that worse: then it is paid from the budget.
+   * Sends the write directly to the replicas that have not answered. If the relay itself has answered, the replicas are
+   * probably slow, and a second message makes that worse: then it is paid from the budget.
    */
   private askOthers(reason: "late" | "refused", isFree: boolean): void {
     const { budget, meter, rpc } = this.host;
@@ -136,7 +136,9 @@ class RelayedWrite {
     }
   }
 
-  /** An owner has answered directly. If its answer through the relay does not follow soon, the relay did not forward. */
+  /**
+   * A replica has answered directly. If its response through the relay does not follow soon, the relay did not forward.
+   */
   private checkForwarded(delivery: Delivery): void {
     this.host.clock.after(this.patienceMs, () => {
       if (!delivery.isForwarded) this.host.avoidRelay();
@@ -172,51 +174,51 @@ interface RelayHost {
   readonly ring: { datacenterOf(node: NodeId): string };
   readonly isAlive: (node: NodeId) => boolean;
   /** Runs a step later in this turn; see turn.ts. */
-  readonly later: (step: () => void) => void;
+  readonly later: (callback: () => void) => void;
 }
 
-/** One write for several owners in one datacenter. */
+/** One write for several replicas in one datacenter. */
 interface Group {
   readonly datacenter: string;
   readonly entries: readonly Entry[];
-  readonly calls: OwnerCall[];
+  readonly calls: TrackedCall[];
 }
 
-/** An answer is late after this factor times the time in which `PATIENCE_SHARE` of all answers come. */
+/** A response is late after this factor times the time in which `PATIENCE_SHARE` of all responses come. */
 const PATIENCE_FACTOR = 2;
 const PATIENCE_SHARE = 0.95;
 /** The share of the timeout that the relay gets at most. The rest is for direct messages. */
 const PATIENCE_OF_TIMEOUT = 1 / 4;
-/** The percentage of relayed writes that may be sent to an owner twice. */
+/** The percentage of relayed writes that may be sent to a replica twice. */
 const BUDGET_PERCENT = 10;
 const NO_CANCEL = () => {};
 
-/** Sends writes to other datacenters through relays. Its callers see only owners and answers. */
-export function withRelays(host: RelayHost, rpc: Pick<Rpc, "call" | "callThrough">): Call {
+/** Sends writes to other datacenters through relays. Its callers see only replicas and answers. */
+export function withRelays(host: RelayHost, rpc: Pick<Rpc, "call" | "callThrough">): RpcCall {
   const relays = new Relays(host, rpc);
   const { self, ring } = host;
-  const relayedCall: Call = (to, request, timeoutMs, onReply) => {
+  const relayedCall: RpcCall = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
     const datacenter = ring.datacenterOf(to);
     if (asked.kind !== "merge" || asked.cause !== "write" || datacenter === ring.datacenterOf(self))
       return rpc.call(to, request, timeoutMs, onReply);
-    relays.add(datacenter, { to, merge: asked, timeoutMs, onReply: onReply as OwnerCall["onReply"] });
+    relays.add(datacenter, { to, merge: asked, timeoutMs, onReply: onReply as TrackedCall["onReply"] });
     // A write is never cancelled.
     return NO_CANCEL;
   };
   return relayedCall;
 }
 
-/** Collects the writes of a turn, and sends those for one datacenter to one of their owners. */
+/** Collects the writes of a turn, and sends those for one datacenter to one of their replicas. */
 class Relays {
   private groups: Group[] = [];
-  /** Until when an owner is not chosen as a relay. */
+  /** Until when a replica is not chosen as a relay. */
   private readonly avoidedUntilMs = new Map<NodeId, number>();
   /** Relays that have answered late, and not in time since. */
   private readonly lateBefore = new Set<NodeId>();
-  /** How long answers take through a relay, by datacenter. */
+  /** How long responses take through a relay, by datacenter. */
   private readonly quantiles = new Map<string, Quantiles>();
-  /** Pays for writes that are sent to an owner twice. */
+  /** Pays for writes that are sent to a replica twice. */
   private readonly budget: TokenBucket;
 
   constructor(
@@ -226,7 +228,7 @@ class Relays {
     this.budget = new TokenBucket(host.limits.hedgeTokensMax);
   }
 
-  add(datacenter: string, call: OwnerCall): void {
+  add(datacenter: string, call: TrackedCall): void {
     this.groupFor(datacenter, call.merge.entries).calls.push(call);
   }
 
@@ -243,7 +245,7 @@ class Relays {
     const { groups } = this;
     this.groups = [];
     for (const { datacenter, calls } of groups) {
-      // Owners that are down are asked directly, as without a relay.
+      // Replicas that are down are asked directly, as without a relay.
       const alive = calls.filter(({ to }) => this.host.isAlive(to));
       const relay = this.relayAmong(alive);
       const alone = relay === undefined ? calls : calls.filter((call) => !alive.includes(call));
@@ -252,8 +254,8 @@ class Relays {
     }
   }
 
-  /** A random one of the owners that may be chosen, because a relay has more work than the others. */
-  private relayAmong(alive: readonly OwnerCall[]): NodeId | undefined {
+  /** A random one of the replicas that may be chosen, because a relay has more work than the others. */
+  private relayAmong(alive: readonly TrackedCall[]): NodeId | undefined {
     const { clock, limits, random } = this.host;
     if (alive.length < limits.relayPeersMin) return undefined;
     const nowMs = clock.nowMs();
@@ -263,7 +265,7 @@ class Relays {
 
   /**
    * Notes that a relay has stored a write. A lost packet delays all that follows it on its connection, and then a
-   * healthy relay is late. So after a late answer the relay may be chosen again at once, unless it was late the last
+   * healthy relay is late. So after a late response the relay may be chosen again at once, unless it was late the last
    * time too.
    */
   private onRelayed(relay: NodeId, wasLate: boolean): void {
@@ -274,7 +276,7 @@ class Relays {
     }
   }
 
-  private send(datacenter: string, calls: readonly OwnerCall[], relay: NodeId): void {
+  private send(datacenter: string, calls: readonly TrackedCall[], relay: NodeId): void {
     const { budget } = this;
     const { clock, limits, meter } = this.host;
     budget.earn(BUDGET_PERCENT);
@@ -298,7 +300,7 @@ class Relays {
   }
 }
 
-/** Whether two lists have the same entries: each owner's call has a list of its own. */
+/** Whether two lists have the same entries: each replica's call has a list of its own. */
 function areSame(some: readonly Entry[], others: readonly Entry[]): boolean {
   return some.length === others.length && some.every((entry, index) => entry === others[index]);
 }

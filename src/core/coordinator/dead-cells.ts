@@ -1,6 +1,6 @@
 /**
  * Counts the deleted and expired cells that ranges pass, and warns of keys that have very many. Such a range is slow
- * although it returns little, so nothing in its answer shows the cause.
+ * although it returns little, so nothing in its response shows the cause.
  */
 
 import { OnceAMinute } from "../../util/once-a-minute.js";

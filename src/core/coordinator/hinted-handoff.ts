@@ -12,11 +12,11 @@ import type { Limits } from "../config/limits.js";
 import type { Meter, NodeId } from "../ports.js";
 import { partitionOfRow, placementOfRow } from "../replica/rows.js";
 import type { Entry } from "../rpc/messages.js";
-import type { CoordinatorParts } from "./coordinator.js";
-import type { Owner } from "./quorum.js";
+import type { CoordinatorDeps } from "./coordinator.js";
+import type { ReplicaNode } from "./quorum.js";
 import type { ReplicaCalls } from "./quorum-request.js";
 
-type HintedHandoffParts = Pick<CoordinatorParts, "self" | "ring" | "isAlive">;
+type HintedHandoffDeps = Pick<CoordinatorDeps, "self" | "ring" | "isAlive">;
 
 export interface HintedHandoffHost {
   /** Called when a node is asked to keep a hint. One `onHint` will follow. */
@@ -25,50 +25,50 @@ export interface HintedHandoffHost {
 }
 
 export class HintedHandoff {
-  /** Owners that have a hint, or for which a node was asked to keep one. */
+  /** Replicas that have a hint, or for which a node was asked to keep one. */
   private readonly covered = new Set<NodeId>();
 
   constructor(
-    private readonly parts: HintedHandoffParts,
+    private readonly deps: HintedHandoffDeps,
     private readonly calls: ReplicaCalls,
     private readonly entry: Entry,
     private readonly host: HintedHandoffHost,
   ) {}
 
-  /** Asks the next healthy nodes to keep hints for the owners that are down. */
-  keepForDown(owners: readonly Owner[]): void {
-    const down = owners.filter(({ alive, node }) => !alive && node !== this.parts.self);
+  /** Asks the next healthy nodes to keep hints for the replicas that are down. */
+  keepForDown(replicas: readonly ReplicaNode[]): void {
+    const down = replicas.filter(({ alive, node }) => !alive && node !== this.deps.self);
     if (down.length === 0) return;
 
     const keepers = hintKeepersFor(down, this.healthyOthers());
-    for (const { node } of down) this.keep(keepers.get(node) ?? this.parts.self, node);
+    for (const { node } of down) this.keep(keepers.get(node) ?? this.deps.self, node);
   }
 
-  /** Keeps a hint on this node for an owner that did not store the write, unless there is one already. */
-  keepHere(owner: NodeId): void {
-    if (owner !== this.parts.self && !this.covered.has(owner)) this.keep(this.parts.self, owner);
+  /** Keeps a hint on this node for a replica that did not store the write, unless there is one already. */
+  keepHere(replica: NodeId): void {
+    if (replica !== this.deps.self && !this.covered.has(replica)) this.keep(this.deps.self, replica);
   }
 
-  private keep(at: NodeId, owner: NodeId): void {
-    this.covered.add(owner);
+  private keep(at: NodeId, replica: NodeId): void {
+    this.covered.add(replica);
     this.host.onHintAsked();
 
-    this.calls.askToKeep(at, { kind: "keep-hint", target: owner, entries: [this.entry] }, (isKept) => {
-      if (!isKept) this.covered.delete(owner);
-      if (!isKept && at !== this.parts.self) this.keepHere(owner);
+    this.calls.askToKeep(at, { kind: "keep-hint", target: replica, entries: [this.entry] }, (isKept) => {
+      if (!isKept) this.covered.delete(replica);
+      if (!isKept && at !== this.deps.self) this.keepHere(replica);
       this.host.onHint(isKept);
     });
   }
 
   private healthyOthers(): Candidate[] {
-    const { ring, isAlive } = this.parts;
+    const { ring, isAlive } = this.deps;
     const { row } = this.entry;
     const others = ring.hintCandidates(placementOfRow(row), partitionOfRow(row, ring.partitions));
     return [...others].filter(isAlive).map((node) => ({ node, datacenter: ring.datacenterOf(node) }));
   }
 }
 
-type Candidate = Pick<Owner, "node" | "datacenter">;
+type Candidate = Pick<ReplicaNode, "node" | "datacenter">;
 
 /**
  * Chooses a keeper for the hint of each replica that is down: the first free node in the replica's datacenter, or else

@@ -74,7 +74,7 @@ export class LateCalls {
 
   /** The waits of a request that began at `sinceMs` and ends now, the longest first. */
   waits(filter: CallFilter, open: Iterable<SentCall>, sinceMs: number, nowMs: number): ReplicaWait[] {
-    // A request may have queued behind an earlier call, but not behind one whose answer nobody has needed.
+    // A request may have queued behind an earlier call, but not behind one whose response nobody has needed.
     const calls = this.calls.filter(
       (call) => call.endedMs - sinceMs >= this.lateMs && (call.isAnswered || call.sentMs >= sinceMs),
     );

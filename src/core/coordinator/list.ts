@@ -1,9 +1,9 @@
 /**
  * Lists the keys of a bucket, a page at a time, in the order of their tokens.
  *
- * One partition after the other is scanned (`scan`), and several at once where keys are sparse. Keys on which the owners
- * differ are read at the same level, which also repairs them. So a key that exists the whole time is listed exactly once, and
- * a key whose delete was acknowledged before is not listed, as with single reads.
+ * One partition after the other is scanned (`scan`), and several at once where keys are sparse. Keys on which the
+ * replicas differ are read at the same level, which also repairs them. So a key that exists the whole time is listed
+ * exactly once, and a key whose delete was acknowledged before is not listed, as with single reads.
  *
  * The work for one page is bounded: after `listRowsMax` rows, or half of the deadline, the page ends and says where to go on.
  * So a bucket with few keys among many of other buckets does not time out. The scans of one wave share their messages, as in
@@ -32,10 +32,10 @@ import {
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
-import { type BatchingParts, batch, withSharedMessages } from "./batch.js";
+import { type BatchingDeps, batch, withSharedMessages } from "./batch.js";
 import type { Checked } from "./coordinator.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   EXPIRIES_AT_ONCE_MAX,
   type Failed,
   type Failure,
@@ -47,7 +47,7 @@ import {
   type RestartOptions,
   refusalToBegin,
 } from "./coordinator.js";
-import { countedAnswers, planFor } from "./quorum.js";
+import { countedResponses, planFor } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
 
 interface ScanRequest {
@@ -56,7 +56,7 @@ interface ScanRequest {
   readonly position: Uint8Array;
   readonly keysMax: number;
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly hedge: Hedge;
   readonly allowance?: Allowance | undefined;
 }
@@ -64,17 +64,18 @@ interface ScanRequest {
 interface Candidate {
   readonly row: Uint8Array;
   /**
-   * Whether all owners that count have the row with the same digest, so that it exists. Otherwise only a read can tell.
+   * Whether all replicas that count have the row with the same digest, so that it exists. Otherwise only a read can
+   * tell.
    */
   readonly isUnanimous: boolean;
 }
 
 interface JoinedPage {
-  /** The keys that any owner has listed, in the order of their rows. */
+  /** The keys that any replica has listed, in the order of their rows. */
   readonly candidates: readonly Candidate[];
   /** Where the page ends, or undefined if it reaches the end of the partition. */
   readonly next: Uint8Array | undefined;
-  /** The largest number of rows that one owner has looked at. */
+  /** The largest number of rows that one replica has looked at. */
   readonly rowsSeen: number;
 }
 
@@ -88,14 +89,14 @@ type ScanOutcome = Scanned | Failed;
 /**
  * Scans one page of a bucket's keys in one partition, at a level; `done` is called exactly once.
  *
- * The path is that of a read: plan, ask, answer or fail. If all owners have the same digest of a row, a read of that key
- * would find the same.
+ * The path is that of a read: plan, ask, answer or fail. If all replicas have the same digest of a row, a read of that
+ * key would find the same.
  */
-function scan(parts: CoordinatorParts, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
+function scan(deps: CoordinatorDeps, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
   const { bucket, keysMax, position } = request;
-  const plan = planFor(request.level, locateRow(parts, position).owners, hereOf(parts));
+  const plan = planFor(request.level, locateRow(deps, position).replicas, hereOf(deps));
   if (plan.ok)
-    new ScanPath(parts, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
+    new ScanPath(deps, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
@@ -104,7 +105,7 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
   private readonly pages = new Map<NodeId, ScanPage>();
 
   protected beginAgain(again: RestartOptions): void {
-    scan(this.parts, { ...this.request, ...again }, this.done);
+    scan(this.deps, { ...this.request, ...again }, this.done);
   }
 
   protected onReply(node: NodeId, reply: ScanReply | Refused): void {
@@ -114,10 +115,13 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
   }
 
   protected received(): number {
-    return countedAnswers(this.plan.groups, ({ owners }) => owners.filter(({ node }) => this.pages.has(node)).length);
+    return countedResponses(
+      this.plan.groups,
+      ({ replicas }) => replicas.filter(({ node }) => this.pages.has(node)).length,
+    );
   }
 
-  protected answer(): void {
+  protected respond(): void {
     this.done({ ok: true, page: joinPages([...this.pages.values()]) });
   }
 }
@@ -126,20 +130,23 @@ function isWellFormed({ keys, next }: ScanPage): boolean {
   return keys.every(({ row }) => isRow(row)) && (next === undefined || isPosition(next));
 }
 
-/** Joins the pages of several owners. The result ends where the shortest page ends: behind it one owner has not looked. */
+/**
+ * Joins the pages of several replicas. The result ends where the shortest page ends: behind it one replica has not
+ * looked.
+ */
 export function joinPages(pages: readonly ScanPage[]): JoinedPage {
   const next = pages
     .map((page) => page.next)
     .reduce((least, end) => (least === undefined || (end && compareBytes(end, least) < 0) ? end : least), undefined);
-  const answers = new Map<string, { row: Uint8Array; digest: Uint8Array | undefined; count: number }>();
+  const responses = new Map<string, { row: Uint8Array; digest: Uint8Array | undefined; count: number }>();
   for (const { row, digest } of pages.flatMap((page) => page.keys)) {
     if (next !== undefined && compareBytes(row, next) >= 0) continue;
     const mapKey = bytesToMapKey(row);
-    const known = answers.get(mapKey);
-    if (known === undefined) answers.set(mapKey, { row, digest, count: digest === undefined ? 0 : 1 });
+    const known = responses.get(mapKey);
+    if (known === undefined) responses.set(mapKey, { row, digest, count: digest === undefined ? 0 : 1 });
     else if (digest !== undefined && known.digest !== undefined && equalBytes(digest, known.digest)) known.count++;
   }
-  const candidates = [...answers.values()]
+  const candidates = [...responses.values()]
     .map(({ row, count }) => ({ row, isUnanimous: count === pages.length }))
     .sort((a, b) => compareBytes(a.row, b.row));
   return { candidates, next, rowsSeen: Math.max(...pages.map((page) => page.rowsSeen)) };
@@ -158,15 +165,15 @@ export interface ListRequest extends Checked {
   readonly bucket: string;
   readonly after: ListPosition | undefined;
   /**
-   * Lists only keys that begin with these bytes. Keys are not in the order of their bytes, so owners are asked for all
-   * of them.
+   * Lists only keys that begin with these bytes. Keys are not in the order of their bytes, so replicas are asked for
+   * all of them.
    */
   readonly prefix?: Uint8Array | undefined;
   /** Lists a key once for each of its cells, whose sort keys the outcome has in `sorts`. */
   readonly isOfCells?: boolean | undefined;
   readonly keysMax: number;
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly hedge: Hedge;
   readonly allowance?: Allowance | undefined;
 }
@@ -182,9 +189,9 @@ export type ListOutcome =
   | Failed;
 
 /** Lists one page; `done` is called exactly once. */
-export function list(parts: CoordinatorParts, request: ListRequest, done: (outcome: ListOutcome) => void): void {
-  const refusal = refusalToBegin(parts, request, parts.refusal());
-  if (refusal === undefined) new ListPath(parts, request, done).nextWave();
+export function list(deps: CoordinatorDeps, request: ListRequest, done: (outcome: ListOutcome) => void): void {
+  const refusal = refusalToBegin(deps, request, deps.refusal());
+  if (refusal === undefined) new ListPath(deps, request, done).nextWave();
   else done({ ok: false, failure: refusal });
 }
 
@@ -198,7 +205,7 @@ const SLOW_PAGE_MS = 50;
 const SPARSE_WAVE_FACTOR = 16;
 
 class ListPath {
-  private readonly parts: BatchingParts;
+  private readonly deps: BatchingDeps;
   private readonly placement: number;
   private readonly time: RequestTime;
   private readonly keys: Uint8Array[] = [];
@@ -209,20 +216,20 @@ class ListPath {
   private rowsSeen = 0;
   private partitionsSeen = 0;
   private width = 1;
-  /** How many keys on which the owners differ are read at once. */
+  /** How many keys on which the replicas differ are read at once. */
   private disputedMax: number;
 
   constructor(
-    private readonly alone: CoordinatorParts,
+    private readonly alone: CoordinatorDeps,
     private readonly request: ListRequest,
     private readonly done: (outcome: ListOutcome) => void,
   ) {
     const { bucket, after } = request;
-    const parts = withSharedMessages(alone, () => {});
-    this.parts = parts;
-    this.disputedMax = isAgreed(parts, bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
-    this.placement = parts.ring.placementOf(bucket);
-    this.time = new RequestTime(parts.clock, request.deadlineMs);
+    const deps = withSharedMessages(alone, () => {});
+    this.deps = deps;
+    this.disputedMax = isAgreed(deps, bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
+    this.placement = deps.ring.placementOf(bucket);
+    this.time = new RequestTime(deps.clock, request.timeoutMs);
     this.cursor =
       after === undefined || after.key.length === 0
         ? positionAt(this.placement, after?.token ?? 0n, bucket)
@@ -231,7 +238,7 @@ class ListPath {
 
   nextWave(): void {
     const { cursor } = this;
-    if (cursor === undefined || this.wanted === 0 || this.hasWorkedEnough()) return this.answer();
+    if (cursor === undefined || this.wanted === 0 || this.hasWorkedEnough()) return this.respond();
     const positions = this.positionsFrom(cursor);
     const share = Math.ceil((2 * this.sought) / positions.length) + SPARE_KEYS;
     const keysMax = Math.min(this.sought, share);
@@ -239,7 +246,7 @@ class ListPath {
     // Of the waves before, only the listed keys are kept.
     allowance?.drop();
     const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
-      scan(this.parts, { bucket, level, hedge, allowance, position, keysMax, deadlineMs: this.time.remainingMs }, done);
+      scan(this.deps, { bucket, level, hedge, allowance, position, keysMax, timeoutMs: this.time.remainingMs }, done);
     each(positions, scanFrom, (outcomes) => this.onWave(positions, outcomes));
   }
 
@@ -285,7 +292,7 @@ class ListPath {
   /** Gives the next wave as many partitions as are needed for the missing keys, if they are as full as these. */
   private adjustWidth(found: number, partitions: number): void {
     const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.sought * partitions) / found);
-    const grown = Math.min(this.width * WAVE_GROWTH, this.parts.limits.listRangesMax);
+    const grown = Math.min(this.width * WAVE_GROWTH, this.deps.limits.listRangesMax);
     this.partitionsSeen += partitions;
     this.width = Math.max(1, Math.min(needed, Math.max(grown, this.sparseWidth())));
   }
@@ -293,14 +300,14 @@ class ListPath {
   /** For a slow page, the number of partitions that probably have no more rows together than one scan may read. */
   private sparseWidth(): number {
     if (this.time.elapsedMs < SLOW_PAGE_MS) return 0;
-    const { scanRowsMax, listRangesMax } = this.parts.limits;
+    const { scanRowsMax, listRangesMax } = this.deps.limits;
     // The rest of a partition behind a key may be empty in a full bucket too.
     const wholePartitions = this.partitionsSeen - (this.request.after?.key.length ? 1 : 0);
     const fitting = Math.floor((scanRowsMax * wholePartitions) / (this.rowsSeen + 1));
     return Math.min(fitting, SPARSE_WAVE_FACTOR * listRangesMax);
   }
 
-  /** Reads the keys on which the owners differ, in one batch, and no more of them than have room in it. */
+  /** Reads the keys on which the replicas differ, in one batch, and no more of them than have room in it. */
   private resolve(candidates: readonly Candidate[], cursor: Uint8Array | undefined, failure?: Failure): void {
     const { bucket, level, hedge, allowance } = this.request;
     const disputed = candidates.filter(({ isUnanimous }) => !isUnanimous);
@@ -314,7 +321,7 @@ class ListPath {
       level,
       hedge,
       allowance,
-      deadlineMs: this.time.remainingMs,
+      timeoutMs: this.time.remainingMs,
       readRepair: true,
       isInParts: true,
     };
@@ -348,7 +355,7 @@ class ListPath {
    * Sets, maps and siblings may be larger still, and are then read one at a time.
    */
   private mayReadFewer({ kind }: Failure): boolean {
-    const { batchAnswerBytesMax, valueBytesMax } = this.parts.limits;
+    const { batchAnswerBytesMax, valueBytesMax } = this.deps.limits;
     const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / valueBytesMax));
     const mayRead = kind === "too-large" && this.disputedMax > 1;
     if (mayRead) this.disputedMax = this.disputedMax > fitting ? fitting : 1;
@@ -362,8 +369,8 @@ class ListPath {
   private goOn(failure: Failure | undefined): void {
     // The wave begins in a later turn: if this node owns everything, the whole listing would otherwise be one long
     // turn.
-    if (failure === undefined) this.parts.clock.after(0, () => this.nextWave());
-    else if (this.hasAdvanced) this.answer();
+    if (failure === undefined) this.deps.clock.after(0, () => this.nextWave());
+    else if (this.hasAdvanced) this.respond();
     else this.done({ ok: false, failure });
   }
 
@@ -383,7 +390,7 @@ class ListPath {
     this.cursor = cursor;
   }
 
-  private answer(): void {
+  private respond(): void {
     const { cursor } = this;
     const next = cursor === undefined ? undefined : listPositionOf(cursor);
     this.done({ ok: true, keys: this.keys, next, ...(this.request.isOfCells && { sorts: this.sorts }) });
@@ -400,7 +407,7 @@ class ListPath {
 
   /** Where the partition after that of `position` begins; undefined after the last one. */
   private nextPartitionStart(position: Uint8Array): Uint8Array | undefined {
-    const { partitions } = this.parts.ring;
+    const { partitions } = this.deps.ring;
     const partition = partitionOfRow(position, partitions) + 1;
     if (partition === partitions) return undefined;
     return positionAt(this.placement, partitionTokens(partitions, partition).from, this.request.bucket);
@@ -412,11 +419,11 @@ class ListPath {
 
   /** How many keys the next wave asks for. Few of them may have the prefix. */
   private get sought(): number {
-    return this.request.prefix === undefined ? this.wanted : this.parts.limits.listKeysMax;
+    return this.request.prefix === undefined ? this.wanted : this.deps.limits.listKeysMax;
   }
 
   private hasWorkedEnough(): boolean {
-    return this.hasAdvanced && (this.time.isMostlyOver || this.rowsSeen >= this.parts.limits.listRowsMax);
+    return this.hasAdvanced && (this.time.isMostlyOver || this.rowsSeen >= this.deps.limits.listRowsMax);
   }
 }
 

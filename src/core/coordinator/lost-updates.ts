@@ -2,8 +2,8 @@
  * Lost updates: register writes that replaced a value which their writer had not read.
  *
  * Last-writer-wins loses one of two concurrent writes. Each loss is counted, and the last ones can be listed, so that users
- * know about it. `WriteLosses` finds them in the answers to a write. `LostUpdates` keeps the list, and finds those that two
- * sides of a network partition have written.
+ * know about it. `WriteLosses` finds them in the responses to a write. `LostUpdates` keeps the list, and finds those
+ * that two sides of a network partition have written.
  */
 import type { Limits } from "../config/limits.js";
 import { type Context, lastStampOf } from "../crdt/causal-context.js";
@@ -54,7 +54,7 @@ interface LostUpdatesHost {
   /** The node whose store has this actor now. */
   readonly nodeOf: (actor: Actor) => NodeId | undefined;
   readonly self: NodeId;
-  readonly ring: Pick<Ring, "ownersOf" | "partitions">;
+  readonly ring: Pick<Ring, "replicasOf" | "partitions">;
   /** Whether a node was cut off from this one all the time between these moments; see core/membership/peers.ts. */
   readonly wasCutOff: (node: NodeId, fromMs: number, untilMs: number) => boolean;
 }
@@ -78,10 +78,10 @@ export class LostUpdates {
   }
 
   /**
-   * `kept` has replaced `lost` at this owner, and came by a hint, a read repair or a sync, so no coordinator notices.
+   * `kept` has replaced `lost` at this replica, and came by a hint, a read repair or a sync, so no coordinator notices.
    *
-   * Usually its writer had read `lost`, and this owner had missed the write. The two are concurrent if the writer of `kept`
-   * was cut off from this node while both were made, and that of `lost` was not.
+   * Usually its writer had read `lost`, and this replica had missed the write. The two are concurrent if the writer of
+   * `kept` was cut off from this node while both were made, and that of `lost` was not.
    */
   onReplaced(row: Uint8Array, lost: Stamp, kept: Stamp): void {
     const { self, ring, nodeOf, wasCutOff } = this.host;
@@ -89,9 +89,9 @@ export class LostUpdates {
     const untilMs = kept.timeUs / US_PER_MS;
     const isFar = (node: NodeId | undefined) => node !== undefined && wasCutOff(node, fromMs, untilMs);
     if (!isFar(nodeOf(kept.actor)) || isFar(nodeOf(lost.actor))) return;
-    const owners = ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-    // All owners on this side find out, so only the first of them notes it.
-    if (owners.find((owner) => !isFar(owner)) === self) this.note(row, "apart", lost, kept);
+    const replicas = ring.replicasOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+    // All replicas on this side find out, so only the first of them notes it.
+    if (replicas.find((replica) => !isFar(replica)) === self) this.note(row, "apart", lost, kept);
   }
 
   /** The last lost updates of one bucket, or of all buckets, the newest first. */
@@ -133,13 +133,13 @@ interface WriteLossesHost {
 
 /**
  * Finds the lost update of one write: the value that it replaced unread, or its own value. It is noted once, however
- * many owners report it: when the client gets its answer, or later if a late owner is the first to report it.
+ * many replicas report it: when the client gets its response, or later if a late replica is the first to report it.
  *
  * A write may be superseded by a newer one:
  *
  * - In its first round nothing is lost, because the write is stamped again.
  * - If no further round follows, its acknowledged value will disappear: that is a loss.
- * - If this node stamped the newer write after the client got its answer, nothing is noted here. The newer write has
+ * - If this node stamped the newer write after the client got its response, nothing is noted here. The newer write has
  *   overtaken this one on the way, and notes by itself what it replaced.
  */
 export class WriteLosses {
@@ -173,7 +173,7 @@ export class WriteLosses {
     this.supersededBy = undefined;
   }
 
-  /** An owner has answered in this round. */
+  /** A replica has answered in this round. */
   onResult({ status, stamp }: MergeResult): void {
     if (stamp === undefined || this.isLater(stamp)) return;
     if (status === "superseded") this.supersededBy = later(this.supersededBy, stamp);
@@ -181,7 +181,7 @@ export class WriteLosses {
     if (this.isOver) this.noteOnce();
   }
 
-  /** The client gets its answer. After a failure its value is not a loss, because it was never acknowledged. */
+  /** The client gets its response. After a failure its value is not a loss, because it was never acknowledged. */
   finish(isAcknowledged: boolean): void {
     this.isOver = true;
     this.isAcknowledged = isAcknowledged;
@@ -189,7 +189,7 @@ export class WriteLosses {
     this.noteOnce();
   }
 
-  /** Whether this node made the stamp after the client got its answer. */
+  /** Whether this node made the stamp after the client got its response. */
   private isLater({ timeUs, actor }: Stamp): boolean {
     return this.answeredAt?.actor === actor && timeUs > this.answeredAt.timeUs;
   }

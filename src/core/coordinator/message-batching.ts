@@ -23,7 +23,7 @@ import {
   type Span,
   traitsOf,
 } from "../rpc/messages.js";
-import type { Call, CancelRequest } from "../rpc/rpc.js";
+import type { CancelRequest, RpcCall } from "../rpc/rpc.js";
 
 type Item = Uint8Array | Entry | RowChange | Span | ConditionalRow;
 
@@ -56,8 +56,8 @@ function bytesOfItem(item: Item): number {
 /** The size of all states in a reply. */
 function stateBytesOf(reply: Reply | undefined): number {
   const isOfRows = reply?.kind === "read-reply" || reply?.kind === "conditional-read-reply";
-  const answers = isOfRows ? reply.answers : reply?.kind === "range-reply" ? reply.pages : [];
-  return answers.reduce((sum, { state }) => sum + (state?.length ?? 0), 0);
+  const responses = isOfRows ? reply.answers : reply?.kind === "range-reply" ? reply.pages : [];
+  return responses.reduce((sum, { state }) => sum + (state?.length ?? 0), 0);
 }
 
 /** One reply for each item that was answered, in order. */
@@ -80,7 +80,7 @@ class ItemCall {
 
 interface Message {
   cancelRequest: CancelRequest;
-  /** How many of the message's answers are still wanted. */
+  /** How many of the message's responses are still wanted. */
   wanted: number;
 }
 
@@ -92,11 +92,11 @@ interface Queue {
 }
 
 interface MessageBatcherHost {
-  readonly call: Call;
+  readonly call: RpcCall;
   readonly clock: Pick<Clock, "nowMs" | "after">;
   readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "batchAnswerBytesMax">;
   /** Runs a step later in this turn; see turn.ts. */
-  readonly later: (step: () => void) => void;
+  readonly later: (callback: () => void) => void;
   /** Called when a node had more to send than there is room for, and no call is open any more. */
   readonly onFull: () => void;
 }
@@ -116,7 +116,7 @@ export class MessageBatcher {
   private queues: Queue[] = [];
   private isStopped = false;
   private isFull = false;
-  /** How many calls have no answer yet, and still want one. */
+  /** How many calls have no response yet, and still want one. */
   private wanted = 0;
   /** The bytes of the states that each node has sent. */
   private readonly receivedBytes = new Map<NodeId, number>();
@@ -124,7 +124,7 @@ export class MessageBatcher {
   constructor(private readonly host: MessageBatcherHost) {}
 
   /** Sends a request as `host.call` does, but lets one about a single item share its message with others. */
-  readonly call: Call = (to, request, timeoutMs, onReply) => {
+  readonly call: RpcCall = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
     const items = itemsOf<Item>(asked);
     const [item] = items;
@@ -199,13 +199,13 @@ export class MessageBatcher {
   }
 
   private onReply(queue: Queue, reply: Reply | undefined): void {
-    const answers = reply === undefined ? [] : splitReply(reply);
+    const responses = reply === undefined ? [] : splitReply(reply);
     const { to, calls } = queue;
     this.receivedBytes.set(to, (this.receivedBytes.get(to) ?? 0) + stateBytesOf(reply));
     const left: ItemCall[] = [];
     for (const [index, call] of calls.entries()) {
-      if (answers.length === 0) this.finish(call, reply);
-      else if (index < answers.length) this.finish(call, answers[index]);
+      if (responses.length === 0) this.finish(call, reply);
+      else if (index < responses.length) this.finish(call, responses[index]);
       else if (this.mayAskAgain(queue, call)) left.push(call);
       else this.finish(call, undefined);
     }
@@ -217,7 +217,7 @@ export class MessageBatcher {
 
   private mayAskAgain({ to, like }: Queue, { isWanted, untilMs }: ItemCall): boolean {
     const { clock, limits } = this.host;
-    // Only reads fill the answer to the client.
+    // Only reads fill the response to the client.
     if (like.kind === "update") return isWanted && untilMs > clock.nowMs();
     const hasRoom = (this.receivedBytes.get(to) ?? 0) <= RECEIVED_FACTOR * limits.batchAnswerBytesMax;
     this.isFull ||= !hasRoom;
@@ -229,7 +229,7 @@ export class MessageBatcher {
     call.onReply(reply);
   }
 
-  /** Cancels one call. Its message is cancelled when none of its answers is wanted any more. */
+  /** Cancels one call. Its message is cancelled when none of its responses is wanted any more. */
   private cancelRequest(call: ItemCall): void {
     const { message, isWanted } = call;
     this.dropWanted(call);
@@ -262,7 +262,7 @@ export class GroupingClock implements Clock {
   /** `later` runs a step later in this turn; see turn.ts. */
   constructor(
     private readonly clock: Clock,
-    private readonly later: (step: () => void) => void,
+    private readonly later: (callback: () => void) => void,
   ) {}
 
   nowMs(): number {

@@ -11,10 +11,10 @@ import type { Hedge } from "../config/cluster.js";
 import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Cancel, Clock, NodeId } from "../ports.js";
 import { isOverload, type KeepHint, type OnReply, type Reply, type Request, type RequestOf } from "../rpc/messages.js";
-import type { Call, CancelRequest } from "../rpc/rpc.js";
+import type { CancelRequest, RpcCall } from "../rpc/rpc.js";
 import { fetchedBytesOf } from "./allowance.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failed,
   type FailureKind,
   failureBeforeSending,
@@ -22,7 +22,7 @@ import {
   type ReplicaCall,
   type RestartOptions,
 } from "./coordinator.js";
-import type { Group, Owner, Plan } from "./quorum.js";
+import type { Group, Plan, ReplicaNode } from "./quorum.js";
 
 /**
  * A request to the replicas that a plan names. It sends, counts the responses, and then succeeds or fails.
@@ -35,9 +35,9 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   protected readonly restarts: Restarts;
   private readonly hedges: Hedges;
   private readonly failed = new Set<NodeId>();
-  /** The failed owners that were overloaded. */
+  /** The failed replicas that were overloaded. */
   private readonly busy = new Set<NodeId>();
-  /** Whether too many owners are busy, and the budget for spares is spent. */
+  /** Whether too many replicas are busy, and the budget for spares is spent. */
   private isSpent = false;
   /** The size of the largest response. Replicas mostly return the same state, so memory is reserved for only one. */
   private takenBytes = 0;
@@ -45,15 +45,15 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
 
   /** `done` is called exactly once. */
   constructor(
-    protected readonly parts: CoordinatorParts,
-    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts" | "allowance">,
+    protected readonly deps: CoordinatorDeps,
+    protected readonly request: Pick<ReadRequest, "level" | "timeoutMs" | "hedge" | "restarts" | "allowance">,
     protected readonly plan: Plan,
     private readonly question: RequestOf<Kind>,
     protected readonly done: (outcome: Outcome | Failed) => void,
   ) {
-    this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
-    this.restarts = new Restarts(parts, this.calls, (count) => this.onRestart(count), request.restarts);
-    this.hedges = new Hedges(parts, this.calls, request.hedge, {
+    this.calls = new ReplicaCalls(deps, request.timeoutMs, () => this.fail("timeout"));
+    this.restarts = new Restarts(deps, this.calls, (count) => this.onRestart(count), request.restarts);
+    this.hedges = new Hedges(deps, this.calls, request.hedge, {
       spareFor: (late) => this.spareFor(late),
       askSpare: (spare) => this.askSpare(spare),
     });
@@ -68,11 +68,11 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   /** Counts a replica's response, or calls `onUncounted`. The response may arrive after the client has its result. */
   protected abstract onReply(node: NodeId, reply: NonNullable<Parameters<OnReply<Kind>>[0]>): void;
 
-  /** The number of answers that count toward the level. */
+  /** The number of responses that count toward the level. */
   protected abstract received(): number;
 
-  /** Calls `done` with the result, once there are enough answers. */
-  protected abstract answer(): void;
+  /** Calls `done` with the result, once there are enough responses. */
+  protected abstract respond(): void;
 
   /** Plans the same request again. The new request calls `done` in place of this one. */
   protected abstract beginAgain(again: RestartOptions): void;
@@ -88,7 +88,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     if (this.restarts.isOutdated) this.restarts.now();
     else if (this.isEnough()) {
       this.finish(true);
-      this.answer();
+      this.respond();
     } else if (!this.canSucceed && !this.restarts.isPending) this.fail(this.busy.size > 0 ? "overloaded" : "failed");
   }
 
@@ -107,25 +107,25 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     const spare = this.spareFor(node);
     if (spare === undefined) return;
 
-    this.isSpent ||= isBusy && !this.parts.budget.spend();
-    if (isBusy) this.parts.meter.count("murmur_retries_total", { outcome: this.isSpent ? "refused" : "sent" });
+    this.isSpent ||= isBusy && !this.deps.budget.spend();
+    if (isBusy) this.deps.meter.count("murmur_retries_total", { outcome: this.isSpent ? "refused" : "sent" });
     if (!this.isSpent) this.askSpare(spare);
   }
 
-  /** An owner of the group that was not asked yet, and seems alive. */
+  /** A replica of the group that was not asked yet, and seems alive. */
   protected spareOf(group: Group): NodeId | undefined {
-    return group.owners.find(({ node, alive }) => alive && !this.calls.hasAsked(node))?.node;
+    return group.replicas.find(({ node, alive }) => alive && !this.calls.hasAsked(node))?.node;
   }
 
   protected fail(kind: FailureKind): void {
     this.finish(false);
 
     const { required, alive } = this.plan;
-    const { level, deadlineMs } = this.request;
+    const { level, timeoutMs } = this.request;
     const received = this.received();
     const detail =
       kind === "timeout"
-        ? `${received} of ${required} replicas answered in ${Math.round(deadlineMs)} ms`
+        ? `${received} of ${required} replicas answered in ${Math.round(timeoutMs)} ms`
         : `too many replicas could not answer: ${[...this.failed].map((node) => `${node} ${this.reasonOf(node)}`).join(", ")}`;
 
     const replicas = this.calls.report();
@@ -140,15 +140,15 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     return this.busy.has(node) ? "is too busy" : "gave no valid answer";
   }
 
-  /** Whether every group can still get the answers it needs. */
+  /** Whether every group can still get the responses it needs. */
   protected get canSucceed(): boolean {
     return this.plan.groups.every(
-      ({ owners, needed }) => owners.filter((each) => this.mayAnswer(each)).length >= needed,
+      ({ replicas, needed }) => replicas.filter((each) => this.mayAnswer(each)).length >= needed,
     );
   }
 
-  /** Whether an owner has not failed, and was asked or may still be. */
-  protected mayAnswer({ node, alive }: Owner): boolean {
+  /** Whether a replica has not failed, and was asked or may still be. */
+  protected mayAnswer({ node, alive }: ReplicaNode): boolean {
     return !this.failed.has(node) && (this.calls.hasAsked(node) || (alive && !this.isSpent));
   }
 
@@ -156,7 +156,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   private expectedBytes(): number {
     const asked: Request = this.question;
     const row = asked.kind === "read" ? asked.rows[0] : asked.kind === "prepare" ? asked.rows[0]?.row : undefined;
-    return (row && this.parts.storedBytesOf?.(row)) ?? 0;
+    return (row && this.deps.storedBytesOf?.(row)) ?? 0;
   }
 
   /** Reserves memory for a response of this size. If there is none, fails the request and returns false. */
@@ -185,7 +185,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   private onRestart(restarts: number): void {
     this.finish(false);
     this.dropReplies();
-    this.beginAgain({ deadlineMs: this.calls.remainingMs, restarts });
+    this.beginAgain({ timeoutMs: this.calls.remainingMs, restarts });
   }
 
   private finish(isAnswered: boolean): void {
@@ -206,8 +206,8 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
 
   /** Visits the replicas that are asked at once, which are all but the spares. */
   private forFirst(visit: (node: NodeId) => void): void {
-    for (const { owners, needed } of this.plan.groups) {
-      for (let index = 0; index < needed; index++) visit((owners[index] as Owner).node);
+    for (const { replicas, needed } of this.plan.groups) {
+      for (let index = 0; index < needed; index++) visit((replicas[index] as ReplicaNode).node);
     }
   }
 
@@ -216,14 +216,14 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     this.hedges.watch(spare);
   }
 
-  private spareFor(owner: NodeId): NodeId | undefined {
-    const group = this.plan.groups.find(({ owners }) => owners.some(({ node }) => node === owner));
+  private spareFor(replica: NodeId): NodeId | undefined {
+    const group = this.plan.groups.find(({ replicas }) => replicas.some(({ node }) => node === replica));
     return group === undefined ? undefined : this.spareOf(group);
   }
 }
 
 /** A call to one replica, as it is reported to the client. */
-interface OwnerCall {
+interface TrackedCall {
   readonly node: NodeId;
   readonly askedMs: number;
   readonly role: ReplicaCall["role"];
@@ -235,7 +235,7 @@ interface OwnerCall {
 
 interface ReplicaCallsHost {
   readonly clock: Clock;
-  readonly call: Call;
+  readonly call: RpcCall;
   readonly self: NodeId;
 }
 
@@ -247,20 +247,20 @@ interface ReplicaCallsHost {
  */
 export class ReplicaCalls {
   private readonly time: RequestTime;
-  private readonly calls: OwnerCall[] = [];
+  private readonly calls: TrackedCall[] = [];
   /** The calls that ask for a hint to be kept. They are listed apart, because the keeper may be a replica too. */
-  private readonly hintCalls: OwnerCall[] = [];
+  private readonly hintCalls: TrackedCall[] = [];
   private readonly timers: Cancel[] = [];
   private finished = false;
 
   /** `onDeadline` is called once, unless `finish` comes first. */
   constructor(
     private readonly host: ReplicaCallsHost,
-    deadlineMs: number,
+    timeoutMs: number,
     onDeadline: () => void,
   ) {
-    this.time = new RequestTime(host.clock, deadlineMs);
-    this.after(deadlineMs, onDeadline);
+    this.time = new RequestTime(host.clock, timeoutMs);
+    this.after(timeoutMs, onDeadline);
   }
 
   get isFinished(): boolean {
@@ -284,7 +284,7 @@ export class ReplicaCalls {
     request: RequestOf<Kind>,
     onReply: OnReply<Kind>,
   ): void {
-    const call = this.ownerCall(node, role);
+    const call = this.trackedCall(node, role);
     call.cancelRequest = this.send(node, request, (reply) => {
       if (reply !== undefined) {
         call.answeredMs = this.time.elapsedMs;
@@ -311,7 +311,7 @@ export class ReplicaCalls {
     return this.callTo(node) !== undefined;
   }
 
-  /** Whether an answer or a refusal has come. */
+  /** Whether a response or a refusal has come. */
   hasAnswered(node: NodeId): boolean {
     return this.callTo(node)?.answeredMs !== undefined;
   }
@@ -324,7 +324,7 @@ export class ReplicaCalls {
     call.cancelRequest = undefined;
   }
 
-  /** Sets the state that the client sees for this owner. */
+  /** Sets the state that the client sees for this replica. */
   setState(node: NodeId, state: ReplicaCall["state"]): void {
     const call = this.callTo(node);
     if (call !== undefined) call.state = state;
@@ -344,15 +344,15 @@ export class ReplicaCalls {
 
   /** Lists all calls for the client in the order of sending: first those to replicas, then those for hints. */
   report(): ReplicaCall[] {
-    const reported = ({ node, askedMs, answeredMs, role, state, hintFor }: OwnerCall): ReplicaCall => {
+    const reported = ({ node, askedMs, answeredMs, role, state, hintFor }: TrackedCall): ReplicaCall => {
       const call = { node, askedMs, answeredMs, role: answeredMs === undefined ? "late" : role, state };
       return hintFor === undefined ? call : { ...call, hintFor };
     };
     return [...this.calls, ...this.hintCalls].map(reported);
   }
 
-  /** The entry of an owner in the report. An owner that is asked a second time keeps its one entry. */
-  private ownerCall(node: NodeId, role: "first" | "hedge"): OwnerCall {
+  /** The entry of a replica in the report. A replica that is asked a second time keeps its one entry. */
+  private trackedCall(node: NodeId, role: "first" | "hedge"): TrackedCall {
     const known = this.callTo(node);
     if (known !== undefined) {
       known.answeredMs = undefined;
@@ -365,7 +365,7 @@ export class ReplicaCalls {
     return call;
   }
 
-  private newCall(node: NodeId, role: ReplicaCall["role"]): OwnerCall {
+  private newCall(node: NodeId, role: ReplicaCall["role"]): TrackedCall {
     return {
       node,
       askedMs: this.time.elapsedMs,
@@ -376,7 +376,7 @@ export class ReplicaCalls {
     };
   }
 
-  private callTo(node: NodeId): OwnerCall | undefined {
+  private callTo(node: NodeId): TrackedCall | undefined {
     return this.calls.find((call) => call.node === node);
   }
 }
@@ -410,12 +410,12 @@ class Hedges {
   private wasPostponed = false;
 
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly calls: ReplicaCalls,
     private readonly hedge: Hedge,
     private readonly host: HedgesHost,
   ) {
-    parts.budget.earn(hedge.budgetPercent);
+    deps.budget.earn(hedge.budgetPercent);
   }
 
   /**
@@ -423,8 +423,8 @@ class Hedges {
    * replica that is about to be asked anyway.
    */
   watch(node: NodeId): void {
-    if (node === this.parts.self) return;
-    const { clock, latencies } = this.parts;
+    if (node === this.deps.self) return;
+    const { clock, latencies } = this.deps;
     latencies.onChosen(node, clock.nowMs());
     const delayMs = hedgeAfterMs(this.hedge.after, (share) => latencies.usualMs(node, share, clock.nowMs()));
 
@@ -450,11 +450,11 @@ class Hedges {
    */
   onCancelled(): void {
     this.count("cancelled");
-    this.parts.budget.earn(100);
+    this.deps.budget.earn(100);
   }
 
   private wait(node: NodeId, delayMs: number): void {
-    const { clock } = this.parts;
+    const { clock } = this.deps;
     const dueMs = clock.nowMs() + delayMs;
     this.calls.after(delayMs, () => {
       if (this.calls.hasAnswered(node)) return;
@@ -475,7 +475,7 @@ class Hedges {
     const spare = this.host.spareFor(late);
     if (spare === undefined) return true;
 
-    if (this.isBudgeted && !this.parts.budget.spend()) {
+    if (this.isBudgeted && !this.deps.budget.spend()) {
       if (!this.wasRefused) this.count("refused");
       this.wasRefused = true;
       return false;
@@ -493,7 +493,7 @@ class Hedges {
   }
 
   private count(outcome: "sent" | "won" | "wasted" | "cancelled" | "refused" | "postponed"): void {
-    this.parts.meter.count("murmur_hedges_total", { outcome });
+    this.deps.meter.count("murmur_hedges_total", { outcome });
   }
 }
 
@@ -510,23 +510,23 @@ const PAUSE_MS = 5;
  * behind learns the new version soon, so such a response leads to a restart and not to a failure.
  */
 export class Restarts {
-  private step: number;
+  private topologyVersion: number;
   /** An object that stands for the running timer, so that a cancelled timer can tell that it is no longer wanted. */
   private waiting: object | undefined;
 
   /** `count` says how often the request has begun again so far. */
   constructor(
-    private readonly parts: Pick<CoordinatorParts, "ring" | "stepOf" | "meter">,
+    private readonly deps: Pick<CoordinatorDeps, "ring" | "topologyVersionOf" | "meter">,
     private readonly timers: { after(delayMs: number, fn: () => void): void },
     private readonly beginAgain: (count: number) => void,
     private count = 0,
   ) {
-    this.step = parts.ring.step;
+    this.topologyVersion = deps.ring.topologyVersion;
   }
 
   /** Whether the coordinator's topology version has changed since the request was planned. */
   get isOutdated(): boolean {
-    return this.parts.ring.step !== this.step;
+    return this.deps.ring.topologyVersion !== this.topologyVersion;
   }
 
   /** Whether a restart is scheduled. The request may still succeed before it. */
@@ -535,13 +535,13 @@ export class Restarts {
   }
 
   /** Whether the node that has just responded has another topology version than the request. */
-  isOutOfStep(node: NodeId): boolean {
-    return this.parts.stepOf(node) !== this.step;
+  hasOtherTopology(node: NodeId): boolean {
+    return this.deps.topologyVersionOf(node) !== this.topologyVersion;
   }
 
   /** Schedules a restart if another topology version may explain why a node's response does not count. */
   onUncounted(node: NodeId): void {
-    if (this.isOutOfStep(node)) this.soon();
+    if (this.hasOtherTopology(node)) this.soon();
   }
 
   soon(): void {
@@ -558,8 +558,8 @@ export class Restarts {
 
   now(): void {
     this.cancel();
-    this.step = this.parts.ring.step;
-    this.parts.meter.count("murmur_requests_restarted_total");
+    this.topologyVersion = this.deps.ring.topologyVersion;
+    this.deps.meter.count("murmur_requests_restarted_total");
     this.beginAgain(this.count);
   }
 

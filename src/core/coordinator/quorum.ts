@@ -21,7 +21,7 @@ import type { Lattice } from "../crdt/lattice.js";
 import type { NodeId } from "../ports.js";
 
 /** One replica of a key, as the coordinator sees it. A list of these is Dynamo's preference list. */
-export interface Owner {
+export interface ReplicaNode {
   readonly node: NodeId;
   readonly datacenter: string;
   readonly alive: boolean;
@@ -32,10 +32,10 @@ export interface Owner {
 /** Some replicas of a key, and how many of them must respond. */
 export interface Group {
   /**
-   * The group's owners in the order of asking: this node, its datacenter, other datacenters, avoided owners, owners
-   * that are down.
+   * The group's replicas in the order of asking: this node, its datacenter, other datacenters, avoided replicas,
+   * replicas that are down.
    */
-  readonly owners: readonly Owner[];
+  readonly replicas: readonly ReplicaNode[];
   readonly needed: number;
 }
 
@@ -48,7 +48,7 @@ export interface Plan {
   readonly required: number;
   /** The number of replicas in `groups` that the failure detector takes for alive. */
   readonly alive: number;
-  /** Whether a kept hint is enough, so that every owner may be down. That is so for ANY only. */
+  /** Whether a kept hint is enough, so that every replica may be down. That is so for ANY only. */
   readonly takesHints: boolean;
 }
 
@@ -58,7 +58,7 @@ export interface NoPlan {
   readonly kind: "unavailable" | "bad-level";
   readonly detail: string;
   readonly required: number;
-  /** How many of the required owners seem alive. */
+  /** How many of the required replicas seem alive. */
   readonly alive: number;
 }
 
@@ -74,30 +74,30 @@ export function quorumOf(count: number): number {
 }
 
 /**
- * The read level that sees every write which a write at `level` has to replace. ALL sees what a single owner has
+ * The read level that sees every write which a write at `level` has to replace. ALL sees what a single replica has
  * acknowledged, EACH_QUORUM what a majority of one datacenter has.
  */
-export function readLevelBefore(level: Level, ownersCount: number): Level {
+export function readLevelBefore(level: Level, replicationFactor: number): Level {
   if (level === "ALL" || level === "EACH_QUORUM") return level;
   if (level === "LOCAL_ONE" || level === "LOCAL_QUORUM") return "LOCAL_QUORUM";
   const needed = level === "THREE" ? 3 : level;
-  return typeof needed === "number" && needed > quorumOf(ownersCount) ? needed : "QUORUM";
+  return typeof needed === "number" && needed > quorumOf(replicationFactor) ? needed : "QUORUM";
 }
 
 /** Plans which replicas a level needs. The request is `unavailable` if too few of them seem alive. */
 export function planFor(
   level: Level,
-  owners: readonly Owner[],
+  replicas: readonly ReplicaNode[],
   here: Here,
-  otherLayoutOwners?: readonly Owner[],
+  otherLayoutReplicas?: readonly ReplicaNode[],
 ): Plan | NoPlan {
-  const groups = groupsFor(level, owners, here);
+  const groups = groupsFor(level, replicas, here);
   if (typeof groups === "string") return { ok: false, kind: "bad-level", detail: groups, required: 0, alive: 0 };
 
   const plan = planOf(level, groups);
-  if (otherLayoutOwners === undefined || !plan.ok) return plan;
+  if (otherLayoutReplicas === undefined || !plan.ok) return plan;
 
-  const other = planOf(level, nearestGroups(level, otherLayoutOwners, here));
+  const other = planOf(level, nearestGroups(level, otherLayoutReplicas, here));
   if (other.ok) return { ...plan, otherLayoutGroups: other.groups };
   return { ...other, detail: `this key is being moved, and needs its old and its new replicas: ${other.detail}` };
 }
@@ -106,108 +106,109 @@ export function planFor(
  * The groups of a level in the layout that reads do not ask. If that layout has fewer replicas than the level names,
  * all of them must hold the state. If it has none in this datacenter, any one replica meets a local level.
  */
-function nearestGroups(level: Level, owners: readonly Owner[], here: Here): Group[] {
-  const groups = groupsFor(level, owners, here);
+function nearestGroups(level: Level, replicas: readonly ReplicaNode[], here: Here): Group[] {
+  const groups = groupsFor(level, replicas, here);
   if (typeof groups !== "string") return groups;
   const isLocal = level === "LOCAL_ONE" || level === "LOCAL_QUORUM";
-  return [{ owners: ranked(owners, here), needed: isLocal ? 1 : owners.length }];
+  return [{ replicas: ranked(replicas, here), needed: isLocal ? 1 : replicas.length }];
 }
 
 const NO_GROUPS: readonly Group[] = [];
 
 function planOf(level: Level, groups: readonly Group[]): Plan | NoPlan {
   const required = groups.reduce((sum, group) => sum + group.needed, 0);
-  const alive = groups.reduce((sum, group) => sum + countAlive(group.owners), 0);
+  const alive = groups.reduce((sum, group) => sum + countAlive(group.replicas), 0);
   const takesHints = level === "ANY";
-  const short = groups.find((group) => countAlive(group.owners) < group.needed);
+  const short = groups.find((group) => countAlive(group.replicas) < group.needed);
   if (short === undefined || takesHints)
     return { ok: true, groups, otherLayoutGroups: NO_GROUPS, required, alive, takesHints };
 
-  const down = short.owners.filter((owner) => !owner.alive).map((owner) => owner.node);
-  const where = groups.length > 1 ? ` in ${short.owners[0]?.datacenter}` : "";
-  const detail = `${level} needs ${short.needed} of ${short.owners.length} replicas${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
-  // Spare owners in one datacenter do not replace missing ones in another.
-  const countable = groups.reduce((sum, group) => sum + Math.min(group.needed, countAlive(group.owners)), 0);
+  const down = short.replicas.filter((replica) => !replica.alive).map((replica) => replica.node);
+  const where = groups.length > 1 ? ` in ${short.replicas[0]?.datacenter}` : "";
+  const detail = `${level} needs ${short.needed} of ${short.replicas.length} replicas${where}, ${countAlive(short.replicas)} alive; down: ${down.join(", ")}`;
+  // Spare replicas in one datacenter do not replace missing ones in another.
+  const countable = groups.reduce((sum, group) => sum + Math.min(group.needed, countAlive(group.replicas)), 0);
   return { ok: false, kind: "unavailable", detail, required, alive: countable };
 }
 
-function groupsFor(level: Level, owners: readonly Owner[], here: Here): Group[] | string {
-  if (typeof level === "number") return someOf(owners, level, String(level), here);
+function groupsFor(level: Level, replicas: readonly ReplicaNode[], here: Here): Group[] | string {
+  if (typeof level === "number") return someOf(replicas, level, String(level), here);
   switch (level) {
     case "ANY":
     case "ONE":
-      return someOf(owners, 1, level, here);
+      return someOf(replicas, 1, level, here);
     case "TWO":
-      return someOf(owners, 2, level, here);
+      return someOf(replicas, 2, level, here);
     case "THREE":
-      return someOf(owners, 3, level, here);
+      return someOf(replicas, 3, level, here);
     case "QUORUM":
-      return someOf(owners, quorumOf(owners.length), level, here);
+      return someOf(replicas, quorumOf(replicas.length), level, here);
     case "ALL":
-      return someOf(owners, owners.length, level, here);
+      return someOf(replicas, replicas.length, level, here);
     case "LOCAL_ONE":
-      return locals(owners, () => 1, level, here);
+      return locals(replicas, () => 1, level, here);
     case "LOCAL_QUORUM":
-      return locals(owners, quorumOf, level, here);
+      return locals(replicas, quorumOf, level, here);
     case "EACH_QUORUM":
-      return eachDatacenter(owners, here);
+      return eachDatacenter(replicas, here);
     default:
       return unreachable(level);
   }
 }
 
-function someOf(owners: readonly Owner[], needed: number, level: string, here: Here): Group[] | string {
-  if (needed >= 1 && needed <= owners.length) return [{ owners: ranked(owners, here), needed }];
-  return `the consistency level ${level} needs ${needed} replicas, but this bucket has only ${owners.length}; use a lower level`;
+function someOf(replicas: readonly ReplicaNode[], needed: number, level: string, here: Here): Group[] | string {
+  if (needed >= 1 && needed <= replicas.length) return [{ replicas: ranked(replicas, here), needed }];
+  return `the consistency level ${level} needs ${needed} replicas, but this bucket has only ${replicas.length}; use a lower level`;
 }
 
 function locals(
-  owners: readonly Owner[],
+  replicas: readonly ReplicaNode[],
   neededOf: (count: number) => number,
   level: string,
   here: Here,
 ): Group[] | string {
-  const near = owners.filter((owner) => owner.datacenter === here.datacenter);
-  if (near.length > 0) return [{ owners: ranked(near, here), needed: neededOf(near.length) }];
+  const near = replicas.filter((replica) => replica.datacenter === here.datacenter);
+  if (near.length > 0) return [{ replicas: ranked(near, here), needed: neededOf(near.length) }];
   return `${level} needs a replica in ${here.datacenter}, the datacenter of ${here.self}, but this key has none there; use another consistency level`;
 }
 
-function eachDatacenter(owners: readonly Owner[], here: Here): Group[] {
-  const datacenters = [...new Set(owners.map((owner) => owner.datacenter))];
+function eachDatacenter(replicas: readonly ReplicaNode[], here: Here): Group[] {
+  const datacenters = [...new Set(replicas.map((replica) => replica.datacenter))];
   return datacenters.map((datacenter) => {
-    const members = owners.filter((owner) => owner.datacenter === datacenter);
-    return { owners: ranked(members, here), needed: quorumOf(members.length) };
+    const members = replicas.filter((replica) => replica.datacenter === datacenter);
+    return { replicas: ranked(members, here), needed: quorumOf(members.length) };
   });
 }
 
-/** The owners in the order in which they are asked; see `Group`. */
-export function ranked(owners: readonly Owner[], here: Here): Owner[] {
-  const cost = (owner: Owner) => {
-    if (!owner.alive) return 5;
-    if (owner.node === here.self) return 0;
-    const distance = owner.datacenter === here.datacenter ? 1 : 2;
-    return owner.avoided ? distance + 2 : distance;
+/** The replicas in the order in which they are asked; see `Group`. */
+export function ranked(replicas: readonly ReplicaNode[], here: Here): ReplicaNode[] {
+  const cost = (replica: ReplicaNode) => {
+    if (!replica.alive) return 5;
+    if (replica.node === here.self) return 0;
+    const distance = replica.datacenter === here.datacenter ? 1 : 2;
+    return replica.avoided ? distance + 2 : distance;
   };
 
   // This is an insertion sort, because for so few replicas `Array.sort` spends most of its time on setting up.
-  const sorted = owners.slice();
+  const sorted = replicas.slice();
   for (let index = 1; index < sorted.length; index++) {
-    const owner = sorted[index] as Owner;
+    const replica = sorted[index] as ReplicaNode;
     let at = index;
-    for (; at > 0 && cost(sorted[at - 1] as Owner) > cost(owner); at--) sorted[at] = sorted[at - 1] as Owner;
-    sorted[at] = owner;
+    for (; at > 0 && cost(sorted[at - 1] as ReplicaNode) > cost(replica); at--)
+      sorted[at] = sorted[at - 1] as ReplicaNode;
+    sorted[at] = replica;
   }
   return sorted;
 }
 
-function countAlive(owners: readonly Owner[]): number {
-  return count(owners, ({ alive }) => alive);
+function countAlive(replicas: readonly ReplicaNode[]): number {
+  return count(replicas, ({ alive }) => alive);
 }
 
-/** How many owners meet a condition. */
-function count(owners: readonly Owner[], meets: (owner: Owner) => boolean): number {
+/** How many replicas meet a condition. */
+function count(replicas: readonly ReplicaNode[], meets: (replica: ReplicaNode) => boolean): number {
   let met = 0;
-  for (const owner of owners) if (meets(owner)) met++;
+  for (const replica of replicas) if (meets(replica)) met++;
   return met;
 }
 
@@ -240,12 +241,12 @@ export class ReadTally<State = unknown> {
     this.join = lattice.bottom;
   }
 
-  /** All answers so far, merged. */
+  /** All responses so far, merged. */
   get merged(): State {
     return this.join;
   }
 
-  /** Merges a state that no owner is known to hold. */
+  /** Merges a state that no replica is known to hold. */
   include(state: State): void {
     this.join = this.lattice.merge(this.join, state);
   }
@@ -264,7 +265,7 @@ export class ReadTally<State = unknown> {
     this.join = this.lattice.merge(this.join, held);
   }
 
-  /** Whether an owner has answered, and was ready then. */
+  /** Whether a replica has answered, and was ready then. */
   hasAnswered(node: NodeId): boolean {
     return this.answered.has(node);
   }
@@ -275,51 +276,51 @@ export class ReadTally<State = unknown> {
     return known !== undefined && this.lattice.merge(known.state, this.join) === known.state;
   }
 
-  /** The state that an owner is known to hold. */
+  /** The state that a replica is known to hold. */
   stateAt(node: NodeId): State {
     return this.known.get(node)?.state ?? this.lattice.bottom;
   }
 
-  /** Owners that answered, but lack a part of the merged state. */
+  /** Replicas that answered, but lack a part of the merged state. */
   behind(): NodeId[] {
     return [...this.known.keys()].filter((node) => !this.holds(node));
   }
 
-  /** Whether every group has the answers it needs, and as many ready owners that hold the merged state. */
+  /** Whether every group has the responses it needs, and as many ready replicas that hold the merged state. */
   isEnough(): boolean {
     const isHeld = (group: Group) => this.countHolders(group) >= group.needed;
     const isEmpty = this.join === this.lattice.bottom;
     return this.isAnswered() && this.groups.every(isHeld) && (isEmpty || this.otherLayoutGroups.every(isHeld));
   }
 
-  /** The owners of the other layout that seem alive and lack the merged state, where too few are known to hold it. */
+  /** The replicas of the other layout that seem alive and lack the merged state, where too few are known to hold it. */
   lacking(): NodeId[] {
     if (this.join === this.lattice.bottom || !this.isAnswered()) return [];
     return this.otherLayoutGroups
-      .flatMap((group) => (this.countHolders(group) < group.needed ? group.owners : []))
+      .flatMap((group) => (this.countHolders(group) < group.needed ? group.replicas : []))
       .flatMap(({ node, alive }) => (alive && !this.holds(node) ? [node] : []));
   }
 
   /** Whether enough ready replicas of every group have responded, even if their states differ. */
   isAnswered(): boolean {
-    return this.groups.every((group) => this.countAnswers(group) >= group.needed);
+    return this.groups.every((group) => this.countResponses(group) >= group.needed);
   }
 
-  countAnswers(group: Group): number {
-    return count(group.owners, ({ node }) => this.answered.has(node));
+  countResponses(group: Group): number {
+    return count(group.replicas, ({ node }) => this.answered.has(node));
   }
 
   countHolders(group: Group): number {
-    return count(group.owners, ({ node }) => this.known.get(node)?.isReady === true && this.holds(node));
+    return count(group.replicas, ({ node }) => this.known.get(node)?.isReady === true && this.holds(node));
   }
 
   get received(): number {
-    return countedAnswers(this.groups, (group) => this.countAnswers(group));
+    return countedResponses(this.groups, (group) => this.countResponses(group));
   }
 }
 
 /** Counts responses toward the level. A surplus in one datacenter does not make up for a shortage in another. */
-export function countedAnswers(groups: readonly Group[], countOf: (group: Group) => number): number {
+export function countedResponses(groups: readonly Group[], countOf: (group: Group) => number): number {
   return groups.reduce((sum, group) => sum + Math.min(group.needed, countOf(group)), 0);
 }
 
@@ -341,7 +342,7 @@ export class WriteTally {
     this.acknowledged.add(node);
   }
 
-  /** This owner will not count: it refused or is rebuilding. */
+  /** This replica will not count: it refused or is rebuilding. */
   onRefused(node: NodeId): void {
     this.refused.add(node);
   }
@@ -356,12 +357,12 @@ export class WriteTally {
     if (isKept) this.isHinted = true;
   }
 
-  /** Whether no ready owner has acknowledged the write. */
-  get isWithoutOwner(): boolean {
+  /** Whether no ready replica has acknowledged the write. */
+  get isWithoutReplica(): boolean {
     return this.acknowledged.size === 0;
   }
 
-  /** Notes that an owner that is not ready has stored the write, which is as good as a hint. */
+  /** Notes that a replica that is not ready has stored the write, which is as good as a hint. */
   onStoredNotReady(): void {
     this.isHinted = true;
   }
@@ -371,14 +372,14 @@ export class WriteTally {
     return this.isInEach((group) => this.count(group, this.acknowledged) >= group.needed);
   }
 
-  /** Whether the level can still be met. It cannot once too many owners have refused. */
+  /** Whether the level can still be met. It cannot once too many replicas have refused. */
   canBeEnough(): boolean {
     if (this.takesHints && this.hintsAwaited > 0) return true;
-    return this.isInEach((group) => group.owners.length - this.count(group, this.refused) >= group.needed);
+    return this.isInEach((group) => group.replicas.length - this.count(group, this.refused) >= group.needed);
   }
 
   get received(): number {
-    return countedAnswers(this.groups, (group) => this.count(group, this.acknowledged));
+    return countedResponses(this.groups, (group) => this.count(group, this.acknowledged));
   }
 
   private isInEach(isMet: (group: Group) => boolean): boolean {
@@ -386,6 +387,6 @@ export class WriteTally {
   }
 
   private count(group: Group, nodes: ReadonlySet<NodeId>): number {
-    return count(group.owners, ({ node }) => nodes.has(node));
+    return count(group.replicas, ({ node }) => nodes.has(node));
   }
 }

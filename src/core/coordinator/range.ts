@@ -2,20 +2,20 @@
  * Reads a range: the existing cells of one key, in the order of their sort keys.
  *
  * Page after page is read at the level (`rangePage`), until there are as many cells as the client asked for. This limit counts
- * cells after the owners' answers are merged, not the cells that one owner has; where many were deleted, the next page is
- * larger. So a cell that exists the whole time is returned exactly once. A range is no snapshot: a write that is made during
- * it may be in one page and not in another.
+ * cells after the replicas' responses are merged, not the cells that one replica has; where many were deleted, the next
+ * page is larger. So a cell that exists the whole time is returned exactly once. A range is no snapshot: a write that
+ * is made during it may be in one page and not in another.
  *
  * A reverse range begins with the last cell. No position lies just before a sort key, so it goes on with a lower `to`, where a
  * forward range goes on with a higher `from`.
  *
- * In an agreed bucket the owners name the cells whose last write may be in no row yet. At a level of a majority these are read
- * one by one, so that the range has every write that was acknowledged before it began. So are the cells that are due,
- * which must not be left out before the owners have agreed on their expiry.
+ * In an agreed bucket the replicas name the cells whose last write may be in no row yet. At a level of a majority these
+ * are read one by one, so that the range has every write that was acknowledged before it began. So are the cells that
+ * are due, which must not be left out before the replicas have agreed on their expiry.
  *
- * Owners send the registers that have expired by the coordinator's clock without their values (crdt/stripped.ts). The stamps
- * still travel, or an owner that is behind would bring an older value back. One clock must not destroy a value, so no repair
- * stores such a cell: if an owner lacks one, the page is read again with its values.
+ * Replicas send the registers that have expired by the coordinator's clock without their values (crdt/stripped.ts). The
+ * stamps still travel, or a replica that is behind would bring an older value back. One clock must not destroy a value,
+ * so no repair stores such a cell: if a replica lacks one, the page is read again with its values.
  *
  * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range answers with what it has, and says where
  * to go on.
@@ -34,13 +34,13 @@ import type { AnyLattice } from "../crdt/registry.js";
 import { type Cell, type Row, type RowLattice, rowOf } from "../crdt/row.js";
 import { isStrippedRegister } from "../crdt/stripped.js";
 import type { NodeId } from "../ports.js";
-import { AnswerAges } from "../replica/entry-age.js";
+import { ResponseAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
 import type { Checked } from "./coordinator.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   EXPIRIES_AT_ONCE_MAX,
   type Failed,
   failureBeforeSending,
@@ -52,7 +52,7 @@ import {
   type RestartOptions,
   refusalToBegin,
 } from "./coordinator.js";
-import { countedAnswers, type NoPlan, type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
+import { countedResponses, type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "./quorum.js";
 import { read } from "./read.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
@@ -62,11 +62,11 @@ interface RangePageRequest {
   readonly isReverse: boolean;
   readonly cellsMax: number;
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly hedge: Hedge;
   readonly readRepair: boolean;
   readonly allowance?: Allowance | undefined;
-  /** Whether the owners must send expired values too. */
+  /** Whether the replicas must send expired values too. */
   readonly needsExpired?: boolean;
 }
 
@@ -88,50 +88,46 @@ type RangePageOutcome = MergedPage | Failed;
 /**
  * Reads one page of a key's cells at a level; `done` is called exactly once.
  *
- * The path is that of a read (read.ts), with all cells of the page as one state. The owners' pages end at different cells, so
- * the merged page is cut where the shortest one ends: behind it one owner has not looked. The cut is made once, when every
- * group has the answers it needs. Of later answers only the cells before the cut count.
+ * The path is that of a read (read.ts), with all cells of the page as one state. The replicas' pages end at different
+ * cells, so the merged page is cut where the shortest one ends: behind it one replica has not looked. The cut is made
+ * once, when every group has the responses it needs. Of later answers only the cells before the cut count.
  */
-function rangePage(
-  parts: CoordinatorParts,
-  request: RangePageRequest,
-  done: (outcome: RangePageOutcome) => void,
-): void {
-  const plan = planOfPage(parts, request);
-  if (plan.ok) new RangePagePath(parts, request, plan, done).begin();
+function rangePage(deps: CoordinatorDeps, request: RangePageRequest, done: (outcome: RangePageOutcome) => void): void {
+  const plan = planOfPage(deps, request);
+  if (plan.ok) new RangePagePath(deps, request, plan, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
 /**
- * The plan for one page. A reverse range asks only owners that understand it, and is refused if they are too few for
+ * The plan for one page. A reverse range asks only replicas that understand it, and is refused if they are too few for
  * the level.
  */
-function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepair }: RangePageRequest): Plan | NoPlan {
-  const { owners, otherLayoutOwners } = locateRow(parts, span.from);
-  const holders = readRepair ? otherLayoutOwners : undefined;
-  const plan = planFor(level, owners, hereOf(parts), holders);
-  const unable = isReverse ? owners.filter(({ node, alive }) => alive && !parts.canReadReverse(node)) : [];
+function planOfPage(deps: CoordinatorDeps, { span, isReverse, level, readRepair }: RangePageRequest): Plan | NoPlan {
+  const { replicas, otherLayoutReplicas } = locateRow(deps, span.from);
+  const holders = readRepair ? otherLayoutReplicas : undefined;
+  const plan = planFor(level, replicas, hereOf(deps), holders);
+  const unable = isReverse ? replicas.filter(({ node, alive }) => alive && !deps.canReadReverse(node)) : [];
   if (!plan.ok || unable.length === 0) return plan;
-  const able = owners.map((owner) => (unable.includes(owner) ? { ...owner, alive: false } : owner));
-  const planOfAble = planFor(level, able, hereOf(parts), holders);
+  const able = replicas.map((replica) => (unable.includes(replica) ? { ...replica, alive: false } : replica));
+  const planOfAble = planFor(level, able, hereOf(deps), holders);
   if (planOfAble.ok) return planOfAble;
   const nodes = unable.map(({ node }) => node).join(", ");
   const detail = `too few replicas can read a range in reverse at ${level}; not connected, or of a release before 0.3.0: ${nodes}`;
   return { ...planOfAble, detail };
 }
 
-/** The time by which the owners strip the cells of a page, or undefined if they send them as they are stored. */
-function expiredByMsFor(parts: CoordinatorParts, request: RangePageRequest, plan: Plan): number | undefined {
-  if (request.needsExpired || parts.latticeOf(request.bucket).name !== register.name) return undefined;
-  // While a key moves, its whole page is written to the owners of the other layout.
+/** The time by which the replicas strip the cells of a page, or undefined if they send them as they are stored. */
+function expiredByMsFor(deps: CoordinatorDeps, request: RangePageRequest, plan: Plan): number | undefined {
+  if (request.needsExpired || deps.latticeOf(request.bucket).name !== register.name) return undefined;
+  // While a key moves, its whole page is written to the replicas of the other layout.
   if (plan.otherLayoutGroups.length > 0) return undefined;
-  const isUnable = ({ node, alive }: Owner) => alive && !parts.canStripRanges(node);
-  return plan.groups.some(({ owners }) => owners.some(isUnable)) ? undefined : Math.floor(parts.hybridClock.nowMs());
+  const isUnable = ({ node, alive }: ReplicaNode) => alive && !deps.canStripRanges(node);
+  return plan.groups.some(({ replicas }) => replicas.some(isUnable)) ? undefined : Math.floor(deps.hybridClock.nowMs());
 }
 
 /**
  * The lattice of pages. If the key has a mark, that is a page's first cell, so it is merged and repaired like the others. The cells
- * that it covers are left out: an owner that has the mark is not behind for lack of them.
+ * that it covers are left out: a replica that has the mark is not behind for lack of them.
  */
 function pageLatticeOf(cellLattice: AnyLattice): RowLattice<unknown> {
   const rows = rowOf(cellLattice);
@@ -146,8 +142,8 @@ function pageLatticeOf(cellLattice: AnyLattice): RowLattice<unknown> {
   return { ...rows, merge };
 }
 
-/** An owner's cells up to `next`, or to the end of the span. */
-interface OwnerPage {
+/** A replica's cells up to `next`, or to the end of the span. */
+interface ReplicaPage {
   readonly cells: Row<unknown>;
   readonly next: Uint8Array | undefined;
   readonly isReady: boolean;
@@ -156,8 +152,8 @@ interface OwnerPage {
 class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPage> {
   private readonly cellLattice: AnyLattice;
   private readonly from: Uint8Array;
-  private readonly answerAges: AnswerAges;
-  private readonly answers = new Map<NodeId, OwnerPage>();
+  private readonly responseAges: ResponseAges;
+  private readonly responses = new Map<NodeId, ReplicaPage>();
   private readonly unsettled = new Map<string, Uint8Array>();
   private readonly isStripped: boolean;
   /** Whether a repair has left out a stripped cell. */
@@ -166,20 +162,20 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   private cut: Uint8Array | undefined;
 
   constructor(
-    parts: CoordinatorParts,
+    deps: CoordinatorDeps,
     protected override readonly request: RangePageRequest,
     plan: Plan,
     done: (outcome: RangePageOutcome) => void,
   ) {
     const { bucket, span, cellsMax, isReverse } = request;
-    const cellLattice = parts.latticeOf(bucket);
+    const cellLattice = deps.latticeOf(bucket);
     const kind = isReverse ? "reverse-range" : "range";
-    const expiredByMs = expiredByMsFor(parts, request, plan);
-    super(parts, request, plan, { kind, cellsMax, spans: [span], expiredByMs }, pageLatticeOf(cellLattice), done);
+    const expiredByMs = expiredByMsFor(deps, request, plan);
+    super(deps, request, plan, { kind, cellsMax, spans: [span], expiredByMs }, pageLatticeOf(cellLattice), done);
     this.isStripped = expiredByMs !== undefined;
     this.cellLattice = cellLattice;
     this.from = span.from;
-    this.answerAges = new AnswerAges(parts.entryAges, cellLattice);
+    this.responseAges = new ResponseAges(deps.entryAges, cellLattice);
   }
 
   protected onReply(node: NodeId, reply: RangeReply | Refused): void {
@@ -190,15 +186,15 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     if (page !== undefined) this.take(node, page);
     if (!page?.isReady) {
       if (page?.state === undefined) this.calls.setState(node, "failed");
-      else this.parts.meter.count("murmur_uncounted_answers_total");
+      else this.deps.meter.count("murmur_uncounted_answers_total");
       this.onUncounted(node, reply);
     }
     if (this.isCut) this.repairBehind();
   }
 
   /**
-   * Whether an owner's page may end at `next`. A page that ends outside its key is no answer, nor is a reverse one that
-   * has not moved.
+   * Whether a replica's page may end at `next`. A page that ends outside its key is no response, nor is a reverse one
+   * that has not moved.
    */
   private mayEndAt(next: Uint8Array): boolean {
     const { span, isReverse } = this.request;
@@ -212,29 +208,32 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   }
 
   private take(node: NodeId, page: RangePage): void {
-    const answer = { cells: this.cellsIn(page), next: page.next, isReady: page.isReady };
-    this.answers.set(node, answer);
-    if (this.isCut) this.count(node, answer);
+    const response = { cells: this.cellsIn(page), next: page.next, isReady: page.isReady };
+    this.responses.set(node, response);
+    if (this.isCut) this.count(node, response);
     else if (this.received() === this.plan.required) this.makeCut();
   }
 
   protected received(): number {
-    return countedAnswers(
+    return countedResponses(
       this.plan.groups,
-      ({ owners }) => owners.filter(({ node }) => this.answers.get(node)?.isReady).length,
+      ({ replicas }) => replicas.filter(({ node }) => this.responses.get(node)?.isReady).length,
     );
   }
 
   private makeCut(): void {
     this.isCut = true;
-    for (const { isReady, next } of this.answers.values()) {
+    for (const { isReady, next } of this.responses.values()) {
       if (isReady && this.isShorter(next, this.cut)) this.cut = next;
     }
-    for (const [node, answer] of this.answers) this.count(node, answer);
+    for (const [node, response] of this.responses) this.count(node, response);
   }
 
-  /** Counts the cells before the cut. A late answer may end before it: then its owner may get cells that it has already. */
-  private count(node: NodeId, { cells, isReady }: OwnerPage): void {
+  /**
+   * Counts the cells before the cut. A late response may end before it: then its replica may get cells that it has
+   * already.
+   */
+  private count(node: NodeId, { cells, isReady }: ReplicaPage): void {
     const { cut } = this;
     const bound = cut === undefined ? undefined : sortOfRow(cut);
     const isBeforeCut = (order: number) => (this.request.isReverse ? order >= 0 : order < 0);
@@ -245,10 +244,10 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     this.tally.onAnswered(node, before.length === cells.length ? cells : before, isReady);
   }
 
-  protected answer(): void {
+  protected respond(): void {
     if (this.isRepairIncomplete) return this.readWithExpired();
-    const { oldestUs: createdAtUs } = this.answerAges;
-    const nowMs = this.parts.hybridClock.nowMs();
+    const { oldestUs: createdAtUs } = this.responseAges;
+    const nowMs = this.deps.hybridClock.nowMs();
     const cells = this.cellLattice.tag === agreed.tag ? this.noteDueCells(nowMs) : this.tally.merged;
     this.done({
       ...this.report(),
@@ -262,7 +261,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
 
   private readWithExpired(): void {
     this.dropReplies();
-    rangePage(this.parts, { ...this.request, deadlineMs: this.calls.remainingMs, needsExpired: true }, this.done);
+    rangePage(this.deps, { ...this.request, timeoutMs: this.calls.remainingMs, needsExpired: true }, this.done);
   }
 
   /** Counts the cells that are due as unsettled. Returns the cells of the page, which is cut shorter if too many are due. */
@@ -287,7 +286,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const { cut, plan, unsettled } = this;
     if (unsettled.size === 0) return [];
     const { span, isReverse } = this.request;
-    if (plan.required < quorumOf(locateRow(this.parts, span.from).owners.length)) return [];
+    if (plan.required < quorumOf(locateRow(this.deps, span.from).replicas.length)) return [];
     const from = (isReverse ? cut : undefined) ?? span.from;
     const to = (isReverse ? undefined : cut) ?? span.to;
     return [...unsettled.values()]
@@ -296,7 +295,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   }
 
   protected beginAgain(again: RestartOptions): void {
-    rangePage(this.parts, { ...this.request, ...again }, this.done);
+    rangePage(this.deps, { ...this.request, ...again }, this.done);
   }
 
   protected entriesFor(node: NodeId): Entry[] {
@@ -305,7 +304,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
       const theirs = held.get(bytesToMapKey(sort));
       return theirs === undefined || this.cellLattice.merge(theirs, state) !== theirs;
     });
-    const createdAtUs = this.answerAges.oldestUs;
+    const createdAtUs = this.responseAges.oldestUs;
     const storable = lacking.filter(({ state }) => !(this.isStripped && isStrippedRegister(this.cellLattice, state)));
     this.isRepairIncomplete ||= storable.length < lacking.length;
     return storable.map(({ sort, state }) => ({
@@ -315,11 +314,11 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     }));
   }
 
-  /** Leaves out old cells of an owner that is not ready: all others may have collected their tombstones. */
+  /** Leaves out old cells of a replica that is not ready: all others may have collected their tombstones. */
   private cellsIn({ state: bytes, isReady }: RangePage): Row<unknown> {
     const cells = this.decoded(bytes);
     if (isReady) return cells;
-    return cells.filter(({ state }) => this.answerAges.admits(state, isReady));
+    return cells.filter(({ state }) => this.responseAges.admits(state, isReady));
   }
 }
 
@@ -333,14 +332,14 @@ export interface RangeRequest extends Checked {
   /** Whether the range is read from its last cell to its first. */
   readonly isReverse?: boolean | undefined;
   /**
-   * Whether the answer is the number of cells, and not the cells. `cellsMax` is then only the size of the first page.
+   * Whether the response is the number of cells, and not the cells. `cellsMax` is then only the size of the first page.
    */
   readonly isCount?: boolean | undefined;
   readonly cellsMax: number;
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly hedge: Hedge;
-  /** Whether owners that are behind are repaired. */
+  /** Whether replicas that are behind are repaired. */
   readonly readRepair: boolean;
   readonly allowance?: Allowance | undefined;
 }
@@ -368,12 +367,12 @@ export type RangeOutcome =
   | Failed;
 
 /** Reads one range; `done` is called exactly once. */
-export function range(parts: CoordinatorParts, request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
-  const refusal = refusalToBegin(parts, request, parts.refusal());
+export function range(deps: CoordinatorDeps, request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
+  const refusal = refusalToBegin(deps, request, deps.refusal());
   const { from, to } = request;
   if (refusal !== undefined) done({ ok: false, failure: refusal });
   else if (from !== undefined && to !== undefined && compareBytes(from, to) >= 0) done(NOTHING);
-  else new RangePath(parts, request, done).nextPage();
+  else new RangePath(deps, request, done).nextPage();
 }
 
 const NOTHING: RangeOutcome = { ok: true, cells: [], next: undefined, replicas: [], repaired: [] };
@@ -395,14 +394,14 @@ class RangePath {
   private replicas: readonly ReplicaCall[] = [];
 
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly request: RangeRequest,
     private readonly done: (outcome: RangeOutcome) => void,
   ) {
-    const { row } = locate(parts, { ...request, sort: request.from ?? NO_BYTES });
+    const { row } = locate(deps, { ...request, sort: request.from ?? NO_BYTES });
     this.span = { from: row, to: request.to === undefined ? positionBehindKey(row) : rowWithSort(row, request.to) };
     this.pageCells = request.cellsMax;
-    this.time = new RequestTime(parts.clock, request.deadlineMs);
+    this.time = new RequestTime(deps.clock, request.timeoutMs);
   }
 
   nextPage(): void {
@@ -418,9 +417,9 @@ class RangePath {
       level,
       hedge,
       readRepair,
-      deadlineMs: this.time.remainingMs,
+      timeoutMs: this.time.remainingMs,
     };
-    rangePage(this.parts, page, (outcome) => {
+    rangePage(this.deps, page, (outcome) => {
       if (outcome.ok && outcome.unsettled.length > 0) this.readUnsettled(outcome);
       else this.onPage(outcome, []);
     });
@@ -432,8 +431,8 @@ class RangePath {
     let hasFailed = false;
     for (const sort of page.unsettled) {
       read(
-        this.parts,
-        { bucket, key, sort, level, hedge, readRepair, allowance, deadlineMs: this.time.remainingMs },
+        this.deps,
+        { bucket, key, sort, level, hedge, readRepair, allowance, timeoutMs: this.time.remainingMs },
         (outcome) => {
           if (hasFailed) return;
           hasFailed = !outcome.ok;
@@ -451,7 +450,7 @@ class RangePath {
     if (!outcome.ok) {
       // If earlier pages had cells, the range ends before this failure: the next one will fail then.
       if (this.cellsSeen === 0) this.done(outcome);
-      else this.answer(isReverse ? to : from);
+      else this.respond(isReverse ? to : from);
       return;
     }
     this.replicas = outcome.replicas;
@@ -460,19 +459,19 @@ class RangePath {
     const last = this.takeUntilFull(this.cellsOf(outcome, settled));
     if (last !== undefined) {
       const row = rowWithSort(from, last);
-      return this.answer(isReverse ? row : positionAfter(row));
+      return this.respond(isReverse ? row : positionAfter(row));
     }
-    if (next === undefined) return this.answer(undefined);
+    if (next === undefined) return this.respond(undefined);
     this.span = isReverse ? { from, to: next } : { from: next, to };
-    this.pageCells = Math.min(this.pageCells * PAGE_GROWTH, this.parts.limits.rangeItemsMax);
-    if (this.hasWorkedEnough()) return this.answer(next);
+    this.pageCells = Math.min(this.pageCells * PAGE_GROWTH, this.deps.limits.rangeItemsMax);
+    if (this.hasWorkedEnough()) return this.respond(next);
     // The page begins in a later turn: if this node owns everything, the whole range would otherwise be one long turn.
-    this.parts.clock.after(0, () => this.nextPage());
+    this.deps.clock.after(0, () => this.nextPage());
   }
 
   /** The cells of a page in ascending order, deleted ones included. */
   private cellsOf({ cells, createdAtUs, nowMs }: MergedPage, settled: readonly LivingCell[]): LivingCell[] {
-    const lattice = this.parts.latticeOf(this.request.bucket);
+    const lattice = this.deps.latticeOf(this.request.bucket);
     const merged = cells.map(({ sort, state }): LivingCell => {
       const found = { state, encoded: () => lattice.encode(state), createdAtUs };
       return { sort, view: lattice.view(state, nowMs), found };
@@ -495,19 +494,19 @@ class RangePath {
       if (this.request.isCount) continue;
       this.cells.push(cell);
       for (const { value } of view.contents) this.valueBytes += value.length;
-      if (this.cells.length >= this.request.cellsMax || this.valueBytes >= this.parts.limits.rangeBytesMax) return sort;
+      if (this.cells.length >= this.request.cellsMax || this.valueBytes >= this.deps.limits.rangeBytesMax) return sort;
     }
     return undefined;
   }
 
-  private answer(position: Uint8Array | undefined): void {
+  private respond(position: Uint8Array | undefined): void {
     const next = position === undefined ? undefined : sortOfRow(position);
-    this.parts.deadCells.onPassed(this.request.bucket, this.request.key, this.deadCells);
+    this.deps.deadCells.onPassed(this.request.bucket, this.request.key, this.deadCells);
     const counted = this.request.isCount ? { count: this.count } : {};
     this.done({ ok: true, cells: this.cells, ...counted, next, replicas: this.replicas, repaired: [...this.repaired] });
   }
 
   private hasWorkedEnough(): boolean {
-    return this.time.isMostlyOver || this.cellsSeen >= this.parts.limits.listRowsMax;
+    return this.time.isMostlyOver || this.cellsSeen >= this.deps.limits.listRowsMax;
   }
 }

@@ -9,7 +9,7 @@ import { equalBytes } from "../../util/bytes.js";
 import type { Lattice } from "../crdt/lattice.js";
 import type { NodeId } from "../ports.js";
 import type { Entry, Range, RequestOf } from "../rpc/messages.js";
-import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
+import type { CoordinatorDeps, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
 import { type Plan, ReadTally } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
 
@@ -17,7 +17,7 @@ import { QuorumRequest } from "./quorum-request.js";
 export interface Repaired {
   readonly ok: true;
   readonly replicas: readonly ReplicaCall[];
-  /** Owners that were sent the merged state because they were behind. */
+  /** Replicas that were sent the merged state because they were behind. */
   readonly repaired: readonly NodeId[];
 }
 
@@ -35,19 +35,19 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
   private timerRuns = false;
 
   constructor(
-    parts: CoordinatorParts,
-    request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "readRepair">,
+    deps: CoordinatorDeps,
+    request: Pick<ReadRequest, "level" | "timeoutMs" | "hedge" | "readRepair">,
     plan: Plan,
     question: RequestOf<Kind>,
     protected readonly lattice: Pick<Lattice<State>, "bottom" | "merge" | "encode" | "decode">,
     done: (outcome: Outcome | Failed) => void,
   ) {
-    super(parts, request, plan, question, done);
+    super(deps, request, plan, question, done);
     this.tally = new ReadTally(lattice, plan.groups, plan.otherLayoutGroups);
     this.repairs = request.readRepair;
   }
 
-  /** The part of the merged state that this owner is not known to hold. */
+  /** The part of the merged state that this replica is not known to hold. */
   protected abstract entriesFor(node: NodeId): readonly Entry[];
 
   protected override isEnough(): boolean {
@@ -81,7 +81,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     return this.decodedStates.find((each) => each.state === state)?.bytes ?? this.lattice.encode(state);
   }
 
-  /** Repairs all owners that are behind the merged state, unless the client has asked not to. */
+  /** Repairs all replicas that are behind the merged state, unless the client has asked not to. */
   protected repairBehind(): void {
     if (!this.repairs) return;
     for (const node of this.tally.behind()) this.repairOne(node);
@@ -94,7 +94,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     if (!this.timerRuns) this.scheduleAgain();
   }
 
-  /** Reports the owners that were behind to the client, whether they are repaired by now or not. */
+  /** Reports the replicas that were behind to the client, whether they are repaired by now or not. */
   private noteBehind(): void {
     for (const node of [...this.sent.keys(), ...this.tally.behind()]) this.calls.setState(node, "behind");
   }
@@ -105,7 +105,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     if (calls.isFinished || !tally.isAnswered() || tally.isEnough()) return;
 
     this.timerRuns = true;
-    calls.after(this.parts.limits.mendSpareAfterMs, () => {
+    calls.after(this.deps.limits.mendSpareAfterMs, () => {
       this.timerRuns = false;
       for (const node of [...tally.behind(), ...tally.lacking()]) this.sent.delete(node);
       for (const group of this.plan.groups) {
@@ -123,7 +123,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     this.sent.set(node, merged);
 
     const entries = this.entriesFor(node);
-    this.parts.meter.count("murmur_read_repairs_total", undefined, entries.length);
+    this.deps.meter.count("murmur_read_repairs_total", undefined, entries.length);
     this.calls.send(node, { kind: "merge", cause: "read-repair", entries }, (reply) => {
       const results = reply?.kind === "merge-reply" ? reply.results : [];
       const isStored = results.length >= entries.length && results.every(({ status }) => status === "ok");

@@ -15,13 +15,13 @@ import type { Level } from "../config/limits.js";
 import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
-import { AnswerAges } from "../replica/entry-age.js";
+import { ResponseAges } from "../replica/entry-age.js";
 import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
-import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
+import type { Entry, ReadReply, Refused, RowResponse } from "../rpc/messages.js";
 import { withConditionalReads } from "./conditional-read.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   DATA_LOST_DETAIL,
   failureBeforeSending,
   hereOf,
@@ -33,17 +33,17 @@ import {
 import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
-/** The merged state of a key, from the owners that answered. */
+/** The merged state of a key, from the replicas that answered. */
 export type StateOutcome = (Repaired & MergedState) | Failed;
 type FoundState = (Repaired & Pick<MergedState, "state">) | Failed;
 
 /** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
-export type OwnAnswer = (row: Uint8Array, mayUseCache: boolean) => RowAnswer | undefined;
+export type OwnResponse = (row: Uint8Array, mayUseCache: boolean) => RowResponse | undefined;
 
 /** Reads one key; `done` is called exactly once. */
-export function read(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
-  if (isAgreed(parts, request.bucket) && parts.agreement.beginsRead(parts, request, done)) return;
-  readState(parts, request, (found) => done(outcomeOf(parts, request, found)));
+export function read(deps: CoordinatorDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
+  if (isAgreed(deps, request.bucket) && deps.agreement.beginsRead(deps, request, done)) return;
+  readState(deps, request, (found) => done(outcomeOf(deps, request, found)));
 }
 
 /**
@@ -51,30 +51,30 @@ export function read(parts: CoordinatorParts, request: ReadRequest, done: (outco
  * replica meets the level. Returns undefined if this replica cannot serve the read at once.
  */
 export function readOwnReplica(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   request: ReadRequest,
-  ownAnswer: OwnAnswer,
+  ownResponse: OwnResponse,
 ): ReadOutcome | undefined {
-  const { self, clock } = parts;
+  const { self, clock } = deps;
   const { bucket, level, allowance, hedge } = request;
   // While memory is tight, `read` looks up the size of a row before it fetches the row.
-  if (allowance?.isTight || isAgreed(parts, bucket)) return undefined;
-  if (refusalToBegin(parts, request, parts.refusal()) !== undefined) return undefined;
+  if (allowance?.isTight || isAgreed(deps, bucket)) return undefined;
+  if (refusalToBegin(deps, request, deps.refusal()) !== undefined) return undefined;
 
   const askedMs = clock.nowMs();
-  const row = rowOf(parts, request);
-  const answer = ownAnswer(row, request.isInParts === true);
-  if (answer === undefined || answer.status === "damaged") return undefined;
-  const noRoom = allowance?.take(answer.state?.length ?? 0, "arrived");
+  const row = rowOf(deps, request);
+  const response = ownResponse(row, request.isInParts === true);
+  if (response === undefined || response.status === "damaged") return undefined;
+  const noRoom = allowance?.take(response.state?.length ?? 0, "arrived");
   if (noRoom !== undefined) return { ok: false, failure: failureBeforeSending(noRoom.kind, level, noRoom.detail) };
 
-  parts.budget.earn(hedge.budgetPercent);
-  const lattice = parts.latticeOf(bucket);
+  deps.budget.earn(hedge.budgetPercent);
+  const lattice = deps.latticeOf(bucket);
   const { state } = request.isInParts
-    ? parts.collections.stateOf(row, lattice, answer.state)
-    : StateInBytes.of(lattice, answer.state);
+    ? deps.collections.stateOf(row, lattice, response.state)
+    : StateInBytes.of(lattice, response.state);
   const own = { node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" } as const;
-  return outcomeOf(parts, request, { ok: true, state, replicas: [own], repaired: [] });
+  return outcomeOf(deps, request, { ok: true, state, replicas: [own], repaired: [] });
 }
 
 /** Whether any one replica meets this level, provided that it is in the coordinator's datacenter. */
@@ -82,105 +82,105 @@ export function isLevelOne(level: Level): boolean {
   return level === "ONE" || level === "LOCAL_ONE";
 }
 
-export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: FoundState): ReadOutcome {
+export function outcomeOf(deps: CoordinatorDeps, request: ReadRequest, found: FoundState): ReadOutcome {
   if (!found.ok) return found;
 
   const { state, replicas, repaired } = found;
-  const lattice = parts.latticeOf(request.bucket);
-  if (state === lattice.bottom && parts.lostData.covers(() => rowOf(parts, request))) {
+  const lattice = deps.latticeOf(request.bucket);
+  if (state === lattice.bottom && deps.lostData.covers(() => rowOf(deps, request))) {
     return { ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } };
   }
 
   const viewOf = (request.isInParts === true && lattice.viewInParts) || lattice.view;
-  return { ok: true, view: viewOf(state, parts.hybridClock.nowMs()), replicas, repaired };
+  return { ok: true, view: viewOf(state, deps.hybridClock.nowMs()), replicas, repaired };
 }
 
 /** Reads the merged state itself, for callers that change it. */
-export function readState(parts: CoordinatorParts, request: ReadRequest, done: (found: StateOutcome) => void): void {
-  const refusal = refusalToBegin(parts, request, parts.refusal());
+export function readState(deps: CoordinatorDeps, request: ReadRequest, done: (found: StateOutcome) => void): void {
+  const refusal = refusalToBegin(deps, request, deps.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
 
-  const { row, owners, otherLayoutOwners } = locate(parts, request, request.lateNode);
-  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? otherLayoutOwners : undefined);
+  const { row, replicas, otherLayoutReplicas } = locate(deps, request, request.lateNode);
+  const plan = planFor(request.level, replicas, hereOf(deps), request.readRepair ? otherLayoutReplicas : undefined);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 
-  new ReadPath(parts, request, row, plan, done).begin();
+  new ReadPath(deps, request, row, plan, done).begin();
 }
 
-/** Reads a row from all its owners, only to repair those that are behind. */
-export function repairByRead(parts: CoordinatorParts, row: Uint8Array, onDone: () => void): void {
+/** Reads a row from all its replicas, only to repair those that are behind. */
+export function repairByRead(deps: CoordinatorDeps, row: Uint8Array, onDone: () => void): void {
   const address = { bucket: bucketOfRow(row), key: keyOfRow(row), sort: sortOfRow(row) };
-  const deadlineMs = parts.limits.requestDeadlineMs;
-  readState(parts, { ...address, level: "ALL", deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
+  const timeoutMs = deps.limits.requestDeadlineMs;
+  readState(deps, { ...address, level: "ALL", timeoutMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
 }
 
 /** One read on its way. The base classes send, hedge and repair, and this class handles the state of a single row. */
 export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
   declare protected readonly lattice: AnyLattice;
-  private readonly answerAges: AnswerAges;
+  private readonly responseAges: ResponseAges;
 
   constructor(
-    parts: CoordinatorParts,
+    deps: CoordinatorDeps,
     protected override readonly request: ReadRequest,
     private readonly row: Uint8Array,
     plan: Plan,
     done: (found: StateOutcome) => void,
   ) {
-    const lattice = parts.latticeOf(request.bucket);
-    const reading = request.isInParts === true ? withConditionalReads(parts, row) : parts;
+    const lattice = deps.latticeOf(request.bucket);
+    const reading = request.isInParts === true ? withConditionalReads(deps, row) : deps;
     super(reading, request, plan, { kind: "read", rows: [row] }, lattice, done);
-    this.answerAges = new AnswerAges(parts.entryAges, lattice);
+    this.responseAges = new ResponseAges(deps.entryAges, lattice);
     if (request.known === undefined) return;
 
-    this.answerAges.oldestUs = Math.min(this.answerAges.oldestUs, request.known.readAtUs);
+    this.responseAges.oldestUs = Math.min(this.responseAges.oldestUs, request.known.readAtUs);
     for (const { state, isReady } of request.known.states) {
-      if (this.answerAges.admits(state, isReady)) this.tally.include(state);
+      if (this.responseAges.admits(state, isReady)) this.tally.include(state);
     }
   }
 
   protected onReply(node: NodeId, reply: ReadReply | Refused): void {
-    const answer = reply.kind === "read-reply" ? reply.answers[0] : undefined;
-    const isReadable = answer !== undefined && answer.status !== "damaged";
-    if (isReadable) this.tally.onAnswered(node, this.stateIn(answer), answer.isReady);
+    const response = reply.kind === "read-reply" ? reply.answers[0] : undefined;
+    const isReadable = response !== undefined && response.status !== "damaged";
+    if (isReadable) this.tally.onAnswered(node, this.stateIn(response), response.isReady);
     else this.calls.setState(node, "failed");
 
-    if (isReadable && !answer.isReady) this.parts.meter.count("murmur_uncounted_answers_total");
-    if (!isReadable || !answer.isReady) this.onUncounted(node, reply);
+    if (isReadable && !response.isReady) this.deps.meter.count("murmur_uncounted_answers_total");
+    if (!isReadable || !response.isReady) this.onUncounted(node, reply);
     this.repairBehind();
   }
 
   protected override decode(bytes: Uint8Array): unknown {
-    const { parts, request, row, lattice } = this;
-    return request.isInParts ? parts.collections.stateOf(row, lattice, bytes).state : lattice.decode(bytes);
+    const { deps, request, row, lattice } = this;
+    return request.isInParts ? deps.collections.stateOf(row, lattice, bytes).state : lattice.decode(bytes);
   }
 
   protected received(): number {
     return this.tally.received;
   }
 
-  protected answer(): void {
+  protected respond(): void {
     const { merged: state } = this.tally;
     const { replicas, repaired } = this.report();
-    const { oldestUs: createdAtUs } = this.answerAges;
+    const { oldestUs: createdAtUs } = this.responseAges;
     this.done({ ok: true, state, encoded: () => this.encoded(state), createdAtUs, replicas, repaired });
   }
 
   protected beginAgain(again: RestartOptions): void {
-    readState(this.parts, { ...this.request, ...again }, this.done);
+    readState(this.deps, { ...this.request, ...again }, this.done);
   }
 
   protected entriesFor(): Entry[] {
     const { merged } = this.tally;
     assert(merged !== this.lattice.bottom, "no owner is behind an empty state");
-    return [{ row: this.row, state: this.encoded(merged), createdAtUs: this.answerAges.oldestUs }];
+    return [{ row: this.row, state: this.encoded(merged), createdAtUs: this.responseAges.oldestUs }];
   }
 
   /**
    * The state in a response. An old state of a replica that is not ready counts as empty: the key may have been deleted
    * since, and all other replicas may have collected the tombstone.
    */
-  private stateIn({ state: bytes, isReady }: RowAnswer): unknown {
+  private stateIn({ state: bytes, isReady }: RowResponse): unknown {
     const state = this.decoded(bytes);
-    return this.answerAges.admits(state, isReady) ? state : this.lattice.bottom;
+    return this.responseAges.admits(state, isReady) ? state : this.lattice.bottom;
   }
 }

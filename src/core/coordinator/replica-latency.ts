@@ -11,13 +11,13 @@ import { TransientSet } from "../../util/transient-map.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
 import type { Request } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
+import type { RpcCall } from "../rpc/rpc.js";
 
-/** A call without an answer yet. The caller hands it back when the call ends. */
+/** A call without a response yet. The caller hands it back when the call ends. */
 interface OpenCall {
   readonly node: NodeId;
   readonly askedMs: number;
-  /** The age at which the call was cancelled, because its answer was no longer useful. */
+  /** The age at which the call was cancelled, because its response was no longer useful. */
   cancelledAtAgeMs: number | undefined;
 }
 
@@ -32,11 +32,11 @@ interface Estimate {
 interface Replica {
   readonly node: NodeId;
   readonly quantiles: Quantiles;
-  /** The calls that have no answer yet, the oldest first. */
+  /** The calls that have no response yet, the oldest first. */
   readonly unanswered: TransientSet<OpenCall>;
   /** The latest estimate for each quantile. */
   readonly estimates: Map<number, Estimate>;
-  /** Whether the last call got no answer. */
+  /** Whether the last call got no response. */
   lost: boolean;
   lastChosenMs: number;
 }
@@ -72,7 +72,7 @@ const ESTIMATE_LIFE_MS = 50;
  * times that of its neighbours, the replicas in its datacenter.
  *
  * A replica is late if a call to it is older than usual, or if it is much slower than its neighbours. It is still asked
- * now and then, and its answers restore its rank.
+ * now and then, and its responses restore its rank.
  */
 export class Latencies {
   private readonly replicas = new Map<NodeId, Replica>();
@@ -99,7 +99,7 @@ export class Latencies {
     return call;
   }
 
-  /** The answer has come. Returns how long it took. */
+  /** The response has come. Returns how long it took. */
   onAnswered(call: OpenCall, nowMs: number): number {
     const replica = this.close(call);
     const durationMs = nowMs - call.askedMs;
@@ -116,14 +116,14 @@ export class Latencies {
     replica.lost = false;
   }
 
-  /** No answer came until the deadline. */
+  /** No response came until the deadline. */
   onLost(call: OpenCall, nowMs: number): void {
     const replica = this.close(call);
     replica.quantiles.recordCensored(call.cancelledAtAgeMs ?? nowMs - call.askedMs, nowMs);
     replica.lost = true;
   }
 
-  /** The time within which this share of the replica's answers should come. */
+  /** The time within which this share of the replica's responses should come. */
   usualMs(node: NodeId, share: number, nowMs: number): number {
     return this.estimate(node, share, nowMs).usualMs;
   }
@@ -227,15 +227,15 @@ interface LatencyTrackingHost {
 /**
  * Measures every read, scan and range that is sent to a peer.
  *
- * A call can be cancelled when its answer is no longer useful. That costs a message, so it is done to late peers only: they
- * need not do the work any more.
+ * A call can be cancelled when its response is no longer useful. That costs a message, so it is done to late peers
+ * only: they need not do the work any more.
  */
 export function withLatencyTracking(
   { self, clock, meter }: LatencyTrackingHost,
   latencies: Latencies,
-  call: Call,
-): Call {
-  const measuredCall: Call = (to, request, timeoutMs, onReply) => {
+  call: RpcCall,
+): RpcCall {
+  const measuredCall: RpcCall = (to, request, timeoutMs, onReply) => {
     // A call to this node itself takes no time, and the time of a write is that of the disk.
     if (to === self || !READS.has(request.kind)) return call(to, request, timeoutMs, onReply);
     const asked = latencies.onAsked(to, clock.nowMs());

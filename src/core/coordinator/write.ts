@@ -24,7 +24,7 @@ import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { Entry, MergeReply, MergeResult, Refused, Updated } from "../rpc/messages.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failure,
   type FailureKind,
   failureBeforeSending,
@@ -42,20 +42,20 @@ import {
 } from "./coordinator.js";
 import { HintedHandoff, type HintedHandoffHost } from "./hinted-handoff.js";
 import { WriteLosses } from "./lost-updates.js";
-import { type Owner, type Plan, planFor, WriteTally } from "./quorum.js";
+import { type Plan, planFor, type ReplicaNode, WriteTally } from "./quorum.js";
 import { ReplicaCalls, Restarts } from "./quorum-request.js";
 import { RepeatedWrite, type Verdict } from "./repeated-write.js";
 import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */
-export function write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
-  if (isAgreed(parts, request.bucket)) return parts.agreement.write(parts, request, done);
+export function write(deps: CoordinatorDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
+  if (isAgreed(deps, request.bucket)) return deps.agreement.write(deps, request, done);
 
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { level } = request;
-  const refusal = refusalToBegin(parts, request, parts.stampRefusal());
+  const refusal = refusalToBegin(deps, request, deps.stampRefusal());
   if (refusal !== undefined) return refuse(refusal);
-  const lattice = parts.latticeOf(request.bucket);
+  const lattice = deps.latticeOf(request.bucket);
   if (!lattice.accepts(request.op.kind)) {
     const detail = `a bucket of type ${lattice.name} has no operation "${request.op.kind}"`;
     return refuse(failureBeforeSending("type-mismatch", level, detail));
@@ -64,34 +64,34 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   const op = remainingOp(request);
   if (op === undefined) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
 
-  const place = locate(parts, request);
-  const plan = planFor(level, place.owners, hereOf(parts), place.otherLayoutOwners);
+  const place = locate(deps, request);
+  const plan = planFor(level, place.replicas, hereOf(deps), place.otherLayoutReplicas);
   if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));
 
   // A delete of the latest value uses its context for its stamp alone, and only registers are stamped here.
   const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
   const isSame = op === request.op && context === request.context;
-  const path = new WritePath(parts, isSame ? request : { ...request, op, context }, place, plan, done);
+  const path = new WritePath(deps, isSame ? request : { ...request, op, context }, place, plan, done);
 
   // Only the stamp of a register tells whether a repeated write was made.
   const isBlind = lattice.blind || (request.attempt === undefined && lattice.isBlind?.(op) === true);
   // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
-  if (!isBlind || request.id !== undefined) path.updateAtOwner();
+  if (!isBlind || request.id !== undefined) path.updateAtReplica();
   else path.begin();
 }
 
-/** Writes a state that is stamped already, and that no owner reports as superseded: the mark of a clear. */
+/** Writes a state that is stamped already, and that no replica reports as superseded: the mark of a clear. */
 export function writeState(
-  parts: CoordinatorParts,
-  request: Pick<WriteRequest, "bucket" | "key" | "level" | "deadlineMs">,
+  deps: CoordinatorDeps,
+  request: Pick<WriteRequest, "bucket" | "key" | "level" | "timeoutMs">,
   { state, stamp, createdAtUs }: { readonly state: unknown; readonly stamp: Stamp; readonly createdAtUs: number },
   done: (outcome: WriteOutcome) => void,
 ): void {
-  const place = locate(parts, request);
-  const plan = planFor(request.level, place.owners, hereOf(parts), place.otherLayoutOwners);
+  const place = locate(deps, request);
+  const plan = planFor(request.level, place.replicas, hereOf(deps), place.otherLayoutReplicas);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
   const asDelete: WriteRequest = { ...request, op: { kind: "delete" }, context: EMPTY_CONTEXT };
-  new WritePath(parts, asDelete, place, plan, done).send(state, stamp, createdAtUs);
+  new WritePath(deps, asDelete, place, plan, done).send(state, stamp, createdAtUs);
 }
 
 /** What an update tells its client. */
@@ -101,17 +101,17 @@ class WritePath {
   private readonly calls: ReplicaCalls;
   private tally: WriteTally;
   private hintedHandoff: HintedHandoff | undefined;
-  /** How many owners have not answered yet in this round. */
+  /** How many replicas have not answered yet in this round. */
   private awaited = 0;
   private stateBytes = 0;
   private pendingBytes = 0;
   /**
-   * The number of the round. It rises when the write is sent again, with a new stamp or by a new plan: earlier answers
-   * no longer count then.
+   * The number of the round. It rises when the write is sent again, with a new stamp or by a new plan: earlier
+   * responses no longer count then.
    */
   private round = 1;
   private isStampedAgain = false;
-  /** What was last sent to the owners. */
+  /** What was last sent to the replicas. */
   private entry: Entry | undefined;
   private readonly restarts: Restarts;
   private wasSent = false;
@@ -128,77 +128,77 @@ class WritePath {
   private readonly reasons = new Map<NodeId, string>();
 
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly request: WriteRequest,
     private place: RowLocation,
     private plan: Plan,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
     this.tally = new WriteTally(plan.groups, plan.takesHints, plan.otherLayoutGroups);
-    this.losses = new WriteLosses(parts, place.row, request.context, request.op.kind === "put");
-    this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
-    this.repeated = request.attempt && new RepeatedWrite(parts, request, request.attempt, this.calls);
-    this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
+    this.losses = new WriteLosses(deps, place.row, request.context, request.op.kind === "put");
+    this.calls = new ReplicaCalls(deps, request.timeoutMs, () => this.fail("timeout"));
+    this.repeated = request.attempt && new RepeatedWrite(deps, request, request.attempt, this.calls);
+    this.restarts = new Restarts(deps, this.calls, () => this.planAgain());
   }
 
   /** Writes a new value that does not depend on the present one. */
   begin(): void {
     const { request, repeated, place, plan } = this;
     if (repeated?.mayBeSecond !== true) this.stampAndSend(highestTimeUs(request.context));
-    else repeated.readFirst(place.owners.length, plan.required, (verdict) => this.obey(verdict));
+    else repeated.readFirst(place.replicas.length, plan.required, (verdict) => this.obey(verdict));
   }
 
   private stampAndSend(aboveUs: number): void {
-    const lattice = this.parts.latticeOf(this.request.bucket);
+    const lattice = this.deps.latticeOf(this.request.bucket);
     // The age is taken before the clock ticks, so that the entry never seems younger than it is.
-    const createdAtUs = this.parts.entryAges.nowUs();
+    const createdAtUs = this.deps.entryAges.nowUs();
     const onStamp = (stamp: Stamp | undefined) => {
       if (this.calls.isFinished) return;
-      if (stamp === undefined) return this.fail("disk-full", cannotStamp(this.parts.self));
+      if (stamp === undefined) return this.fail("disk-full", cannotStamp(this.deps.self));
       const { op, context, id } = this.request;
       this.send(lattice.mutate(lattice.bottom, { op, context, id, stamp }), stamp, createdAtUs);
     };
 
     const stamp = ownStampOf(this.request);
-    if (stamp === undefined) this.parts.hybridClock.tick(aboveUs, onStamp);
+    if (stamp === undefined) this.deps.hybridClock.tick(aboveUs, onStamp);
     else onStamp(stamp);
   }
 
   send(state: unknown, stamp: Stamp, createdAtUs: number): void {
     this.newContext = contextUpTo(stamp);
     this.losses.begin(stamp);
-    const encoded = this.parts.latticeOf(this.request.bucket).encode(state);
-    this.sendToOwners({ row: this.place.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.holders);
+    const encoded = this.deps.latticeOf(this.request.bucket).encode(state);
+    this.sendToReplicas({ row: this.place.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.holders);
   }
 
-  private sendToOwners(entry: Entry, owners: readonly Owner[]): void {
-    const { round, parts } = this;
+  private sendToReplicas(entry: Entry, replicas: readonly ReplicaNode[]): void {
+    const { round, deps } = this;
     this.wasSent = true;
     this.entry = entry;
     this.stateBytes = entry.state.length;
-    this.awaited = owners.length;
+    this.awaited = replicas.length;
 
-    for (const { node } of owners) {
+    for (const { node } of replicas) {
       const merge = { kind: "merge", cause: "write", entries: [entry] } as const;
       this.calls.ask(node, "first", merge, (reply) => {
         if (round === this.round) this.onReply(node, reply);
       });
     }
 
-    this.hintedHandoff = new HintedHandoff(parts, this.calls, entry, this.hintHostFor(this.tally));
-    this.hintedHandoff.keepForDown(owners);
-    if (this.plan.takesHints) this.calls.after(parts.limits.hintAnyAfterMs, () => this.keepForSilent());
+    this.hintedHandoff = new HintedHandoff(deps, this.calls, entry, this.hintHostFor(this.tally));
+    this.hintedHandoff.keepForDown(replicas);
+    if (this.plan.takesHints) this.calls.after(deps.limits.hintAnyAfterMs, () => this.keepForSilent());
   }
 
   private onReply(node: NodeId, reply: MergeReply | Refused | undefined): void {
     this.awaited--;
     // Without a response, the write's own timeout reports this replica as late.
     if (reply === undefined) this.hintedHandoff?.keepHere(node);
-    else this.onAnswer(node, reply);
+    else this.onResponse(node, reply);
     if (this.awaited === 0) this.releaseHint();
   }
 
-  private onAnswer(node: NodeId, reply: MergeReply | Refused): void {
+  private onResponse(node: NodeId, reply: MergeReply | Refused): void {
     const result = reply.kind === "merge-reply" ? reply.results[0] : undefined;
     if (result !== undefined) this.losses.onResult(result);
     if (result?.status === "superseded") this.onSuperseded(result.stamp);
@@ -231,7 +231,7 @@ class WritePath {
     // A write with its own stamp is meant to lose to later ones. An update has a stamp above all that a quorum had.
     const { request, repeated, supersededByUs } = this;
     const isFinal = this.isStampedAgain || ownStampOf(request) !== undefined || this.update !== undefined;
-    if (supersededByUs === 0 || isFinal) return this.answer();
+    if (supersededByUs === 0 || isFinal) return this.respond();
 
     const verdict = repeated?.mayBeSecond === true ? repeated.onSuperseded(supersededByUs) : undefined;
     if (verdict !== undefined && verdict.kind !== "write") return this.obey(verdict);
@@ -242,20 +242,20 @@ class WritePath {
     else this.stampAndSend(supersededByUs);
   }
 
-  private answer(): void {
+  private respond(): void {
     this.finish(true);
-    if (this.tally.isWithoutOwner) this.parts.meter.count("murmur_any_by_hints_total");
+    if (this.tally.isWithoutReplica) this.deps.meter.count("murmur_any_by_hints_total");
     assert(this.newContext !== undefined, "an acknowledged write has a stamp");
     this.done({ ok: true, context: this.newContext, ...this.result, replicas: this.calls.report() });
   }
 
-  /** Ends the client's wait. The state is kept in memory for owners that are still silent, if there is room. */
+  /** Ends the client's wait. The state is kept in memory for replicas that are still silent, if there is room. */
   private finish(isAcknowledged: boolean): void {
     this.calls.finish();
     this.losses.finish(isAcknowledged);
 
     if (this.awaited === 0 || this.hintedHandoff === undefined) return;
-    if (this.parts.pendingHintBytes.enter(this.stateBytes)) this.pendingBytes = this.stateBytes;
+    if (this.deps.pendingHintBytes.enter(this.stateBytes)) this.pendingBytes = this.stateBytes;
     else this.hintedHandoff = undefined;
   }
 
@@ -266,7 +266,7 @@ class WritePath {
     const { received } = this.tally;
     const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
     const hintText = this.plan.takesHints ? ", and no hint was kept," : "";
-    const timeoutText = `${hintText} in ${Math.round(this.request.deadlineMs)} ms`;
+    const timeoutText = `${hintText} in ${Math.round(this.request.timeoutMs)} ms`;
     const moveText =
       this.plan.otherLayoutGroups.length > 0 ? "; this key is being moved, and needs its old and its new replicas" : "";
     const countText = `${received} of ${required} replicas acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
@@ -291,21 +291,21 @@ class WritePath {
   }
 
   /** All replicas that get the write. During rebalancing these are the replicas of both layouts. */
-  private get holders(): readonly Owner[] {
-    const { owners, otherLayoutOwners } = this.place;
-    if (otherLayoutOwners === undefined) return owners;
-    return [...owners, ...otherLayoutOwners.filter((other) => !owners.some(({ node }) => node === other.node))];
+  private get holders(): readonly ReplicaNode[] {
+    const { replicas, otherLayoutReplicas } = this.place;
+    if (otherLayoutReplicas === undefined) return replicas;
+    return [...replicas, ...otherLayoutReplicas.filter((other) => !replicas.some(({ node }) => node === other.node))];
   }
 
-  /** The last stamp that the client has read: owners use it to notice lost updates. */
+  /** The last stamp that the client has read: replicas use it to notice lost updates. */
   private seenByClient(): Pick<Entry, "seen"> {
     const { seen } = this.losses;
     return seen === undefined ? {} : { seen };
   }
 
   private onSuperseded(by: Stamp | undefined): void {
-    this.parts.meter.count("murmur_superseded_writes_total");
-    this.parts.hybridClock.observe(by);
+    this.deps.meter.count("murmur_superseded_writes_total");
+    this.deps.hybridClock.observe(by);
     this.supersededByUs = Math.max(this.supersededByUs, by?.timeUs ?? 0);
   }
 
@@ -313,7 +313,7 @@ class WritePath {
     this.calls.setState(node, isStored ? "same" : "failed");
     this.reasons.set(node, reason);
     if (isStored) {
-      this.parts.meter.count("murmur_uncounted_answers_total");
+      this.deps.meter.count("murmur_uncounted_answers_total");
       this.tally.onStoredNotReady();
     }
     this.tally.onRefused(node);
@@ -335,15 +335,15 @@ class WritePath {
    * state twice does no harm. An update that no replica has applied is requested again.
    */
   private planAgain(): void {
-    const { parts, entry } = this;
-    this.place = locateRow(parts, this.place.row);
-    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.otherLayoutOwners);
+    const { deps, entry } = this;
+    this.place = locateRow(deps, this.place.row);
+    const plan = planFor(this.request.level, this.place.replicas, hereOf(deps), this.place.otherLayoutReplicas);
     if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
 
     this.plan = plan;
     this.nextRound();
-    if (entry === undefined) this.updateAtOwner();
-    else this.sendToOwners(entry, this.holders);
+    if (entry === undefined) this.updateAtReplica();
+    else this.sendToReplicas(entry, this.holders);
   }
 
   /** Counts hints in the tally of their own round: a late hint of the first round does not decide the second. */
@@ -357,14 +357,14 @@ class WritePath {
     };
   }
 
-  /** At ANY, if no answer comes soon, this node keeps hints for all silent owners. */
+  /** At ANY, if no response comes soon, this node keeps hints for all silent replicas. */
   private keepForSilent(): void {
     for (const { node } of this.holders) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
   }
 
-  /** Frees the state that was kept for hints, because all owners have answered or their time is over. */
+  /** Frees the state that was kept for hints, because all replicas have answered or their time is over. */
   private releaseHint(): void {
-    this.parts.pendingHintBytes.leave(this.pendingBytes);
+    this.deps.pendingHintBytes.leave(this.pendingBytes);
     this.pendingBytes = 0;
     this.hintedHandoff = undefined;
   }
@@ -374,21 +374,21 @@ class WritePath {
     if (verdict.kind === "refuse") return this.fail(verdict.failure, verdict.detail);
     if (verdict.kind === "write") return this.send(verdict.state, verdict.stamp, verdict.createdAtUs);
     this.newContext = verdict.context ?? this.newContext;
-    this.answer();
+    this.respond();
   }
 
   /** Writes a change that depends on the present state, by asking one replica to apply it. */
-  updateAtOwner(): void {
+  updateAtReplica(): void {
     const { restarts, place } = this;
-    let isOutOfStep = false;
-    this.update = new UpdatePath(this.parts, this.request, place.row, place.owners, this.calls, {
+    let hasOtherTopology = false;
+    this.update = new UpdatePath(this.deps, this.request, place.row, place.replicas, this.calls, {
       onUncounted: (node) => {
-        isOutOfStep ||= restarts.isOutOfStep(node);
+        hasOtherTopology ||= restarts.hasOtherTopology(node);
       },
-      onUpdated: (owner, updated) => this.onUpdated(owner, updated),
+      onUpdated: (replica, updated) => this.onUpdated(replica, updated),
       onRead: (found) => this.changeHere(found),
       onNotUpdated: (kind, detail) => {
-        const mayPass = (kind === "unavailable" || kind === "failed") && (isOutOfStep || restarts.isOutdated);
+        const mayPass = (kind === "unavailable" || kind === "failed") && (hasOtherTopology || restarts.isOutdated);
         if (mayPass && this.update?.mayHaveUpdated === false) restarts.soon();
         else this.fail(kind, detail);
       },
@@ -396,17 +396,17 @@ class WritePath {
     this.update.begin();
   }
 
-  private onUpdated(owner: NodeId, updated: Updated): void {
+  private onUpdated(replica: NodeId, updated: Updated): void {
     const { state, createdAtUs, seen, isReady } = updated;
     this.newContext = seen;
     this.result = updated.status === "answered" ? { answers: updated.answers } : this.viewOf(state);
-    if (isReady) this.tally.onAcknowledged(owner);
-    else this.onUncounted(owner, NOT_READY, true);
+    if (isReady) this.tally.onAcknowledged(replica);
+    else this.onUncounted(replica, NOT_READY, true);
 
-    const others = this.holders.filter(({ node }) => node !== owner);
+    const others = this.holders.filter(({ node }) => node !== replica);
     const stamp = lastStampOf(seen);
     if (stamp !== undefined) this.losses.begin(stamp);
-    this.sendToOwners({ row: this.place.row, state, createdAtUs, ...this.seenByClient() }, others);
+    this.sendToReplicas({ row: this.place.row, state, createdAtUs, ...this.seenByClient() }, others);
     this.decide();
   }
 
@@ -416,26 +416,26 @@ class WritePath {
     if (op.kind === "put" || op.kind === "delete") return undefined;
     // The sum of a counter is cheap, and increments of other clients may share this write.
     if (isMinimal === true && op.kind !== "add") return undefined;
-    const lattice = this.parts.latticeOf(bucket);
-    return { view: lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs()) };
+    const lattice = this.deps.latticeOf(bucket);
+    return { view: lattice.view(lattice.decode(state), this.deps.hybridClock.nowMs()) };
   }
 
   /** Makes a change with an id and a stamp of its own, on the state that a quorum has. */
   private changeHere({ state, createdAtUs }: MergedState): void {
-    const { parts, request } = this;
-    const lattice = parts.latticeOf(request.bucket);
+    const { deps, request } = this;
+    const lattice = deps.latticeOf(request.bucket);
     const stamp = ownStampOf(request);
     assert(stamp !== undefined, "only a change with its own stamp is made here");
     const change = { ...request, stamp };
 
-    const areAllUp = this.place.owners.every(({ alive }) => alive);
-    const refusal = lattice.refusal(state, change, areAllUp ? withSpareIds(parts.limits) : parts.limits);
+    const areAllUp = this.place.replicas.every(({ alive }) => alive);
+    const refusal = lattice.refusal(state, change, areAllUp ? withSpareIds(deps.limits) : deps.limits);
     if (refusal !== undefined) this.fail(refusal.kind, refusal.detail);
     else this.send(lattice.mutate(state, change), stamp, createdAtUs);
   }
 }
 
-/** Why an answer does not count toward the level; undefined when it does. */
+/** Why a response does not count toward the level; undefined when it does. */
 function whyNotCounted(result: MergeResult | undefined, reply: MergeReply | Refused): string | undefined {
   if (result === undefined)
     return reply.kind === "refused" ? `refused (${reply.reason})` : "did not understand the request";

@@ -1,6 +1,6 @@
 /**
- * When the value of an agreed register is *due*: its time is over by some clock. It has *expired* only when the owners have
- * agreed on that: see core/agreement/expire.ts.
+ * When the value of an agreed register is *due*: its time is over by some clock. It has *expired* only when the
+ * replicas have agreed on that: see core/agreement/expire.ts.
  */
 import { bytesToMapKey } from "../../util/bytes.js";
 import type { Content } from "./lattice.js";

@@ -1,5 +1,5 @@
 /**
- * The agreed register: the value of a cell on whose changes a majority of its owners agrees, one after the other.
+ * The agreed register: the value of a cell on whose changes a majority of its replicas agrees, one after the other.
  *
  * A state is never changed at one replica, so `mutate` does not exist here: agreement/proposer.ts makes each state from
  * the one before, and only decided states are merged. So the merge is simple: the later decision wins.

@@ -10,7 +10,7 @@
  *
  * The vector is exact, because an actor applies each change on top of all its earlier ones, and replicas send whole
  * states, never single dots. A lone dot comes from a client that writes without reading: it has seen its own write, but
- * not what others wrote through the same owner, and must not supersede that.
+ * not what others wrote through the same replica, and must not supersede that.
  *
  * Clients carry a context as a token, which also has a check of its key: see `encodeContextToken`.
  */
@@ -172,7 +172,7 @@ const checked = new Writer(256);
  *   3 | check of the key | context, as `encodeContext` writes it
  *   1   4                  the rest
  *
- * An owner stamps the changes of all its keys with the same actor. So a context that a client sends with the wrong key
+ * A replica stamps the changes of all its keys with the same actor. So a context that a client sends with the wrong key
  * would supersede values that the client has never seen. The check, four bytes of a hash of bucket, key and sort key,
  * finds this mistake except once in four billion times. It is no protection against attacks: clients may always write
  * without a context. Tokens of old versions have no check and begin with the context's own format, 1 or 2.

@@ -1,6 +1,6 @@
 /**
- * The counter: any owner can increment and decrement it, and no increment is lost (a PN counter: Shapiro and others, "A
- * comprehensive study of convergent and commutative replicated data types", 2011, section 3.1.3).
+ * The counter: any replica can increment and decrement it, and no increment is lost (a PN counter: Shapiro and others,
+ * "A comprehensive study of convergent and commutative replicated data types", 2011, section 3.1.3).
  *
  * Each actor has a shard, the sum of its own increments (`Shards`). An increment that has an id is stored beside the
  * shards, under its own stamp, until its client may no longer retry it (`Pending`). The value is the sum of all:
@@ -9,7 +9,7 @@
  *   pending  +1             the value is 4
  *
  * A delete removes what its client has seen, or without a context everything that was acknowledged: so the coordinator
- * reads a majority first. A shard is one sum. If its owner has counted on since the client read it, the part that the
+ * reads a majority first. A shard is one sum. If its replica has counted on since the client read it, the part that the
  * client has seen cannot be separated from the rest, and the delete is refused (`removeObserved`).
  *
  * A deleted counter is absent. A counter with increments that cancel out is 0.
@@ -49,10 +49,10 @@ interface PendingIncrement extends Stamp {
  * Pending increments: those that have an id and are not yet added into a shard. In ascending order of their dots, none
  * twice.
  *
- * Two owners may have applied the same increment, and a sum cannot tell what went into it. So the increment keeps its
+ * Two replicas may have applied the same increment, and a sum cannot tell what went into it. So the increment keeps its
  * dot (dot-store.ts) until clients may no longer retry it. Until then it can be renamed, so that it counts once, and a
  * delete can remove it alone. Afterwards `foldPending` adds up the remaining increments, under the last of their dots.
- * A context that covers this dot covers them all, because the owners do this only when all of them have the same
+ * A context that covers this dot covers them all, because the replicas do this only when all of them have the same
  * increments (core/replica/tombstones.ts).
  */
 export type Pending = readonly PendingIncrement[];
@@ -86,8 +86,8 @@ export function sumPending(pending: Pending): bigint {
 }
 
 /**
- * Whether `seen` covers some pending increments but not all. They cannot be separated safely, because another owner may
- * add them up at any moment.
+ * Whether `seen` covers some pending increments but not all. They cannot be separated safely, because another replica
+ * may add them up at any moment.
  */
 export function isMixedPending(pending: Pending, seen: Context): boolean {
   const unseen = unseenItems(pending, seen);
@@ -112,7 +112,7 @@ export function foldPending(pending: Pending, upToUs: number): Pending {
 
 /**
  * Gives each increment up to `upToUs` the amount that `folded` has under its dot. A join with `folded` then drops the
- * other increments that went into that sum, and keeps any that the owners had not seen when they added up.
+ * other increments that went into that sum, and keeps any that the replicas had not seen when they added up.
  */
 export function withSums(pending: Pending, folded: Pending, { upToUs, repeats }: Forgotten): Pending {
   // An earlier copy of the sum's last increment may have arrived since the vote. Its dot is then gone, but was not removed.
@@ -180,7 +180,7 @@ interface Shard {
  * one stays, even of the same actor.
  *
  * An actor without a shard, or with a reset one, begins with a base of its own, one microsecond before its total. There
- * are two reasons. If its old shard was removed by tombstone collection, another owner may still have that shard, and
+ * are two reasons. If its old shard was removed by tombstone collection, another replica may still have that shard, and
  * the old base must not be subtracted from the new sum. And a client that read the counter before has a context that
  * covers nothing of the new sum.
  *

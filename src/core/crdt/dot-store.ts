@@ -13,7 +13,7 @@
  * Each dot only moves down this table. Removed items leave nothing but the context, which grows with the number of
  * actors and not with the number of changes.
  *
- * A client that removes an entry may have seen more of it than the owner that applies the removal. Then the entry
+ * A client that removes an entry may have seen more of it than the replica that applies the removal. Then the entry
  * itself keeps what the client has seen of it (`removed`), until the context covers that. Other entries are not
  * affected.
  */
@@ -172,14 +172,14 @@ export function removedFrom(entries: Entries<DotStore>): Context {
 
 /**
  * The context of the items that an add or an assignment replaces. `kept` are the items in its place, and `ownerContext`
- * is the context of the owner that applies it. A change without an id replaces all these items. One with an id replaces
- * less.
+ * is the context of the replica that applies it. A change without an id replaces all these items. One with an id
+ * replaces less.
  *
- * Two owners may apply a change with an id, one of them late. Both become one change under the earlier stamp when the
- * owners merge. If the late one replaced everything that it finds, it would remove writes that were acknowledged in
- * between. And if two owners applied two of these changes in opposite orders, each change would remove the other. So a
- * change with an id replaces only what its client has seen, which is the same at every owner. It also replaces items
- * that are as old as forgotten ids, because otherwise items would pile up.
+ * Two replicas may apply a change with an id, one of them late. Both become one change under the earlier stamp when the
+ * replicas merge. If the late one replaced everything that it finds, it would remove writes that were acknowledged in
+ * between. And if two replicas applied two of these changes in opposite orders, each change would remove the other. So
+ * a change with an id replaces only what its client has seen, which is the same at every replica. It also replaces
+ * items that are as old as forgotten ids, because otherwise items would pile up.
  */
 export function replacedContext(
   kept: readonly Stamp[],
@@ -252,7 +252,7 @@ export function isWholeWhenPruned({ vector }: Context): boolean {
 /**
  * Pruned context: the part of a key's context that is sent to clients, because it must fit into one header.
  *
- * Each incarnation of an owner that changes a key adds an actor to the key's context, for ever. A failing disk may
+ * Each incarnation of a replica that changes a key adds an actor to the key's context, for ever. A failing disk may
  * begin an incarnation every minute. So when there are many actors, clients get only the latest ones, and those that
  * still have items in the state: `noteLeft` notes the stamps of these. This is safe, because a client that has seen
  * less removes less.
@@ -315,8 +315,8 @@ export function renameCausal<Store>(
  * The state after a change that removes what `removed` covers and adds `added` under the dot `stamp`.
  *
  * The change is joined like a state of its own, whose context is its own dot and what it removes (a delta, as in the
- * paper above). So it can only move the state up. Then the dot goes into the vector, because the owner has all earlier
- * changes of its actor.
+ * paper above). So it can only move the state up. Then the dot goes into the vector, because the replica has all
+ * earlier changes of its actor.
  */
 export function changeCausal<Store>(
   stores: DotStoreKind<Store>,

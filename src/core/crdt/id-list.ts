@@ -17,7 +17,7 @@ import { isSameTable, StampPacker, type StampTable, StampUnpacker, writeStampTab
 interface IdempotentChange {
   /** The change's id and the hash of its operation, with one character for each byte. */
   readonly name: string;
-  /** The stamps under which owners applied the change, ascending. The first one counts. */
+  /** The stamps under which replicas applied the change, ascending. The first one counts. */
   readonly dots: readonly [Stamp, ...Stamp[]];
 }
 
@@ -115,7 +115,7 @@ export class IdList {
     return this.changes().map(({ dots }) => dots[0]);
   }
 
-  /** The stamps of each change that several owners have applied. */
+  /** The stamps of each change that several replicas have applied. */
   repeatedStamps(): IdempotentChange["dots"][] {
     const { bytes, offsets, count } = this;
     const repeated: IdempotentChange["dots"][] = [];

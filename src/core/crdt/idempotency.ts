@@ -1,17 +1,17 @@
 /**
- * Idempotency: a change that has an id counts once, even if it is applied several times, or at several owners.
+ * Idempotency: a change that has an id counts once, even if it is applied several times, or at several replicas.
  * `withIds` adds this to any lattice.
  *
  * The ids are stored beside the state, in the same row, and merge with it. So a change and its id are always stored
- * together or not at all. An owner that knows an id does not apply a second change with it. Two owners that have not
+ * together or not at all. A replica that knows an id does not apply a second change with it. Two replicas that have not
  * heard from each other may both apply the change. When they merge, the earlier stamp counts, and `rename` moves the
  * change from the later stamp to it, in the whole state. So the two become one, and so do their later removals. A
  * register cannot do this, because it keeps only its last change: there the second one counts again.
  *
- * The owners forget old ids together, after they have agreed on them (core/replica/tombstones.ts). `floorUs` is the time up
- * to which ids are forgotten, and pending increments (counter.ts) are added up. Before a merge, the state with the lower
- * floor also forgets the ids up to the higher one. It takes the sums of the other state, and does not add up its own
- * increments: it may be a hint from before the vote, which has only some of them.
+ * The replicas forget old ids together, after they have agreed on them (core/replica/tombstones.ts). `floorUs` is the
+ * time up to which ids are forgotten, and pending increments (counter.ts) are added up. Before a merge, the state with
+ * the lower floor also forgets the ids up to the higher one. It takes the sums of the other state, and does not add up
+ * its own increments: it may be a hint from before the vote, which has only some of them.
  *
  * A state that never had ids is the inner state itself, and has the same bytes.
  */
@@ -38,7 +38,7 @@ const TAG = 7;
 const BEFORE_IDS_BYTES = 9;
 /** Room for these, and for the table of stamps. */
 const HEAD_BYTES = 256;
-/** While all owners are up, a key takes twice this many ids beyond its bound. */
+/** While all replicas are up, a key takes twice this many ids beyond its bound. */
 const SPARE_IDS = 10_000;
 
 /** A state that has ids, or had ids that are forgotten now. */
@@ -53,7 +53,7 @@ class Identified<State> {
 
 type WithIds<State> = State | Identified<State>;
 
-/** The operations by which owners forget old ids together. */
+/** The operations by which replicas forget old ids together. */
 interface Forgetting<State> {
   /**
    * The time up to which ids can be forgotten: those up to `beforeUs`, and all but the latest `idsKept`. Returns 0 if
@@ -62,7 +62,9 @@ interface Forgetting<State> {
   forgettableUs(state: State, beforeUs: number, idsKept: number): number;
   /** The time of the id that can be forgotten first, or undefined if there is none. */
   oldestIdUs(state: State): number | undefined;
-  /** Everything that `forget` would change, encoded. All owners must have the same bytes before any of them forgets. */
+  /**
+   * Everything that `forget` would change, encoded. All replicas must have the same bytes before any of them forgets.
+   */
   forgettable(state: State, upToUs: number): Uint8Array;
   /** The state without the ids up to `upToUs`. This does not move up the lattice: see core/replica/tombstones.ts. */
   forget(state: State, upToUs: number): State;
@@ -84,8 +86,8 @@ export function countIds(encoded: Uint8Array): number {
 }
 
 /**
- * The limits for a change while all owners of its key are up. They will soon forget the surplus of ids, but only those
- * whose time every clock has passed. Until then a busy key may get many more than a low `keptIdsMax`.
+ * The limits for a change while all replicas of its key are up. They will soon forget the surplus of ids, but only
+ * those whose time every clock has passed. Until then a busy key may get many more than a low `keptIdsMax`.
  */
 export function withSpareIds({ siblingsMax, elementBytesMax, stateBytesMax, keptIdsMax }: GrowthLimits): GrowthLimits {
   return { siblingsMax, elementBytesMax, stateBytesMax, keptIdsMax: keptIdsMax + SPARE_IDS };
@@ -97,7 +99,7 @@ export interface LatticeWithIds<State> extends Lattice<State>, Forgetting<State>
 }
 
 export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<State>> {
-  const { isBlind, supersedes, answersTo, viewInParts, entriesSize, collectionBytes } = inner;
+  const { isBlind, supersedes, responsesTo, viewInParts, entriesSize, collectionBytes } = inner;
   return {
     name: inner.name,
     tag: inner.tag,
@@ -132,7 +134,7 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     ...(collectionBytes && { collectionBytes: (bytes) => (mayHaveIds(bytes) ? bytes.length : collectionBytes(bytes)) }),
     ...(isBlind && { isBlind }),
     ...(supersedes && { supersedes: (present, incoming) => supersedes(innerOf(present), innerOf(incoming)) }),
-    ...(answersTo && { answersTo: (state, change) => answersTo(innerOf(state), change) }),
+    ...(responsesTo && { responsesTo: (state, change) => responsesTo(innerOf(state), change) }),
   };
 }
 
@@ -183,7 +185,7 @@ function withFloor<State>(inner: Lattice<State>, state: WithIds<State>, floorUs:
 function renamed<State>(inner: Lattice<State>, state: State, renamings: readonly Renaming[]): State {
   const { rename, seenIn } = inner;
   if (rename === undefined || seenIn === undefined || renamings.length === 0) return state;
-  // A renaming goes over the whole state, and an owner that was away lacks thousands of ids. So only those are done
+  // A renaming goes over the whole state, and a replica that was away lacks thousands of ids. So only those are done
   // that concern changes in this state.
   const seen = seenIn(state);
   return renamings.filter((renaming) => coversAnyStampOf(seen, renaming)).reduce(rename, state);
@@ -267,15 +269,15 @@ const RECENT = { idsMin: 1000, bytesMax: 2 ** 21, statesMax: 4 } as const;
  * Keeps the last few states with many ids decoded. A node meets each state of a busy key several times: as the result of
  * one write, and then in the read and in the update of the next. States are never changed in place, so they can be shared.
  */
-function withRecentStates<State>(decodeAnew: (bytes: Uint8Array) => State): (bytes: Uint8Array) => State {
+function withRecentStates<State>(decodeAgain: (bytes: Uint8Array) => State): (bytes: Uint8Array) => State {
   const recent: { readonly bytes: Uint8Array; readonly state: State }[] = [];
   return (encoded) => {
-    if (countIds(encoded) < RECENT.idsMin || encoded.length > RECENT.bytesMax) return decodeAnew(encoded);
+    if (countIds(encoded) < RECENT.idsMin || encoded.length > RECENT.bytesMax) return decodeAgain(encoded);
     const known = recent.find(({ bytes }) => equalBytes(bytes, encoded));
     if (known !== undefined) return known.state;
     // A view would keep its whole frame in memory.
     const bytes = copyOf(encoded);
-    const state = decodeAnew(bytes);
+    const state = decodeAgain(bytes);
     if (recent.push({ bytes, state }) > RECENT.statesMax) recent.shift();
     return state;
   };

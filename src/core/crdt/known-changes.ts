@@ -1,6 +1,6 @@
 /**
  * The changes of an agreed cell that had an `Idempotency-Key`, the oldest first. A later change with the same key gets the
- * same answer.
+ * same response.
  *
  * They travel with each state, and a busy cell has hundreds. So they stay as they are stored, and are only searched:
  *

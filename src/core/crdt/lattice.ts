@@ -13,7 +13,7 @@
 import type { Limits } from "../config/limits.js";
 import type { Context } from "./causal-context.js";
 import type { Op, OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
-import type { EditAnswer, Value } from "./redis-value.js";
+import type { EditResponse, Value } from "./redis-value.js";
 import type { Renaming, Stamp } from "./stamp.js";
 
 /** One value, as clients receive it. */
@@ -103,9 +103,9 @@ export interface Lattice<State> {
    */
   removeObserved?(state: State, change: UnstampedChange): State | undefined;
   /**
-   * Whether two owners may apply the same change with an id, one of them late. They may not if the change removes
-   * everything that the owner has, instead of what its client has seen: the late owner would remove writes that were
-   * acknowledged in between.
+   * Whether two replicas may apply the same change with an id, one of them late. They may not if the change removes
+   * everything that the replica has, instead of what its client has seen: the late replica would remove writes that
+   * were acknowledged in between.
    */
   isRepeatable(op: Op, context: Context): boolean;
   /** Why this change to `state` is refused; undefined when it is allowed. Merges are never refused. */
@@ -131,8 +131,8 @@ export interface Lattice<State> {
   /** Decodes a state. Throws MalformedBytes for bytes that `encode` cannot have written. */
   decode(bytes: Uint8Array): State;
   /**
-   * Returns `state` as it is once it is known that one change got several stamps, because several owners applied it. A
-   * register lacks this method, since it does not keep changes apart: there a change that is applied twice counts
+   * Returns `state` as it is once it is known that one change got several stamps, because several replicas applied it.
+   * A register lacks this method, since it does not keep changes apart: there a change that is applied twice counts
    * twice.
    */
   rename?(state: State, renaming: Renaming): State;
@@ -165,20 +165,20 @@ export interface Lattice<State> {
   isBlind?(op: Op): boolean;
   /** Whether `incoming` comes from a blind operation (`isBlind`), and needs a higher stamp to replace `present`. */
   supersedes?(present: State, incoming: State): boolean;
-  /** The answers to a change of `state`, for lattices in which the state after the change does not tell them. */
-  answersTo?(state: State, change: StampedChange): ChangeAnswers;
+  /** The responses to a change of `state`, for lattices in which the state after the change does not tell them. */
+  responsesTo?(state: State, change: StampedChange): ChangeResponses;
 }
 
 /** The changes that a state has yet to forget. */
 export interface Forgotten {
   readonly upToUs: number;
-  /** The stamps of each change that several owners have applied, ascending. The state has it under the first one. */
+  /** The stamps of each change that several replicas have applied, ascending. The state has it under the first one. */
   readonly repeats: readonly (readonly [Stamp, ...Stamp[]])[];
 }
 
-export interface ChangeAnswers {
-  /** One answer for each edit of the change. */
-  readonly answers: readonly EditAnswer[];
+export interface ChangeResponses {
+  /** One response for each edit of the change. */
+  readonly answers: readonly EditResponse[];
   /** Whether the change has dropped concurrent writes of another type. */
   readonly hasLost: boolean;
 }

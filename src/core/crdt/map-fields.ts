@@ -4,7 +4,7 @@
  *
  * Registers, sets and maps are dot stores (dot-store.ts) beside the one context
  * of the map, so a removed field leaves nothing behind. Only a counter does: its
- * shards stay, reset, because an owner that does not know of the removal yet may
+ * shards stay, reset, because a replica that does not know of the removal yet may
  * count on top of them (see counter.ts).
  *
  * When fields of two kinds are created concurrently under one name, both stay,
@@ -189,7 +189,7 @@ export const SET = "s";
 export const MAP = "m";
 /** The pending increments (counter.ts) of the counter with the same name. */
 export const PENDING = "d";
-/** The kinds that have dots. A field of these kinds can also be removed at an owner that does not have it yet. */
+/** The kinds that have dots. A field of these kinds can also be removed at a replica that does not have it yet. */
 export const KINDS_OF_DOTS = [PENDING, MAP, REGISTER, SET];
 
 /** The most maps within maps, which bounds the depth of parsers. */

@@ -120,7 +120,7 @@ function deltaOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields 
 
 /** The kinds with dots that a removal from these fields has to take away. */
 function kindsToRemove(fields: Fields, { held, seen }: Editing): readonly string[] {
-  // A client that has seen more than this owner may have seen a field of any kind.
+  // A client that has seen more than this replica may have seen a field of any kind.
   if (!includes(held, seen)) return KINDS_OF_DOTS;
   return KINDS_OF_DOTS.filter((kind) => fields.some(({ name }) => name.startsWith(kind)));
 }
@@ -251,7 +251,7 @@ const FIELDS: DotStoreKind<Fields> = {
 
 function mutate(state: FieldMap, change: StampedChange): FieldMap {
   const { op, stamp, context, id } = change;
-  // Without a context, a change removes everything that this owner has.
+  // Without a context, a change removes everything that this replica has.
   const seen = isEmptyContext(context) ? state.context : context;
   if (op.kind !== "edit-map") return changeCausal(FIELDS, state, stamp, seen, maps.emptied(state.store, seen));
   const edit = deltaOfFields(op, state.store, {
@@ -332,7 +332,7 @@ export const map: Lattice<FieldMap> = {
   accepts: (kind) => kind === "edit-map" || kind === "delete",
   readsFirst: (op) => op.kind === "delete" || (op.kind === "edit-map" && hasRemovals(op)),
   removeObserved,
-  // Without a context, a removal takes away everything that its owner has.
+  // Without a context, a removal takes away everything that its replica has.
   isRepeatable: (op) => op.kind === "edit-map" && !hasRemovals(op),
   refusal,
   mutate,

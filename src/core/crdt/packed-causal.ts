@@ -126,7 +126,7 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
         return mayBeWrong ? WHOLE : refusal;
       },
       mutate(packed, change) {
-        // Without a context, a change removes everything that this owner has.
+        // Without a context, a change removes everything that this replica has.
         const { part, rest } = split(
           packed,
           type.concernOf(change.op),

@@ -10,7 +10,7 @@
 
 import { equalBytes } from "../../util/bytes.js";
 import type { Context } from "./causal-context.js";
-import type { ChangeAnswers, GrowthLimits, Lattice, View } from "./lattice.js";
+import type { ChangeResponses, GrowthLimits, Lattice, View } from "./lattice.js";
 import type { OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import { mergePacked } from "./packed-merge.js";
 import { type Named, PackedState, type Packing, type WithContext } from "./packed-state.js";
@@ -21,7 +21,7 @@ export const PACKED_BYTES_MIN = 1024;
 
 export type MaybePacked<State extends WithContext, Entry extends Named> = State | PackedState<State, Entry>;
 
-/** A packed state's answer, or `WHOLE` if the whole state has to be decoded for it. */
+/** A packed state's response, or `WHOLE` if the whole state has to be decoded for it. */
 export type OrWhole<Result> = Result | typeof WHOLE;
 export const WHOLE: unique symbol = Symbol("whole");
 
@@ -38,7 +38,7 @@ export interface PackedOperations<State extends WithContext, Entry extends Named
   view(state: PackedState<State, Entry>, nowMs: number): OrWhole<View>;
   viewInParts(state: MaybePacked<State, Entry>, nowMs: number): OrWhole<View>;
   removeObserved?(state: PackedState<State, Entry>, change: UnstampedChange): MaybePacked<State, Entry> | undefined;
-  answersTo?(state: PackedState<State, Entry>, change: StampedChange): OrWhole<ChangeAnswers>;
+  responsesTo?(state: PackedState<State, Entry>, change: StampedChange): OrWhole<ChangeResponses>;
   /** A part of the state that has all its pending increments (counter.ts). */
   pendingPart?(state: PackedState<State, Entry>): State;
   /** Changes that part, and leaves the rest as it is. */
@@ -119,7 +119,7 @@ function pendingMethods<State extends WithContext, Entry extends Named>(
 
 /** Those other optional methods of `Lattice` that `inner` has. */
 function optionalMethods<State extends WithContext, Entry extends Named>(
-  { removeObserved, answersTo, supersedes, isBlind, rename, seenIn }: Lattice<State>,
+  { removeObserved, responsesTo, supersedes, isBlind, rename, seenIn }: Lattice<State>,
   operations: PackedOperations<State, Entry>,
   states: States<State, Entry>,
 ): Partial<Lattice<MaybePacked<State, Entry>>> {
@@ -136,10 +136,10 @@ function optionalMethods<State extends WithContext, Entry extends Named>(
         return states.changeWhole(state, (whole) => removeObserved(whole, change));
       },
     }),
-    ...(answersTo && {
-      answersTo(state, change) {
-        const answers = (state instanceof PackedState && operations.answersTo?.(state, change)) || WHOLE;
-        return answers === WHOLE ? answersTo(states.wholeOf(state), change) : answers;
+    ...(responsesTo && {
+      responsesTo(state, change) {
+        const responses = (state instanceof PackedState && operations.responsesTo?.(state, change)) || WHOLE;
+        return responses === WHOLE ? responsesTo(states.wholeOf(state), change) : responses;
       },
     }),
   };

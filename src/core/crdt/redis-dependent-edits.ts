@@ -1,12 +1,12 @@
 /**
  * Edits that depend on the value: what they change, or what they answer, depends on it.
  *
- * A merged key may change between a read and a write. So the owner that makes such an edit looks at the value itself,
- * and turns it into a plain edit in the same step. Owners know these edits with the ability `redis-databases`.
+ * A merged key may change between a read and a write. So the replica that makes such an edit looks at the value itself,
+ * and turns it into a plain edit in the same step. Replicas know these edits with the ability `redis-databases`.
  */
 import { rankingOf } from "./redis-entries.js";
 import { inRange, type Range } from "./redis-range.js";
-import { type Edit, type EditAnswer, scoreText, type Value } from "./redis-value.js";
+import { type Edit, type EditResponse, scoreText, type Value } from "./redis-value.js";
 
 export type DependentEdit =
   /** GETEX. Answers the string, and gives it this expiry or none, unless it keeps its own. */
@@ -25,8 +25,8 @@ export function dependsOnValue(edit: AnyEdit): edit is DependentEdit {
 export interface ResolvedEdit {
   /** The plain edit that has the same effect on the present value, or undefined if nothing is to change. */
   readonly plain: Edit | undefined;
-  /** The answer for the client, which holds unless the plain edit is refused. */
-  readonly answer: EditAnswer;
+  /** The response for the client, which holds unless the plain edit is refused. */
+  readonly answer: EditResponse;
 }
 
 export function resolveEdit(value: Value | undefined, edit: DependentEdit): ResolvedEdit {
@@ -57,25 +57,25 @@ function resolved(plain: Edit | undefined, text: string | undefined): ResolvedEd
 }
 
 /**
- * Replaces each answer that repeats the previous string by a mark. A pipeline may ask for one large string hundreds of
- * times, and the owner's message would not fit with all the copies.
+ * Replaces each response that repeats the previous string by a mark. A pipeline may ask for one large string hundreds
+ * of times, and the replica's message would not fit with all the copies.
  */
-export function withoutRepeats(edits: readonly AnyEdit[], answers: readonly EditAnswer[]): EditAnswer[] {
+export function withoutRepeats(edits: readonly AnyEdit[], responses: readonly EditResponse[]): EditResponse[] {
   let last: string | undefined;
-  return answers.map((answer, index) => {
-    if (edits[index]?.kind !== "get-expire" || answer.text === undefined) return answer;
-    if (answer.text === last) return { status: "repeated", text: undefined };
-    last = answer.text;
-    return answer;
+  return responses.map((response, index) => {
+    if (edits[index]?.kind !== "get-expire" || response.text === undefined) return response;
+    if (response.text === last) return { status: "repeated", text: undefined };
+    last = response.text;
+    return response;
   });
 }
 
 /** The reverse of `withoutRepeats`. */
-export function withRepeats(edits: readonly AnyEdit[], answers: readonly EditAnswer[]): EditAnswer[] {
+export function withRepeats(edits: readonly AnyEdit[], responses: readonly EditResponse[]): EditResponse[] {
   let last: string | undefined;
-  return answers.map((answer, index) => {
-    if (answer.status === "repeated") return { status: "done", text: last };
-    if (edits[index]?.kind === "get-expire") last = answer.text ?? last;
-    return answer;
+  return responses.map((response, index) => {
+    if (response.status === "repeated") return { status: "done", text: last };
+    if (edits[index]?.kind === "get-expire") last = response.text ?? last;
+    return response;
   });
 }

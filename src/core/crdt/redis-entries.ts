@@ -15,7 +15,9 @@ export interface StoredEntries {
   scoreAt(index: number): number;
 }
 
-/** After so many changes in a row it is quicker to rank the members anew, if that is ever needed, than to move each. */
+/**
+ * After so many changes in a row it is quicker to rank the members again, if that is ever needed, than to move each.
+ */
 const RANKED_CHANGES_MAX = 100;
 
 /** Stored entries with the changes that edits have made to them. They are in the order that a `Map` would have. */

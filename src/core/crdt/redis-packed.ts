@@ -239,7 +239,7 @@ interface PartlyChanged extends Changed {
   readonly untouched: Untouched | undefined;
 }
 
-/** The result of each change, which is computed once for its refusal, its state and its answers. */
+/** The result of each change, which is computed once for its refusal, its state and its responses. */
 const CHANGED = new WeakMap<StampedChange, PartlyChanged>();
 
 function changed(packed: Packed, change: StampedChange): OrWhole<PartlyChanged> {
@@ -284,7 +284,7 @@ const OPERATIONS: PackedOperations<RedisState, Entry> = {
     const made = changed(packed, change);
     return made === WHOLE ? WHOLE : (made.untouched?.joinedWith(made.after) ?? made.after);
   },
-  answersTo: changed,
+  responsesTo: changed,
   seenBy: ({ head }, change) => redis.seenBy(head, change),
   view(packed, nowMs) {
     const view = viewInParts(packed, nowMs);

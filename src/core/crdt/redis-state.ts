@@ -15,7 +15,7 @@ import { type Register, register } from "./register.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
-/** All that one owner has added to an item, with the stamp of its last addition. */
+/** All that one replica has added to an item, with the stamp of its last addition. */
 export interface Sum extends Stamp {
   readonly text: string;
 }
@@ -27,7 +27,7 @@ export interface Item {
   readonly life: Stamp;
   /** The text that was written. It is undefined if an increment has made the item, or if the expiry was taken away. */
   readonly text: string | undefined;
-  /** What each owner has added to the item, in ascending order of actors. */
+  /** What each replica has added to the item, in ascending order of actors. */
   readonly sums: readonly Sum[];
 }
 

@@ -47,7 +47,9 @@ export const EXPIRE_WHEN = ["always", "none", "some", "later", "earlier", "none-
 type Pairs<Second> = readonly (readonly [name: string, Second])[];
 
 export type Edit =
-  /** Makes the key a string. With `answersOld` it must not be of another type, and the answer is the former string. */
+  /**
+   * Makes the key a string. With `answersOld` it must not be of another type, and the response is the former string.
+   */
   | {
       readonly kind: "set";
       readonly text: string;
@@ -63,11 +65,11 @@ export type Edit =
   | { readonly kind: "add"; readonly type: Exclude<ValueType, "set">; readonly name: string; readonly by: string };
 
 /** The outcomes of an edit. `repeated` occurs only in messages: see `withoutRepeats` in redis-dependent-edits.ts. */
-export const ANSWER_STATUSES = ["done", "wrong-type", "not-a-number", "overflow", "repeated"] as const;
+export const RESPONSE_STATUSES = ["done", "wrong-type", "not-a-number", "overflow", "repeated"] as const;
 
 /** The outcome of an edit. Unless it is `done`, nothing has changed. */
-export interface EditAnswer {
-  readonly status: (typeof ANSWER_STATUSES)[number];
+export interface EditResponse {
+  readonly status: (typeof RESPONSE_STATUSES)[number];
   /** The sum of an `add`, the former string of a `set`, or else how many keys or entries were added or changed. */
   readonly text: string | undefined;
 }
@@ -77,14 +79,14 @@ export interface Editable {
   value: Value | undefined;
 }
 
-const done = (text: string | number | undefined): EditAnswer => ({ status: "done", text: text?.toString() });
-const refused = (status: EditAnswer["status"]): EditAnswer => ({ status, text: undefined });
+const done = (text: string | number | undefined): EditResponse => ({ status: "done", text: text?.toString() });
+const refused = (status: EditResponse["status"]): EditResponse => ({ status, text: undefined });
 
 /** Changes `key` in place. Its value must not have expired at `nowMs`. */
-export function applyEdit(key: Editable, edit: Edit, nowMs: number): EditAnswer {
-  const answer = "type" in edit ? editEntries(key, edit) : editWhole(key, edit);
+export function applyEdit(key: Editable, edit: Edit, nowMs: number): EditResponse {
+  const response = "type" in edit ? editEntries(key, edit) : editWhole(key, edit);
   key.value = key.value?.entries.size === 0 ? undefined : unlessExpired(key.value, nowMs);
-  return answer;
+  return response;
 }
 
 export function unlessExpired(value: Value | undefined, nowMs: number): Value | undefined {
@@ -95,7 +97,7 @@ export function stringValue(text: string, expiresAtMs: number | undefined): Valu
   return { type: "string", entries: new Map<string, string>().set("", text), expiresAtMs };
 }
 
-function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): EditAnswer {
+function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): EditResponse {
   const { value } = key;
   switch (edit.kind) {
     case "set":
@@ -122,7 +124,7 @@ function mayExpire(presentMs: number | undefined, edit: Extract<Edit, { kind: "e
   return when === "later" ? atMs > presentMs : atMs < presentMs;
 }
 
-function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): EditAnswer {
+function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): EditResponse {
   if (key.value !== undefined && key.value.type !== edit.type) return refused("wrong-type");
   key.value ??= { type: edit.type, entries: new Map(), expiresAtMs: undefined };
   const { entries } = key.value;
@@ -137,7 +139,7 @@ function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): Edit
   return done(Math.abs(entries.size - sizeBefore));
 }
 
-function add(entries: Value["entries"], { type, name, by }: Extract<Edit, { kind: "add" }>): EditAnswer {
+function add(entries: Value["entries"], { type, name, by }: Extract<Edit, { kind: "add" }>): EditResponse {
   const present = entries.get(name) ?? "0";
   const isNumber = type === "zset" ? isScore : isInt64;
   if (!isNumber(present) || !isNumber(by) || (type === "string" && name !== "")) return refused("not-a-number");

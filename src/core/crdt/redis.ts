@@ -3,20 +3,20 @@
  *
  * A state has two parts. The *base* is a register with the last SET or DEL. *Items* are what edits have written: fields,
  * members, the expiry, and increments. They merge as an observed-remove set (set.ts), so an edit removes only what its
- * owner has seen. Each owner keeps its own sum in an item, so increments all count, and go when their item goes.
+ * replica has seen. Each replica keeps its own sum in an item, so increments all count, and go when their item goes.
  *
  * Each item belongs to a *life* of the key. An edit that finds a value joins its life, and one that finds none begins a
  * life with its own stamp. The base ends all lives that began before it. So a SET or DEL wins over concurrent edits of the
  * value that it replaces, as if they had come first.
  *
  * Lives that began without knowing of each other are shown together: two first increments both count. One life for all
- * new keys would do that too, but it would lose to an old tombstone that only some owners have collected.
+ * new keys would do that too, but it would lose to an old tombstone that only some replicas have collected.
  */
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import {
-  type ChangeAnswers,
+  type ChangeResponses,
   type Content,
   ceilingRemedy,
   type GrowthLimits,
@@ -44,8 +44,8 @@ import {
   applyEdit,
   contentOf,
   type Edit,
-  type EditAnswer,
   type Editable,
+  type EditResponse,
   isInteger,
   scoreText,
   stringValue,
@@ -87,8 +87,8 @@ export function merge(a: RedisState, b: RedisState): RedisState {
 
 /**
  * Whether a state has seen an item: if so, and it lacks the item, it has removed it. The context alone does not tell,
- * because an owner that has collected an expired key covers its own old edits with its next one. That would take the
- * expiry from the state of another owner.
+ * because a replica that has collected an expired key covers its own old edits with its next one. That would take the
+ * expiry from the state of another replica.
  */
 export function hasSeen({ context, sinceUs }: RedisState, { dot }: Pick<Item, "dot">): boolean {
   return dot.timeUs >= sinceUs && covers(context, dot);
@@ -195,7 +195,7 @@ export interface Undecoded {
 }
 
 /**
- * Applies edits at one owner. `applyEdit` decides what each does to the value, and this class changes the items to
+ * Applies edits at one replica. `applyEdit` decides what each does to the value, and this class changes the items to
  * match.
  */
 class Editing implements Editable {
@@ -230,16 +230,16 @@ class Editing implements Editable {
     return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
   }
 
-  apply(edit: AnyEdit): EditAnswer {
+  apply(edit: AnyEdit): EditResponse {
     if (!dependsOnValue(edit)) return this.applyPlain(edit);
-    const { plain, answer } = resolveEdit(this.value, edit);
-    const made = plain === undefined ? answer : this.applyPlain(plain);
-    return made.status === "done" ? answer : made;
+    const { plain, answer: response } = resolveEdit(this.value, edit);
+    const made = plain === undefined ? response : this.applyPlain(plain);
+    return made.status === "done" ? response : made;
   }
 
-  private applyPlain(edit: Edit): EditAnswer {
-    const answer = applyEdit(this, edit, this.nowMs);
-    if (answer.status !== "done" || (edit.kind === "expire" && answer.text === "0")) return answer;
+  private applyPlain(edit: Edit): EditResponse {
+    const response = applyEdit(this, edit, this.nowMs);
+    if (response.status !== "done" || (edit.kind === "expire" && response.text === "0")) return response;
     const { value, stamp } = this;
     if (value === undefined || edit.kind === "set") {
       // A collection that loses its last entry keeps its life, so that concurrent additions stay.
@@ -248,14 +248,14 @@ class Editing implements Editable {
       this.undecoded?.dropAll();
       this.life = stamp;
     } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
-    else if (edit.kind === "add") return { status: "done", text: this.add(edit, answer.text as string) };
+    else if (edit.kind === "add") return { status: "done", text: this.add(edit, response.text as string) };
     else if (edit.kind !== "delete") {
       for (const [name] of edit.entries) {
         if (!value.entries.has(name)) this.remove(LETTERS[edit.type] + name);
         else if (edit.kind === "put") this.write(LETTERS[edit.type] + name, value.entries.get(name));
       }
     }
-    return answer;
+    return response;
   }
 
   private write(name: string, text: string | undefined): void {
@@ -272,7 +272,7 @@ class Editing implements Editable {
     this.undecoded?.drop(name);
   }
 
-  /** Adds to this owner's sum in an entry, and returns the total as reads will show it. */
+  /** Adds to this replica's sum in an entry, and returns the total as reads will show it. */
   private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): string {
     const { timeUs, actor } = this.stamp;
     const name = LETTERS[type] + ownName;
@@ -306,7 +306,7 @@ class Editing implements Editable {
 
 /**
  * Whether an operation needs no present state, which is so for a put of a string. A put of `VALUE_JSON`, as an import
- * sends it, becomes items, so an owner has to apply it.
+ * sends it, becomes items, so a replica has to apply it.
  */
 function isBlind(op: Op): boolean {
   return op.kind === "put" && op.contentType !== VALUE_JSON;
@@ -333,14 +333,14 @@ export function editsOf(state: RedisState, { op, context, stamp }: StampedChange
   return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
 }
 
-export interface Changed extends ChangeAnswers {
+export interface Changed extends ChangeResponses {
   readonly before: RedisState;
   readonly after: RedisState;
 }
 
 /**
- * The result of each change. An owner asks separately for the refusal, the state and the answers of a change, and this
- * cache lets it be computed once for all three.
+ * The result of each change. A replica asks separately for the refusal, the state and the responses of a change, and
+ * this cache lets it be computed once for all three.
  */
 const CHANGED = new WeakMap<StampedChange, Changed>();
 
@@ -359,11 +359,11 @@ export function applyEdits(
   undecoded: Undecoded | undefined,
 ): Changed {
   const editing = new Editing(before, stamp, nowMs, undecoded);
-  const answers = withoutRepeats(
+  const responses = withoutRepeats(
     edits,
     edits.map((edit) => editing.apply(edit)),
   );
-  return { before, after: editing.state, answers, hasLost: editing.hasLost };
+  return { before, after: editing.state, answers: responses, hasLost: editing.hasLost };
 }
 
 function mutate(state: RedisState, change: StampedChange): RedisState {
@@ -437,7 +437,7 @@ export const redis: Lattice<RedisState> = {
   bottom: BOTTOM,
   merge,
   accepts: (kind) => kind === "edit-redis" || kind === "put" || kind === "delete",
-  // An owner that has missed a SET would edit a life that is over.
+  // A replica that has missed a SET would edit a life that is over.
   readsFirst: () => true,
   isRepeatable: () => false,
   refusal,
@@ -451,5 +451,5 @@ export const redis: Lattice<RedisState> = {
   decode,
   isBlind,
   supersedes,
-  answersTo: changed,
+  responsesTo: changed,
 };

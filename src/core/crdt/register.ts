@@ -3,7 +3,7 @@
  *
  * It is the only lattice in which a write needs no read. The price: of two
  * concurrent writes one is lost, and under clock skew it may be the later one.
- * So an owner that has a higher stamp reports the write as superseded (see
+ * So a replica that has a higher stamp reports the write as superseded (see
  * core/coordinator/write.ts), and lost updates are counted.
  *
  * A delete writes a value too, the tombstone. Expiry is a function of state and

@@ -7,7 +7,7 @@
  *
  *     (empty)                                         nothing was seen
  *     4 | 0 | context, as `encodeContext` writes it
- *     5                                               `ALL_OWNERS`
+ *     5                                               `ALL_REPLICAS`
  */
 
 import {
@@ -22,10 +22,10 @@ import {
 } from "./causal-context.js";
 import { compareStamps } from "./stamp.js";
 
-/** Stands for a context that was too large to keep. Only the merged state of all owners is known to include it. */
-export const ALL_OWNERS = "all owners";
+/** Stands for a context that was too large to keep. Only the merged state of all replicas is known to include it. */
+export const ALL_REPLICAS = "all owners";
 
-export type Seen = Context | typeof ALL_OWNERS;
+export type Seen = Context | typeof ALL_REPLICAS;
 
 const WITH_CONTEXT = 4;
 const WITHOUT_CONTEXT = 5;
@@ -33,10 +33,10 @@ const STAMPS_MAX = 32;
 /** The length of the text for a context with the most stamps. */
 const CHARACTERS_MAX = Math.ceil(((5 + 16 * STAMPS_MAX) * 4) / 3);
 
-export const ALL_OWNERS_TEXT: string = seenText(ALL_OWNERS);
+export const ALL_REPLICAS_TEXT: string = seenText(ALL_REPLICAS);
 
 export function seenText(seen: Seen): string {
-  if (seen === ALL_OWNERS || seen.vector.length + seen.dots.length > STAMPS_MAX) return textOf([WITHOUT_CONTEXT]);
+  if (seen === ALL_REPLICAS || seen.vector.length + seen.dots.length > STAMPS_MAX) return textOf([WITHOUT_CONTEXT]);
   return isEmptyContext(seen) ? "" : textOf([WITH_CONTEXT, 0, ...encodeContext(seen)]);
 }
 
@@ -60,7 +60,7 @@ export function seenTextOfRegister(contextText: string): string {
 /** Returns undefined for a text that is not of `seenText`. */
 export function parseSeen(text: string): Seen | undefined {
   if (text === "") return EMPTY_CONTEXT;
-  if (text === ALL_OWNERS_TEXT) return ALL_OWNERS;
+  if (text === ALL_REPLICAS_TEXT) return ALL_REPLICAS;
   if (text.length > CHARACTERS_MAX) return undefined;
   const bytes = Buffer.from(text, "base64url");
   // The decoder skips characters that it does not know.
@@ -69,7 +69,7 @@ export function parseSeen(text: string): Seen | undefined {
 }
 
 export function joinSeen(a: Seen, b: Seen): Seen {
-  return a === ALL_OWNERS || b === ALL_OWNERS ? ALL_OWNERS : joinContexts(a, b);
+  return a === ALL_REPLICAS || b === ALL_REPLICAS ? ALL_REPLICAS : joinContexts(a, b);
 }
 
 /**
@@ -77,7 +77,7 @@ export function joinSeen(a: Seen, b: Seen): Seen {
  * last write, so there the stamps are compared.
  */
 export function hasAllSeen(context: Context, seen: Seen, isRegister: boolean): boolean {
-  if (seen === ALL_OWNERS) return false;
+  if (seen === ALL_REPLICAS) return false;
   if (!isRegister) return includes(context, seen);
   const [present, wanted] = [lastStampOf(context), lastStampOf(seen)];
   return wanted === undefined || (present !== undefined && compareStamps(present, wanted) >= 0);

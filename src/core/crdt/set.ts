@@ -1,9 +1,9 @@
 /**
- * The set: texts that any owner can add and remove. Of a concurrent add and remove the add wins (an observed-remove set
- * without tombstones: Bieniusa and others, "An optimized conflict-free replicated set", 2012).
+ * The set: texts that any replica can add and remove. Of a concurrent add and remove the add wins (an observed-remove
+ * set without tombstones: Bieniusa and others, "An optimized conflict-free replicated set", 2012).
  *
  * Each element has the dots of the adds that brought it. A new add replaces the
- * dots that its owner has of the element. A remove takes away those that its
+ * dots that its replica has of the element. A remove takes away those that its
  * client has seen, so an add that the client has not seen stays. The join is
  * that of dot stores (dot-store.ts).
  *
@@ -76,7 +76,7 @@ export function renameElements(elements: Elements, seen: Context, renaming: Rena
 /** The data that an edit needs besides the elements. */
 export interface EditingElements extends Pick<StampedChange, "floorUs" | "context"> {
   readonly dot: Stamp;
-  /** The context of the owner that applies the edit: an add replaces what it covers. */
+  /** The context of the replica that applies the edit: an add replaces what it covers. */
   readonly held: Context;
   /** The context of the client: a remove takes away what it covers. */
   readonly seen: Context;
@@ -193,7 +193,7 @@ const ELEMENTS: DotStoreKind<Elements> = {
 
 function mutate(state: TextSet, change: StampedChange): TextSet {
   const { op, stamp, context } = change;
-  // Without a context, a change removes everything that this owner has.
+  // Without a context, a change removes everything that this replica has.
   const seen = isEmptyContext(context) ? state.context : context;
   if (op.kind !== "edit-set") return changeCausal(ELEMENTS, state, stamp, seen, BOTTOM.store);
   // The removals are in the entries of `edit`: the client's context must not remove other elements.

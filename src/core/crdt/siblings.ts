@@ -65,7 +65,7 @@ const VALUES: DotStoreKind<readonly Sibling[]> = {
 };
 
 /**
- * The context of the values that a change supersedes. A delete without a context supersedes everything that its owner
+ * The context of the values that a change supersedes. A delete without a context supersedes everything that its replica
  * has.
  */
 function supersededBy({ context: present, store }: Siblings, { op, context, expiredMs = 0 }: StampedChange): Context {

@@ -26,7 +26,7 @@ const AFTER_ALL_EXPIRIES = Number.MAX_SAFE_INTEGER;
  * The encoded state without its values, or undefined if it cannot be stripped or would get no smaller. Idempotency keys
  * stay. Throws MalformedBytes if `encoded` is no state of this lattice.
  *
- * This function asks no clock, and the result has no value at any time. So it may be stored only when all owners have
+ * This function asks no clock, and the result has no value at any time. So it may be stored only when all replicas have
  * found the state expired.
  */
 export function strippedState(lattice: AnyLattice, encoded: Uint8Array): Uint8Array | undefined {

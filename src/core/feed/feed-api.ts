@@ -17,9 +17,9 @@ export interface ChangesRequest {
   readonly key?: Uint8Array | undefined;
   /** The most changes on the page. It is at least 1. */
   readonly limit: number;
-  /** How long to wait for a first change, in milliseconds. The outcome comes within this time plus `deadlineMs`. */
+  /** How long to wait for a first change, in milliseconds. The outcome comes within this time plus `timeoutMs`. */
   readonly waitMs: number;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly hedge: Hedge;
   readonly allowance?: Allowance | undefined;
 }

@@ -9,7 +9,7 @@
 import { bytesToMapKey, compareBytes, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
 import { batch } from "../coordinator/batch.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failure,
   isAgreed,
   locate,
@@ -23,7 +23,7 @@ import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import type { JournalItem } from "../rpc/feed-messages.js";
-import type { RowAnswer } from "../rpc/messages.js";
+import type { RowResponse } from "../rpc/messages.js";
 import type { ChangesRequest } from "./feed-api.js";
 import type { Round } from "./feed-cursor.js";
 import { cutOf } from "./feed-shares.js";
@@ -34,7 +34,7 @@ export interface Changed {
   readonly sort: Uint8Array;
   readonly cleared: SortRange | undefined;
   /** The row as the nodes with those entries have it. */
-  readonly answers: Map<NodeId, RowAnswer>;
+  readonly answers: Map<NodeId, RowResponse>;
   /** What the read has found, or undefined if it has not succeeded. */
   view: View | undefined;
 }
@@ -53,23 +53,23 @@ interface ClearItem {
   readonly cleared: SortRange;
 }
 
-type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "deadlineMs" | "hedge" | "allowance">;
+type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "timeoutMs" | "hedge" | "allowance">;
 
 /** Reads the next changes of a round. It must be called in the turn in which the round has ended. */
 export function deliver(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   request: PageRequest,
   round: Round,
   done: (delivery: Delivery) => void,
 ): void {
   const byItem = changedIn(round);
-  const chosen = choose(round, byItem, request.limit, parts.limits.batchAnswerBytesMax);
-  for (const changed of chosen) changed.view = viewOfEqualAnswers(parts, request.bucket, changed);
+  const chosen = choose(round, byItem, request.limit, deps.limits.batchAnswerBytesMax);
+  for (const changed of chosen) changed.view = viewOfEqualResponses(deps, request.bucket, changed);
   const unread = chosen.filter(({ view }) => view === undefined);
-  parts.meter.count("murmur_feed_keys_read_total", { from: "journals" }, chosen.length - unread.length);
-  parts.meter.count("murmur_feed_keys_read_total", { from: "replicas" }, unread.length);
-  const reads = unread.map((changed) => readOf(parts, request, changed, round.begunUs));
-  readAll(parts, reads, (outcomes) => {
+  deps.meter.count("murmur_feed_keys_read_total", { from: "journals" }, chosen.length - unread.length);
+  deps.meter.count("murmur_feed_keys_read_total", { from: "replicas" }, unread.length);
+  const reads = unread.map((changed) => readOf(deps, request, changed, round.begunUs));
+  readAll(deps, reads, (outcomes) => {
     let failure: Failure | undefined;
     for (const [index, outcome] of outcomes.entries()) {
       if (outcome.ok) (unread[index] as Changed).view = outcome.view;
@@ -98,9 +98,9 @@ function byPosition(a: JournalItem, b: JournalItem): number {
 }
 
 /** A single key, which is the usual page of a reader that keeps up, needs no batch. */
-function readAll(parts: CoordinatorParts, reads: ReadRequest[], done: (all: readonly ReadOutcome[]) => void): void {
-  if (reads.length === 1) read(parts, reads[0] as ReadRequest, (outcome) => done([outcome]));
-  else batch(parts, { reads, writes: [] }, (outcome) => done(outcome.reads));
+function readAll(deps: CoordinatorDeps, reads: ReadRequest[], done: (all: readonly ReadOutcome[]) => void): void {
+  if (reads.length === 1) read(deps, reads[0] as ReadRequest, (outcome) => done([outcome]));
+  else batch(deps, { reads, writes: [] }, (outcome) => done(outcome.reads));
 }
 
 /** What each item is about. Items that are about the same have the same object. */
@@ -156,24 +156,25 @@ function choose(round: Round, byItem: Map<JournalItem, Changed>, countMax: numbe
 }
 
 /**
- * The result of a read at QUORUM, if the answers that came with the entries are one already. An answer counts only if its
- * node was ready when it read the row. In an agreed bucket none does, because a decided state may be in no row yet.
+ * The result of a read at QUORUM, if the responses that came with the entries are one already. A response counts only
+ * if its node was ready when it read the row. In an agreed bucket none does, because a decided state may be in no row
+ * yet.
  */
-function viewOfEqualAnswers(
-  parts: CoordinatorParts,
+function viewOfEqualResponses(
+  deps: CoordinatorDeps,
   bucket: string,
-  { key, sort, answers }: Changed,
+  { key, sort, answers: responses }: Changed,
 ): View | undefined {
-  const [first] = answers.values();
+  const [first] = responses.values();
   const state = first?.state;
-  if (state === undefined || isAgreed(parts, bucket)) return undefined;
-  for (const answer of answers.values()) if (!equalBytes(answer.state ?? NO_BYTES, state)) return undefined;
-  const { owners, otherLayoutOwners } = locate(parts, { bucket, key, sort });
-  const holders = owners.filter(({ node }) => answers.get(node)?.isReady === true);
-  if (otherLayoutOwners !== undefined || holders.length < quorumOf(owners.length)) return undefined;
-  const lattice = parts.latticeOf(bucket);
+  if (state === undefined || isAgreed(deps, bucket)) return undefined;
+  for (const response of responses.values()) if (!equalBytes(response.state ?? NO_BYTES, state)) return undefined;
+  const { replicas, otherLayoutReplicas } = locate(deps, { bucket, key, sort });
+  const holders = replicas.filter(({ node }) => responses.get(node)?.isReady === true);
+  if (otherLayoutReplicas !== undefined || holders.length < quorumOf(replicas.length)) return undefined;
+  const lattice = deps.latticeOf(bucket);
   const decoded = decodedUnlessMalformed(lattice, state);
-  return decoded && lattice.view(decoded.state, parts.hybridClock.nowMs());
+  return decoded && lattice.view(decoded.state, deps.hybridClock.nowMs());
 }
 
 /** A round may end in a timer, where nobody would catch the error of a state that a faulty peer has sent. */
@@ -186,13 +187,13 @@ function decodedUnlessMalformed(lattice: AnyLattice, bytes: Uint8Array): { reado
   }
 }
 
-function readOf(parts: CoordinatorParts, request: PageRequest, changed: Changed, readAtUs: number): ReadRequest {
-  const { bucket, deadlineMs, hedge, allowance } = request;
-  const { key, sort, answers } = changed;
-  const states = [...(isAgreed(parts, bucket) ? [] : answers.values())].flatMap(({ state, isReady }) => {
-    const decoded = state && decodedUnlessMalformed(parts.latticeOf(bucket), state);
+function readOf(deps: CoordinatorDeps, request: PageRequest, changed: Changed, readAtUs: number): ReadRequest {
+  const { bucket, timeoutMs, hedge, allowance } = request;
+  const { key, sort, answers: responses } = changed;
+  const states = [...(isAgreed(deps, bucket) ? [] : responses.values())].flatMap(({ state, isReady }) => {
+    const decoded = state && decodedUnlessMalformed(deps.latticeOf(bucket), state);
     return decoded === undefined ? [] : { state: decoded.state, isReady };
   });
   const known = { states, readAtUs };
-  return { bucket, key, sort, level: "QUORUM", deadlineMs, hedge, readRepair: true, known, allowance };
+  return { bucket, key, sort, level: "QUORUM", timeoutMs, hedge, readRepair: true, known, allowance };
 }

@@ -7,7 +7,7 @@
 
 import { compareBytes, equalBytes } from "../../util/bytes.js";
 import type { RequestTime } from "../../util/request-time.js";
-import type { CoordinatorParts, Failed } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps, Failed } from "../coordinator/coordinator.js";
 import { range } from "../coordinator/range.js";
 import { BEHIND_ALL_SORTS, type SortRange } from "../crdt/clear-mark.js";
 import type { View } from "../crdt/lattice.js";
@@ -39,14 +39,14 @@ const RANGES_AT_ONCE_MAX = 32;
 
 /** Reads the first cells of a cleared range, at most `limit`. */
 export function readSurvivors(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   { bucket, limit, hedge, time, allowance }: FillRequest,
   { key, range: { from, to } }: Survivors,
   done: (outcome: SurvivorsOutcome) => void,
 ): void {
   const bounds = { key, from: from.length > 0 ? from : undefined, to: endOf(to) };
-  const how = { level: "QUORUM", deadlineMs: time.remainingMs, hedge, allowance, readRepair: true } as const;
-  range(parts, { bucket, ...bounds, cellsMax: limit, ...how }, (outcome) => {
+  const how = { level: "QUORUM", timeoutMs: time.remainingMs, hedge, allowance, readRepair: true } as const;
+  range(deps, { bucket, ...bounds, cellsMax: limit, ...how }, (outcome) => {
     if (!outcome.ok) return done(outcome);
     const cells = outcome.cells.map(({ sort, view }): StateChange => ({ kind: "state", key, sort, view }));
     done({ ok: true, cells, rest: outcome.next && { key, range: { from: outcome.next, to } } });
@@ -64,7 +64,7 @@ export class PageFiller {
   private rangesAtOnce = 1;
 
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly request: FillRequest,
     private readonly changed: readonly Changed[],
     private readonly done: (filled: Filled) => void,
@@ -83,7 +83,7 @@ export class PageFiller {
 
   /** For how many further changes the page has room. */
   private get room(): number {
-    if (this.valueBytes >= this.parts.limits.batchAnswerBytesMax) return 0;
+    if (this.valueBytes >= this.deps.limits.batchAnswerBytesMax) return 0;
     return this.request.limit - this.states.length - this.clears.length;
   }
 
@@ -108,7 +108,7 @@ export class PageFiller {
     const { rest } = outcome;
     if (rest === undefined) return this.fill();
     if (this.room === 0 || this.request.time.isMostlyOver) return this.end(rest);
-    readSurvivors(this.parts, { ...this.request, limit: this.room }, rest, (more) => this.addSurvivors(rest, more));
+    readSurvivors(this.deps, { ...this.request, limit: this.room }, rest, (more) => this.addSurvivors(rest, more));
   }
 
   /** Reads ever more ranges at a time, since the first one may fill the page, or all may be empty. They share the room. */
@@ -125,7 +125,7 @@ export class PageFiller {
     this.readAhead.clear();
     const request = { ...this.request, limit: Math.ceil(this.room / ranges.size) };
     for (const [changed, survivors] of ranges) {
-      readSurvivors(this.parts, request, survivors, (outcome) => {
+      readSurvivors(this.deps, request, survivors, (outcome) => {
         if (this.readAhead.set(changed, outcome).size === ranges.size) this.fill();
       });
     }

@@ -9,9 +9,9 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
-import { type AllReplies, type AskAllParts, askAll, IS_DOWN } from "../coordinator/ask-all.js";
+import { type AllReplies, type AskAllDeps, askAll, IS_DOWN } from "../coordinator/ask-all.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failure,
   type FailureKind,
   failureBeforeSending,
@@ -39,12 +39,12 @@ import { type Delivery, deliver } from "./feed-page.js";
 import { busyNodesOf, shareOf } from "./feed-shares.js";
 import { type FillRequest, PageFiller, readSurvivors } from "./feed-survivors.js";
 
-interface FeedParts {
+interface FeedDeps {
   /** The coordinators for the reads of keys, and for those of ranges. */
-  readonly many: CoordinatorParts;
-  readonly lists: CoordinatorParts;
-  readonly everyNode: AskAllParts;
-  readonly ring: Pick<Ring, "features" | "members" | "placementOf" | "ownersOf">;
+  readonly many: CoordinatorDeps;
+  readonly lists: CoordinatorDeps;
+  readonly everyNode: AskAllDeps;
+  readonly ring: Pick<Ring, "features" | "members" | "placementOf" | "replicasOf">;
 }
 
 /** The share of the deadline for which a round waits for late nodes. The rest is for the reads. */
@@ -69,11 +69,11 @@ export class Feeds {
    */
   private readonly stalled = new Set<NodeId>();
 
-  constructor(private readonly parts: FeedParts) {}
+  constructor(private readonly deps: FeedDeps) {}
 
   /** Reads one page; `done` is called exactly once. Returns a function after which the request waits no longer. */
   read(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
-    const { limits, meter } = this.parts.many;
+    const { limits, meter } = this.deps.many;
     const answer = (outcome: ChangesOutcome) => {
       const result = "refusal" in outcome ? outcome.refusal.kind : outcome.ok ? "ok" : "failed";
       meter.count("murmur_feed_pages_total", { result });
@@ -92,7 +92,7 @@ export class Feeds {
     }
     const free = this.readers.indexOf(undefined);
     const number = free < 0 ? this.readers.length : free;
-    const reader = new Reader(this.parts, this.stalled, request, number, (outcome) => {
+    const reader = new Reader(this.deps, this.stalled, request, number, (outcome) => {
       this.readers[number] = undefined;
       count(-1);
       answer(outcome);
@@ -129,17 +129,17 @@ class Reader {
   private isDone = false;
 
   constructor(
-    private readonly parts: FeedParts,
+    private readonly deps: FeedDeps,
     private readonly stalled: Set<NodeId>,
     private readonly request: ChangesRequest,
     private readonly number: number,
     private readonly done: (outcome: ChangesOutcome) => void,
   ) {
-    const { key, prefix, waitMs, deadlineMs } = request;
+    const { key, prefix, waitMs, timeoutMs } = request;
     this.filter = { prefix: key ?? prefix ?? NO_BYTES, isWholeKey: key !== undefined };
     this.limit = request.limit;
-    this.waitUntilMs = parts.many.clock.nowMs() + waitMs;
-    this.time = new RequestTime(parts.many.clock, deadlineMs);
+    this.waitUntilMs = deps.many.clock.nowMs() + waitMs;
+    this.time = new RequestTime(deps.many.clock, timeoutMs);
   }
 
   begin(): void {
@@ -153,7 +153,7 @@ class Reader {
 
   waitNoLonger(): void {
     this.waitUntilMs = Number.NEGATIVE_INFINITY;
-    if (this.waiting !== undefined) this.answer();
+    if (this.waiting !== undefined) this.respond();
   }
 
   abort(kind: FailureKind, detail: string): void {
@@ -161,18 +161,18 @@ class Reader {
   }
 
   private beginRound(): void {
-    const { deadlineMs } = this.request;
+    const { timeoutMs } = this.request;
     this.waiting = undefined;
-    this.time = new RequestTime(this.parts.many.clock, deadlineMs);
-    this.after(deadlineMs, () => this.abort("timeout", `the changes were not read in ${Math.round(deadlineMs)} ms`));
+    this.time = new RequestTime(this.deps.many.clock, timeoutMs);
+    this.after(timeoutMs, () => this.abort("timeout", `the changes were not read in ${Math.round(timeoutMs)} ms`));
     this.ask();
   }
 
   private ask(): void {
     if (this.isDone) return;
-    const { many, everyNode, ring } = this.parts;
+    const { many, everyNode, ring } = this.deps;
     const { cursor, filter, request } = this;
-    const { bucket, deadlineMs } = request;
+    const { bucket, timeoutMs } = request;
     const feed = ring.features.get(bucket)?.feed?.number;
     if (isDropped(many.ring.topology, bucket)) {
       if (cursor !== undefined) return this.expire("the bucket has been dropped");
@@ -200,8 +200,8 @@ class Reader {
           const itemsMax = this.busyNodes.includes(node) ? this.limit : share;
           return { kind: "journal-read", feed, place: cursor && placeOf(cursor, node), markUs, filter, itemsMax };
         },
-        timeoutMs: deadlineMs,
-        patienceMs: deadlineMs * PATIENCE_SHARE,
+        timeoutMs,
+        patienceMs: timeoutMs * PATIENCE_SHARE,
         isEnough: () => false,
         // A first cursor should have a place in each journal.
         stalled: cursor && this.stalled,
@@ -212,7 +212,7 @@ class Reader {
   }
 
   private onReplies(feed: number, begunUs: number, all: AllReplies<"journal-read">): void {
-    const { many } = this.parts;
+    const { many } = this.deps;
     const { cursor } = this;
     const pages = new Map<NodeId, JournalPage>();
     const missing = new Map(all.missing);
@@ -227,7 +227,7 @@ class Reader {
       const areUnheard = pages.size < all.replies.size && !this.time.isMostlyOver;
       if (areUnheard) return void many.clock.after(UNHEARD_PAUSE_MS, () => this.ask());
       this.cursor = firstCursor(feed, round);
-      return isCutOff(round) ? this.fail(cutOffFailure(round, missing)) : this.answer();
+      return isCutOff(round) ? this.fail(cutOffFailure(round, missing)) : this.respond();
     }
     this.hasUnreadNode = [...missing.values()].some((reason) => reason !== IS_DOWN);
     if (isBelowHorizon(cursor, round, skewMsMax(many.limits) * 1000)) {
@@ -254,8 +254,8 @@ class Reader {
   /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not answered. */
   private readKeys(cursor: Cursor, round: Round, cutOff: Failure | undefined): void {
     const { bucket, hedge, allowance } = this.request;
-    const page = { bucket, limit: this.limit, deadlineMs: this.readingMs, hedge, allowance };
-    deliver(this.parts.many, page, round, (delivery) => {
+    const page = { bucket, limit: this.limit, timeoutMs: this.readingMs, hedge, allowance };
+    deliver(this.deps.many, page, round, (delivery) => {
       if (this.isDone) return;
       const failure = delivery.failure ?? cutOff;
       if (delivery.changed.length > 0 || failure === undefined) {
@@ -269,20 +269,20 @@ class Reader {
   }
 
   private onDelivered(cursor: Cursor, round: Round, { changed, positionsAfter }: Delivery): void {
-    new PageFiller(this.parts.lists, this.fillRequest(), changed, ({ changes, count, survivors }) => {
+    new PageFiller(this.deps.lists, this.fillRequest(), changed, ({ changes, count, survivors }) => {
       if (this.isDone) return;
       const positions = positionsAfter(count);
       this.changes = changes;
       this.cursor = settled({ ...advanced(cursor, round, positions), survivors });
       this.hasMore = [...round.pages].some(([node, { head }]) => (positions.get(node) as number) < head);
-      this.parts.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
+      this.deps.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
       this.goOn(this.cursor, [...round.pages.keys()]);
     }).fill();
   }
 
   /** Reads the next cells of the cleared range with which the page before has ended. */
   private continueSurvivors(cursor: Cursor, survivors: NonNullable<Cursor["survivors"]>): void {
-    readSurvivors(this.parts.lists, this.fillRequest(), survivors, (outcome) => {
+    readSurvivors(this.deps.lists, this.fillRequest(), survivors, (outcome) => {
       if (this.isDone) return;
       if (!outcome.ok) return this.fail(outcome.failure);
       this.changes = outcome.cells;
@@ -295,23 +295,23 @@ class Reader {
 
   private fillRequest(): FillRequest {
     const { bucket, limit, hedge, allowance } = this.request;
-    return { bucket, limit, hedge, allowance, time: new RequestTime(this.parts.many.clock, this.readingMs) };
+    return { bucket, limit, hedge, allowance, time: new RequestTime(this.deps.many.clock, this.readingMs) };
   }
 
   /** After a round: answers, begins the next one, or waits until one of these nodes has entries. */
   private goOn(cursor: Cursor, nodes: readonly NodeId[]): void {
-    const { many, everyNode } = this.parts;
+    const { many, everyNode } = this.deps;
     const leftMs = this.waitUntilMs - many.clock.nowMs();
-    if (this.changes.length > 0) return this.answer();
+    if (this.changes.length > 0) return this.respond();
     if (leftMs <= 0) {
-      if (this.hasMore || !this.hasUnreadNode) return this.answer();
-      return this.after(Math.min(UNREAD_PAUSE_MS, this.readingMs), () => this.answer());
+      if (this.hasMore || !this.hasUnreadNode) return this.respond();
+      return this.after(Math.min(UNREAD_PAUSE_MS, this.readingMs), () => this.respond());
     }
     const waiting = {};
     this.waiting = waiting;
     // Rounds go on without entries too: they move the mark, and find nodes that have come back.
     const holdMs = this.hasMore ? 0 : Math.min(leftMs, HOLD_MS_MAX);
-    this.after(holdMs, () => (holdMs < leftMs ? this.beginRound() : this.answer()));
+    this.after(holdMs, () => (holdMs < leftMs ? this.beginRound() : this.respond()));
     for (const node of this.hasMore ? [] : nodes) {
       const position = placeOf(cursor, node)?.position ?? 0;
       const { filter, number: reader } = this;
@@ -323,24 +323,24 @@ class Reader {
   }
 
   private get replicas(): number {
-    const { ring } = this.parts;
-    return ring.ownersOf(ring.placementOf(this.request.bucket), 0).length;
+    const { ring } = this.deps;
+    return ring.replicasOf(ring.placementOf(this.request.bucket), 0).length;
   }
 
   private get share(): number {
-    return shareOf(this.limit, this.replicas, this.parts.ring.members.length);
+    return shareOf(this.limit, this.replicas, this.deps.ring.members.length);
   }
 
   private get readingMs(): number {
-    return Math.max(1, this.time.remainingMs - this.request.deadlineMs * RESERVE_SHARE);
+    return Math.max(1, this.time.remainingMs - this.request.timeoutMs * RESERVE_SHARE);
   }
 
   private after(delayMs: number, fn: () => void): void {
     this.cancelTimer?.();
-    this.cancelTimer = this.parts.many.clock.after(delayMs, fn);
+    this.cancelTimer = this.deps.many.clock.after(delayMs, fn);
   }
 
-  private answer(): void {
+  private respond(): void {
     const { changes } = this;
     const cursor = this.cursor as Cursor;
     const next = textOfCursor(this.request.bucket, cursor);

@@ -22,7 +22,7 @@ import { ALL_JOURNALS, behindJournal, entryIn, feedOfKey, type Journal, type Jou
 import type { Journals } from "./journals.js";
 import { OutageHold } from "./outage-hold.js";
 
-interface JournalUpkeepParts {
+interface JournalUpkeepDeps {
   readonly world: Pick<World, "storage" | "clock" | "meter">;
   readonly jobs: JobRunner;
   readonly limits: Limits;
@@ -56,10 +56,10 @@ export class JournalUpkeep implements Job {
   /** Where the removal of abandoned records goes on, while there are any. */
   private abandonedFrom: Uint8Array | undefined;
 
-  constructor(private readonly parts: JournalUpkeepParts) {
-    this.job = parts.jobs.add(this);
-    this.trimHold = new OutageHold(parts.world, "feed-trim-hold", parts.limits.carrierAgeMaxMs);
-    this.collectionHold = new OutageHold(parts.world, "feed-collection-hold", parts.limits.carrierAgeMaxMs);
+  constructor(private readonly deps: JournalUpkeepDeps) {
+    this.job = deps.jobs.add(this);
+    this.trimHold = new OutageHold(deps.world, "feed-trim-hold", deps.limits.carrierAgeMaxMs);
+    this.collectionHold = new OutageHold(deps.world, "feed-collection-hold", deps.limits.carrierAgeMaxMs);
   }
 
   start(): void {
@@ -73,11 +73,11 @@ export class JournalUpkeep implements Job {
 
   /** Whether the feeds allow the collection of this row's tombstone now. */
   mayCollect(row: Uint8Array): boolean {
-    return !this.parts.journals.concerns(bucketOfRow(row)) || this.collectionHold.isOver;
+    return !this.deps.journals.concerns(bucketOfRow(row)) || this.collectionHold.isOver;
   }
 
   nextReads(): Read[] {
-    const { journals, limits } = this.parts;
+    const { journals, limits } = this.deps;
     const reads = journals.all.map((journal) =>
       journal.readAfter(this.readableAfter.get(journal) ?? 0, this.pieceRows(journal)),
     );
@@ -88,7 +88,7 @@ export class JournalUpkeep implements Job {
   }
 
   step(step: JobStep): void {
-    const { journals, horizon, limits } = this.parts;
+    const { journals, horizon, limits } = this.deps;
     this.watchMembers();
     horizon.save();
     const abandoned = this.abandoned();
@@ -105,7 +105,7 @@ export class JournalUpkeep implements Job {
   }
 
   private watchMembers(): void {
-    const { ring, isAlive, isReady, journals } = this.parts;
+    const { ring, isAlive, isReady, journals } = this.deps;
     const up = ring.members.filter(({ id }) => isAlive(id));
     const isConnected = 2 * up.length > ring.members.length;
     const isWhole = isAtRest(ring.topology) && up.length === ring.members.length && up.every(({ id }) => isReady(id));
@@ -118,7 +118,7 @@ export class JournalUpkeep implements Job {
 
   /** The first records that belong to no present feed. */
   private abandoned(): Row[] {
-    const { world, journals } = this.parts;
+    const { world, journals } = this.deps;
     try {
       for (let from: Uint8Array = ALL_JOURNALS.from; ; ) {
         const [first] = world.storage.scan(from, ALL_JOURNALS.to, 1);
@@ -140,7 +140,7 @@ export class JournalUpkeep implements Job {
 
   /** The first entries of a journal, as far as they are too old or too many. It also measures the journal. */
   private trimmed(journal: Journal): Row[] {
-    const { limits, entryAges, world } = this.parts;
+    const { limits, entryAges, world } = this.deps;
     const end = journal.durable;
     const keptSinceUs = Math.max(0, entryAges.nowUs() - this.keptMs() * 1000);
     const isKept = (entry: JournalEntry | undefined) =>
@@ -175,16 +175,16 @@ export class JournalUpkeep implements Job {
   }
 
   private keptMs(): number {
-    const { limits, world } = this.parts;
+    const { limits, world } = this.deps;
     const usualMs = this.trimHold.isOver ? limits.feedKeptMs : Number.POSITIVE_INFINITY;
     return world.storage.claimRoom(1) ? usualMs : Math.min(usualMs, KEPT_ON_FULL_DISK_MS);
   }
 
   private dropGauges(): void {
     for (const bucket of this.measured) {
-      if (this.parts.journals.concerns(bucket)) continue;
+      if (this.deps.journals.concerns(bucket)) continue;
       this.measured.delete(bucket);
-      this.parts.world.meter.gauge("murmur_feed_journal_bytes", 0, { bucket: publicNameOf(bucket) });
+      this.deps.world.meter.gauge("murmur_feed_journal_bytes", 0, { bucket: publicNameOf(bucket) });
     }
   }
 }

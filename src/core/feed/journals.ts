@@ -23,9 +23,9 @@ import { holdsRows, keyOfRow, sortOfRow } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import { Journal, type JournalEnd } from "./journal.js";
-import { isOnlyTransactionStep } from "./transaction-steps.js";
+import { isOnlyTransactionPhase } from "./transaction-phases.js";
 
-interface JournalsParts {
+interface JournalsDeps {
   readonly storage: Storage;
   readonly clock: Pick<Clock, "wallMs">;
   readonly log: Log;
@@ -57,10 +57,10 @@ export class Journals implements Deriver {
   private byBucket = new Map<string, Journal>();
   private byNumber = new Map<number | undefined, Journal>();
   private readonly pending: PendingChange[] = [];
-  /** The step of the topology for which the present journals were opened. */
-  private followedStep = 0;
+  /** The topology version for which the present journals were opened. */
+  private followedVersion = 0;
 
-  constructor(private readonly parts: JournalsParts) {}
+  constructor(private readonly deps: JournalsDeps) {}
 
   get all(): Journal[] {
     return [...this.byBucket.values()];
@@ -73,12 +73,12 @@ export class Journals implements Deriver {
   /** Keeps a journal for each feed of the present topology from now on, and for no other. */
   follow(): void {
     const byBucket = new Map<string, Journal>();
-    for (const [bucket, { feed }] of this.parts.ring.features) {
+    for (const [bucket, { feed }] of this.deps.ring.features) {
       if (feed !== undefined) byBucket.set(bucket, this.numbered(feed.number) ?? this.open(feed.number, bucket));
     }
     this.byBucket = byBucket;
     this.byNumber = new Map(this.all.map((journal) => [journal.feed, journal]));
-    this.followedStep = this.parts.ring.topology.step;
+    this.followedVersion = this.deps.ring.topology.step;
   }
 
   concerns(bucket: string): boolean {
@@ -89,7 +89,7 @@ export class Journals implements Deriver {
     const { row, bucket } = change;
     // A page of ids is no cell.
     const after = isPageRow(row) ? undefined : change.after;
-    const { replica, entryAges } = this.parts;
+    const { replica, entryAges } = this.deps;
     const journal = this.byBucket.get(bucket) as Journal;
     const key = keyOfRow(row);
     const sort = sortOfRow(row);
@@ -98,7 +98,7 @@ export class Journals implements Deriver {
       for (const cleared of newlyCleared(change.before(), after)) {
         end = journal.append({ key, sort, cleared, copiedUs: undefined }, entryAges.nowUs(), batch);
       }
-    } else if (after !== undefined && !isOnlyTransactionStep(this.parts.storage, change) && !this.isStripping(change)) {
+    } else if (after !== undefined && !isOnlyTransactionPhase(this.deps.storage, change) && !this.isStripping(change)) {
       const copiedUs = replica.isOwnAndReady(row) ? undefined : this.timeOfValue(bucket, after);
       end = journal.append({ key, sort, cleared: undefined, copiedUs }, entryAges.nowUs(), batch);
     }
@@ -111,17 +111,17 @@ export class Journals implements Deriver {
       const { journal, key, end } = this.pending.shift() as PendingChange;
       if (end === undefined || error !== undefined) continue;
       journal.durable = end;
-      this.parts.onEntry(journal.feed, key);
+      this.deps.onEntry(journal.feed, key);
     }
   }
 
   private isStripping(change: RecordChange): boolean {
-    const { latticeOf, entryAges } = this.parts;
+    const { latticeOf, entryAges } = this.deps;
     return isOnlyStripping(latticeOf(change.bucket), change, entryAges.nowUs() / 1000);
   }
 
   private open(feed: number, bucket: string): Journal {
-    const { storage, clock, log, horizon, requiredAbilities } = this.parts;
+    const { storage, clock, log, horizon, requiredAbilities } = this.deps;
     const journal = new Journal(storage, feed, bucket, Math.floor(clock.wallMs() * 1000));
     if (journal.isBegun) return journal;
     // All feeds share the horizon, so a needless raise could end the cursors of the others. The first feed raises it in
@@ -141,18 +141,18 @@ export class Journals implements Deriver {
 
   /** Whether a bucket can have no rows here, because this node has refused all requests of its steps until now. */
   private isNewGeneration(bucket: string): boolean {
-    const generation = this.parts.ring.topology.drops?.generations.get(publicNameOf(bucket));
-    return generation !== undefined && generation.step > this.followedStep + 1;
+    const generation = this.deps.ring.topology.drops?.generations.get(publicNameOf(bucket));
+    return generation !== undefined && generation.step > this.followedVersion + 1;
   }
 
   /** Whether the store has yet to get all its rows, so that each of them will have an entry. */
   private get isBlank(): boolean {
-    const { storage, replica } = this.parts;
+    const { storage, replica } = this.deps;
     return !this.isReadyAnywhere && replica.pending === 0 && !holdsRows(storage);
   }
 
   private get isReadyAnywhere(): boolean {
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     for (let placement = 0; placement < ring.placements; placement++) {
       if (ring.ownedBy(ring.self, placement).some((partition) => readiness.isReady(placement, partition))) return true;
     }
@@ -164,8 +164,8 @@ export class Journals implements Deriver {
    * a context has the timestamp of the value that it removes, however old that is.
    */
   private timeOfValue(bucket: string, encoded: Uint8Array): number | undefined {
-    if (this.parts.hasClientStamps(bucket)) return undefined;
-    const lattice = this.parts.latticeOf(bucket);
+    if (this.deps.hasClientStamps(bucket)) return undefined;
+    const lattice = this.deps.latticeOf(bucket);
     try {
       const state = lattice.decode(encoded);
       const isDeleted = lattice.view(state, 0).contents.length === 0 && !isStrippedRegister(lattice, state);

@@ -6,18 +6,18 @@ import type { DynamoCore } from "../dynamo-core.js";
 import type { NodeId } from "../ports.js";
 import { publicNameOf } from "../ring/generations.js";
 import { Feeds } from "./feed.js";
-import { JournalAnswers } from "./journal-answers.js";
+import { JournalResponses } from "./journal-responses.js";
 import { JournalUpkeep } from "./journal-upkeep.js";
 import { Journals } from "./journals.js";
 
-export interface FeedParts {
+export interface FeedDeps {
   readonly journals: Journals;
-  readonly answers: JournalAnswers;
+  readonly answers: JournalResponses;
   readonly upkeep: JournalUpkeep;
   readonly readers: Feeds;
 }
 
-export function openFeeds(core: DynamoCore): FeedParts {
+export function openFeeds(core: DynamoCore): FeedDeps {
   const { world, limits, ring, config, self, isAlive, latticeOf, requiredAbilities } = core;
   const { incarnation, local, network, coordinators } = core;
   const { hybridClock, readiness, horizon } = incarnation;
@@ -31,14 +31,14 @@ export function openFeeds(core: DynamoCore): FeedParts {
     requiredAbilities,
     latticeOf,
     hasClientStamps: (bucket) => (config.buckets.get(publicNameOf(bucket)) ?? config.defaults).clientStamps,
-    onEntry: (feed, key) => answers.onEntry(feed, key),
+    onEntry: (feed, key) => responses.onEntry(feed, key),
   });
-  const answers: JournalAnswers = new JournalAnswers({ ...shared, journals, hybridClock });
+  const responses: JournalResponses = new JournalResponses({ ...shared, journals, hybridClock });
   const isReady = (member: NodeId) =>
     member === self ? readiness.rebuilding === 0 : network.peers.readyPartitionsOf(member)?.length === 0;
   const upkeep = new JournalUpkeep({ ...shared, jobs: core.jobs, journals, isAlive, isReady });
   const { many, lists, everyNode } = coordinators;
   core.derived.add(journals);
   journals.follow();
-  return { journals, answers, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
+  return { journals, answers: responses, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
 }

@@ -32,17 +32,17 @@ import type { LostData } from "../replica/lost-data.js";
 import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
-import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
+import { type Candidate, type IndexScanDeps, type JoinedEntries, scanIndex } from "./index-scan.js";
 import { boundsOf, type IndexQuery, jsonFor, matches, type TermBounds, termOf } from "./terms.js";
 import { type Tuple, tuplesOf } from "./tuples.js";
 
-export interface FindParts extends IndexScanParts {
+export interface FindDeps extends IndexScanDeps {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
   readonly lostData: Pick<LostData, "covers" | "coversAnyOf">;
 }
 
 export interface FindRequest
-  extends Pick<ReadRequest, "bucket" | "level" | "deadlineMs" | "hedge" | "allowance" | "checkedAtStep"> {
+  extends Pick<ReadRequest, "bucket" | "level" | "timeoutMs" | "hedge" | "allowance" | "checkedAtVersion"> {
   /** The name of the index. */
   readonly index: string;
   /** A query that `queryFault` has accepted. */
@@ -71,23 +71,23 @@ const DATA_LOST_DETAIL =
   "all replicas of some keys had their disks replaced at the same time, so the query might miss them: write them again from a backup, and run `murmur accept-data-loss`";
 
 /** Finds one page; `done` is called exactly once. */
-export function find(parts: FindParts, request: FindRequest, done: (outcome: FindOutcome) => void): void {
+export function find(deps: FindDeps, request: FindRequest, done: (outcome: FindOutcome) => void): void {
   const { bucket, level } = request;
   const refuse = (failure: Failure) => done({ ok: false, failure });
-  const refusal = refusalToBegin(parts, request, parts.refusal());
+  const refusal = refusalToBegin(deps, request, deps.refusal());
   if (refusal !== undefined) return refuse(refusal);
-  const index = parts.indexEntries.indexesOf(bucket).find(({ name }) => name === request.index);
+  const index = deps.indexEntries.indexesOf(bucket).find(({ name }) => name === request.index);
   if (index === undefined) {
     const detail = `the bucket ${publicNameOf(bucket)} has no index ${request.index}: \`murmur index list\` shows the indexes`;
     return refuse(failureBeforeSending("no-such-index", level, detail));
   }
-  if (parts.lostData.coversAnyOf(parts.ring.placementOf(bucket))) {
+  if (deps.lostData.coversAnyOf(deps.ring.placementOf(bucket))) {
     return refuse(failureBeforeSending("data-lost", level, DATA_LOST_DETAIL));
   }
   const entry = request.afterEntry;
   const after =
-    entry && Buffer.concat([termOf(index.parsedFields, entry.tuple), locate(parts, { ...entry, bucket }).row]);
-  new FindPath(parts, after ? { ...request, after } : request, index, done).nextRound();
+    entry && Buffer.concat([termOf(index.parsedFields, entry.tuple), locate(deps, { ...entry, bucket }).row]);
+  new FindPath(deps, after ? { ...request, after } : request, index, done).nextRound();
 }
 
 class FindPath {
@@ -106,12 +106,12 @@ class FindPath {
   private readsMax = Number.POSITIVE_INFINITY;
 
   constructor(
-    private readonly parts: FindParts,
+    private readonly deps: FindDeps,
     private readonly request: FindRequest,
     private readonly index: KeptIndex,
     private readonly done: (outcome: FindOutcome) => void,
   ) {
-    this.time = new RequestTime(parts.clock, request.deadlineMs);
+    this.time = new RequestTime(deps.clock, request.timeoutMs);
     this.bounds = boundsOf(index.parsedFields, request.query);
     this.after = request.after;
   }
@@ -124,12 +124,10 @@ class FindPath {
     if (after !== undefined && isReverse && compareBytes(after, to) < 0) to = after;
     if (after !== undefined && !isReverse && compareBytes(after, from) >= 0) from = positionAfter(after);
     // The read of each agreed candidate may have to decide its expiry.
-    const roundMax = isAgreed(this.parts, index.bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
-    const sought = Math.min(itemsMax - this.items.length + this.dropped, this.parts.limits.listKeysMax, roundMax);
-    const round = { index, from, to, isReverse, sought, level, hedge, allowance, deadlineMs: this.time.remainingMs };
-    scanIndex(this.parts, round, (outcome) =>
-      outcome.ok ? this.onRound(outcome, sought) : this.fail(outcome.failure),
-    );
+    const roundMax = isAgreed(this.deps, index.bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
+    const sought = Math.min(itemsMax - this.items.length + this.dropped, this.deps.limits.listKeysMax, roundMax);
+    const round = { index, from, to, isReverse, sought, level, hedge, allowance, timeoutMs: this.time.remainingMs };
+    scanIndex(this.deps, round, (outcome) => (outcome.ok ? this.onRound(outcome, sought) : this.fail(outcome.failure)));
   }
 
   /** Reads the first candidates whose states are not known yet, in one batch. */
@@ -138,7 +136,7 @@ class FindPath {
     this.entriesSeen += entriesSeen;
     const candidates = all.slice(0, Math.min(sought, this.readsMax));
     const end = candidates.length < all.length ? candidates.at(-1)?.place : last;
-    const deadlineMs = this.time.remainingMs;
+    const timeoutMs = this.time.remainingMs;
     const reads = candidates
       .filter(({ state }) => state === undefined)
       .map(({ row }) => ({
@@ -147,22 +145,22 @@ class FindPath {
         sort: sortOfRow(row),
         level,
         hedge,
-        deadlineMs,
+        timeoutMs,
         readRepair: true,
         allowance,
       }));
-    if (reads.length > 0) this.parts.meter.count("murmur_index_reads_total", undefined, reads.length);
-    batch(this.parts, { reads, writes: [] }, (outcome) => this.take(candidates, outcome.reads, end));
+    if (reads.length > 0) this.deps.meter.count("murmur_index_reads_total", undefined, reads.length);
+    batch(this.deps, { reads, writes: [] }, (outcome) => this.take(candidates, outcome.reads, end));
   }
 
   /** Takes the candidates in order. `end` is the place up to which they are complete, or undefined if none follows. */
   private take(candidates: readonly Candidate[], reads: readonly ReadOutcome[], end: Uint8Array | undefined): void {
-    const { latticeOf, hybridClock, limits, clock } = this.parts;
+    const { latticeOf, hybridClock, limits, clock } = this.deps;
     const lattice = latticeOf(this.request.bucket);
     const nowMs = hybridClock.nowMs();
     let nextRead = 0;
     for (const candidate of candidates) {
-      if (this.isFull) return this.answer(this.after);
+      if (this.isFull) return this.respond(this.after);
       const read = candidate.state === undefined ? reads[nextRead++] : undefined;
       if (read?.ok === false) return this.onFailedRead(read.failure);
       const view = read?.view ?? lattice.view(lattice.decode(candidate.state as Uint8Array), nowMs);
@@ -172,14 +170,14 @@ class FindPath {
       if (ranks.every((rank) => rank === "absent")) this.stale++;
       if (ranks.includes("first")) {
         for (const { value } of view.contents) this.valueBytes += value.length;
-        if (this.valueBytes > limits.batchAnswerBytesMax && this.items.length > 0) return this.answer(this.after);
+        if (this.valueBytes > limits.batchAnswerBytesMax && this.items.length > 0) return this.respond(this.after);
         this.items.push({ key: keyOfRow(row), sort: sortOfRow(row), view });
       } else this.dropped++;
       this.after = place;
     }
     this.after = end;
     const hasWorkedEnough = this.time.isMostlyOver || this.entriesSeen >= limits.listRowsMax;
-    if (end === undefined || this.isFull || hasWorkedEnough) this.answer(end);
+    if (end === undefined || this.isFull || hasWorkedEnough) this.respond(end);
     // The round begins in a later turn: if this node owns everything, the whole page would otherwise be one long turn.
     else clock.after(0, () => this.nextRound());
   }
@@ -203,25 +201,25 @@ class FindPath {
 
   /** If the values did not fit into one batch, the next round reads only as many as fit even if all are the largest. */
   private onFailedRead(failure: Failure): void {
-    const { batchAnswerBytesMax, valueBytesMax, stateBytesMax } = this.parts.limits;
+    const { batchAnswerBytesMax, valueBytesMax, stateBytesMax } = this.deps.limits;
     const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / Math.max(valueBytesMax, stateBytesMax)));
     if (failure.kind !== "too-large" || this.readsMax <= fitting || this.items.length > 0) return this.fail(failure);
     this.readsMax = fitting;
-    this.parts.clock.after(0, () => this.nextRound());
+    this.deps.clock.after(0, () => this.nextRound());
   }
 
   /** A page that has advanced ends before the failure, and succeeds. If the problem remains, the next page fails. */
   private fail(failure: Failure): void {
     if (this.after === this.request.after) this.done({ ok: false, failure });
-    else this.answer(this.after);
+    else this.respond(this.after);
   }
 
   private get isFull(): boolean {
     return this.items.length >= this.request.itemsMax;
   }
 
-  private answer(next: Uint8Array | undefined): void {
-    if (this.stale > 0) this.parts.meter.count("murmur_index_stale_entries_total", undefined, this.stale);
+  private respond(next: Uint8Array | undefined): void {
+    if (this.stale > 0) this.deps.meter.count("murmur_index_stale_entries_total", undefined, this.stale);
     this.done({ ok: true, items: this.items, next });
   }
 }

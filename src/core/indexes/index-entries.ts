@@ -54,7 +54,7 @@ interface Term {
   expiresAtMs: number;
 }
 
-interface IndexEntriesParts {
+interface IndexEntriesDeps {
   readonly world: Pick<World, "storage" | "meter">;
   readonly ring: { readonly features: Features };
   readonly latticeOf: (bucket: string) => AnyLattice;
@@ -80,15 +80,15 @@ export class IndexEntries implements Deriver {
   /** The oldest comes first. */
   private readonly pending: PendingCommit[] = [];
 
-  constructor(private readonly parts: IndexEntriesParts) {}
+  constructor(private readonly deps: IndexEntriesDeps) {}
 
   /** All indexes that are in effect. */
   get all(): KeptIndex[] {
-    return [...this.parts.ring.features.keys()].flatMap((bucket) => this.indexesOf(bucket));
+    return [...this.deps.ring.features.keys()].flatMap((bucket) => this.indexesOf(bucket));
   }
 
   indexesOf(bucket: string): readonly KeptIndex[] {
-    const { features } = this.parts.ring;
+    const { features } = this.deps.ring;
     if (features.size === 0) return NONE;
     if (features !== this.features) {
       const kept = (name: string) => (index: Index) => ({
@@ -103,18 +103,18 @@ export class IndexEntries implements Deriver {
   }
 
   concerns(bucket: string): boolean {
-    return this.indexesOf(bucket).length > 0 && INDEXED_TAGS.includes(this.parts.latticeOf(bucket).tag);
+    return this.indexesOf(bucket).length > 0 && INDEXED_TAGS.includes(this.deps.latticeOf(bucket).tag);
   }
 
   isAgreed(bucket: string): boolean {
-    return this.parts.latticeOf(bucket).tag === agreed.tag;
+    return this.deps.latticeOf(bucket).tag === agreed.tag;
   }
 
   derive(change: RecordChange, batch: Write[]): void {
     const { row, bucket, isAccepted } = change;
     if (this.pending.at(-1)?.batch !== batch) this.pending.push({ batch, changes: [] });
     if (!isRow(row)) return;
-    const lattice = this.parts.latticeOf(bucket);
+    const lattice = this.deps.latticeOf(bucket);
     const indexes = this.indexesOf(bucket);
     const newValues = valuesIn(lattice, indexes, change.after);
     const oldValues = valuesIn(lattice, indexes, change.before());
@@ -130,19 +130,19 @@ export class IndexEntries implements Deriver {
         const after = { indexed: newValues.length - reasons.length, unindexed: reasons.length };
         const counted = { index, row, before, after };
         this.pending.at(-1)?.changes.push(counted);
-        const record = this.parts.onCounted(index, counted);
+        const record = this.deps.onCounted(index, counted);
         if (record !== undefined) batch.push(record);
       }
       for (const [id, term] of newTerms) {
         if (oldTerms.get(id)?.expiresAtMs === term.expiresAtMs) continue;
         const entry = entryOf(index, term, row);
         // The row has been given its room already. The claim makes later rows find that much less.
-        if (oldTerms.size < newTerms.size) this.parts.world.storage.claimRoom(entry.key.length + entry.value.length);
+        if (oldTerms.size < newTerms.size) this.deps.world.storage.claimRoom(entry.key.length + entry.value.length);
         batch.push(entry);
       }
-      // Nobody knows which entries are to go if a record cannot be read. One too many makes no answer wrong.
+      // Nobody knows which entries are to go if a record cannot be read. One too many makes no response wrong.
       if (change.isBeforeDamaged || otherValues === undefined) {
-        batch.push(...this.parts.onDoubt(index));
+        batch.push(...this.deps.onDoubt(index));
         continue;
       }
       const kept = otherValues.length === 0 ? newTerms : new Map([...newTerms, ...termsOf(index, otherValues)]);
@@ -157,7 +157,7 @@ export class IndexEntries implements Deriver {
     if (error === undefined || commit === undefined) return;
     // Entries are only on the disk, so a failed commit leaves only the counts to take back.
     for (const { index, row, before, after } of commit.changes)
-      this.parts.onCounted(index, { row, before: after, after: before });
+      this.deps.onCounted(index, { row, before: after, after: before });
   }
 
   /** The rows whose counts a pending commit changes. A scan does not find those that are new. */
@@ -180,14 +180,14 @@ export class IndexEntries implements Deriver {
 
   /** Throws StorageDamage. An acceptor's record with a wrong checksum counts as empty, since nothing ever repairs it. */
   private latestValues(key: Uint8Array): readonly Value[] {
-    const record = this.parts.world.storage.latest(key);
+    const record = this.deps.world.storage.latest(key);
     if (record === undefined || (key[0] === SPACE.agreements && !isSoundRecord(key, record))) return NONE;
     const bucket = bucketOfRow(key);
-    return valuesIn(this.parts.latticeOf(bucket), this.indexesOf(bucket), stateInRecord(key, record));
+    return valuesIn(this.deps.latticeOf(bucket), this.indexesOf(bucket), stateInRecord(key, record));
   }
 
   private onNoTerm({ bucket, name }: KeptIndex, reason: NoTuple): void {
-    this.parts.world.meter.count("murmur_unindexed_values_total", {
+    this.deps.world.meter.count("murmur_unindexed_values_total", {
       bucket: publicNameOf(bucket),
       index: name,
       reason,
@@ -204,7 +204,7 @@ function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uin
     // A value that waits in a lock may be committed already. The query's read of the key tells.
     const waiting = lattice.tag === agreed.tag ? waitingContentOf((decoded as Agreed).slot) : undefined;
     return (waiting === undefined ? contents : [...contents, waiting]).map((content) => {
-      // The entry of an agreed value stays until the owners have agreed on its expiry, which deletes the value.
+      // The entry of an agreed value stays until the replicas have agreed on its expiry, which deletes the value.
       const expiresAtMs = (lattice.tag === agreed.tag ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
       return { json: jsonFor(indexes, content), bytes: content.value.length, expiresAtMs };
     });

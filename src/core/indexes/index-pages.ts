@@ -6,7 +6,7 @@
 import { compareBytes, setBit } from "../../util/bytes.js";
 import { agreed } from "../crdt/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
-import type { Replica, ReplicaParts } from "../replica/replica.js";
+import type { Replica, ReplicaDeps } from "../replica/replica.js";
 import { positionAfter } from "../replica/rows.js";
 import type { Ring } from "../ring/ring.js";
 import type { Hit, IndexPage } from "../rpc/index-messages.js";
@@ -15,7 +15,7 @@ import { expiryOfEntry, type IndexEntries, type KeptIndex, keyAt, PLACE_OFFSET, 
 
 type Find = MessageOf<"find">;
 
-interface IndexPagesParts extends Pick<ReplicaParts, "world" | "limits" | "readiness" | "latticeOf"> {
+interface IndexPagesDeps extends Pick<ReplicaDeps, "world" | "limits" | "readiness" | "latticeOf"> {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
   readonly replica: Pick<Replica, "readWithoutWaiting">;
   readonly ring: Ring;
@@ -26,10 +26,10 @@ interface IndexPagesParts extends Pick<ReplicaParts, "world" | "limits" | "readi
 }
 
 export class IndexPages {
-  constructor(private readonly parts: IndexPagesParts) {}
+  constructor(private readonly deps: IndexPagesDeps) {}
 
   find(request: Find): MessageOf<"find-reply"> {
-    const { indexEntries, latticeOf, isBuilt, hasAllAccepted, onDamaged } = this.parts;
+    const { indexEntries, latticeOf, isBuilt, hasAllAccepted, onDamaged } = this.deps;
     const index = indexEntries.indexesOf(request.bucket).find(({ number }) => number === request.index);
     if (index === undefined || !isBuilt(index)) return { kind: "find-reply", status: "building" };
     const isAgreed = latticeOf(index.bucket).tag === agreed.tag;
@@ -38,7 +38,7 @@ export class IndexPages {
       // The row of an agreed key may be behind its accepted state, so only a read can tell its value.
       const { hits, last, entriesSeen } = this.read(index, request, !isAgreed);
       const expired = entriesSeen - hits.length;
-      if (expired > 0) this.parts.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
+      if (expired > 0) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
       return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), hits, last, entriesSeen };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
@@ -49,7 +49,7 @@ export class IndexPages {
 
   /** Reads until the page has its hits or its bytes, or `scanRowsMax` entries are read. Throws StorageDamage. */
   private read(index: KeptIndex, request: Find, withStates: boolean): Omit<IndexPage, "status" | "ready"> {
-    const { world, limits, replica } = this.parts;
+    const { world, limits, replica } = this.deps;
     let { from, to, rowsMax, order } = firstScanOf(request, limits.scanRowsMax);
     const hits: Hit[] = [];
     let last: Uint8Array | undefined;
@@ -77,9 +77,9 @@ export class IndexPages {
     return { hits, last: undefined, entriesSeen };
   }
 
-  private readyPartitions({ bucket, step }: Find): Uint8Array | undefined {
-    const { ring, readiness } = this.parts;
-    if (readiness.rebuilding === 0 && step === ring.step) return undefined;
+  private readyPartitions({ bucket, step: topologyVersion }: Find): Uint8Array | undefined {
+    const { ring, readiness } = this.deps;
+    if (readiness.rebuilding === 0 && topologyVersion === ring.topologyVersion) return undefined;
     const placement = ring.placementOf(bucket);
     const bits = new Uint8Array(Math.ceil(ring.partitions / 8));
     for (const partition of ring.ownedBy(ring.self, placement)) {

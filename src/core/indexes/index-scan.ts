@@ -1,14 +1,15 @@
 /**
  * One round of a query (find.ts): asks the nodes for a page of their entries, and joins the pages.
  *
- * An index is not ordered by partition, so the round needs its level in every partition. Partitions with the same owners
- * are planned together. If all have the same owners, the round asks and hedges as a read does. Otherwise it asks all
- * owners at once, and goes on as soon as every partition has its answers, so that a slow node delays nothing.
+ * An index is not ordered by partition, so the round needs its level in every partition. Partitions with the same
+ * replicas are planned together. If all have the same replicas, the round asks and hedges as a read does. Otherwise it
+ * asks all replicas at once, and goes on as soon as every partition has its responses, so that a slow node delays
+ * nothing.
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, hasBit } from "../../util/bytes.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failed,
   type FailureKind,
   failureBeforeSending,
@@ -17,7 +18,7 @@ import {
   type ReadRequest,
   type RestartOptions,
 } from "../coordinator/coordinator.js";
-import { type Group, type Owner, type Plan, planFor } from "../coordinator/quorum.js";
+import { type Group, type Plan, planFor, type ReplicaNode } from "../coordinator/quorum.js";
 import { QuorumRequest } from "../coordinator/quorum-request.js";
 import type { NodeId } from "../ports.js";
 import { partitionOfRow, partitionTokens, positionAt } from "../replica/rows.js";
@@ -26,12 +27,12 @@ import type { IndexPage } from "../rpc/index-messages.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
 import { type KeptIndex, rowOfPlace } from "./index-entries.js";
 
-export interface IndexScanParts extends CoordinatorParts {
-  readonly ring: CoordinatorParts["ring"] & { readonly layout: Layout };
+export interface IndexScanDeps extends CoordinatorDeps {
+  readonly ring: CoordinatorDeps["ring"] & { readonly layout: Layout };
 }
 
 export interface IndexScanRequest
-  extends Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts" | "allowance"> {
+  extends Pick<ReadRequest, "level" | "timeoutMs" | "hedge" | "restarts" | "allowance"> {
   readonly index: KeptIndex;
   /** The round looks at the places with `from` <= place < `to`. */
   readonly from: Uint8Array;
@@ -45,7 +46,9 @@ export interface IndexScanRequest
 export interface Candidate {
   readonly place: Uint8Array;
   readonly row: Uint8Array;
-  /** The row's state if as many ready owners as the level needs have sent the same one: a read would return it too. */
+  /**
+   * The row's state if as many ready replicas as the level needs have sent the same one: a read would return it too.
+   */
   readonly state: Uint8Array | undefined;
 }
 
@@ -59,37 +62,37 @@ export interface JoinedEntries {
   readonly entriesSeen: number;
 }
 
-/** Partitions that have the same owners. */
-interface OwnerSet {
+/** Partitions that have the same replicas. */
+interface ReplicaSet {
   readonly partitions: number[];
   /** A position in each of the partitions. */
   readonly positions: Uint8Array[];
 }
 
-interface OwnerSets {
-  readonly all: readonly OwnerSet[];
+interface ReplicaSets {
+  readonly all: readonly ReplicaSet[];
   /** The index in `all` of each partition's set. */
   readonly setOf: readonly number[];
 }
 
-/** The sets of each placement, by its table of owners in a layout. */
-const OWNER_SETS = new WeakMap<object, OwnerSets>();
+/** The sets of each placement, by its table of replicas in a layout. */
+const REPLICA_SETS = new WeakMap<object, ReplicaSets>();
 
-function ownerSetsOf({ ring }: IndexScanParts, placement: number): OwnerSets {
+function replicaSetsOf({ ring }: IndexScanDeps, placement: number): ReplicaSets {
   const table = ring.layout.owners[placement] ?? [];
-  const known = OWNER_SETS.get(table);
+  const known = REPLICA_SETS.get(table);
   if (known !== undefined) return known;
-  const all: OwnerSet[] = [];
+  const all: ReplicaSet[] = [];
   const numbers = new Map<string, number>();
-  const setOf = table.map((owners, partition) => {
-    const name = JSON.stringify([...owners].sort());
+  const setOf = table.map((replicas, partition) => {
+    const name = JSON.stringify([...replicas].sort());
     if (!numbers.has(name)) numbers.set(name, all.push({ partitions: [], positions: [] }) - 1);
     const number = numbers.get(name) as number;
     all[number]?.partitions.push(partition);
     all[number]?.positions.push(positionAt(placement, partitionTokens(ring.partitions, partition).from, ""));
     return number;
   });
-  OWNER_SETS.set(table, { all, setOf });
+  REPLICA_SETS.set(table, { all, setOf });
   return { all, setOf };
 }
 
@@ -98,19 +101,19 @@ const SPARE_HITS = 8;
 
 /** Runs one round; `done` is called exactly once. */
 export function scanIndex(
-  parts: IndexScanParts,
+  deps: IndexScanDeps,
   request: IndexScanRequest,
   done: (outcome: JoinedEntries | Failed) => void,
 ): void {
   const { index, from, to, isReverse, sought, level } = request;
-  const placement = parts.ring.placementOf(index.bucket);
-  const sets = ownerSetsOf(parts, placement);
-  const here = hereOf(parts);
-  // The partitions of a set prefer different owners. Taking them in turn spreads the queries.
-  const rotation = Math.floor(parts.clock.nowMs());
+  const placement = deps.ring.placementOf(index.bucket);
+  const sets = replicaSetsOf(deps, placement);
+  const here = hereOf(deps);
+  // The partitions of a set prefer different replicas. Taking them in turn spreads the queries.
+  const rotation = Math.floor(deps.clock.nowMs());
   const plans: Plan[] = [];
   for (const { positions } of sets.all) {
-    const plan = planFor(level, locateRow(parts, positions[rotation % positions.length] as Uint8Array).owners, here);
+    const plan = planFor(level, locateRow(deps, positions[rotation % positions.length] as Uint8Array).replicas, here);
     if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, level, plan.detail, plan) });
     plans.push(plan);
   }
@@ -118,7 +121,7 @@ export function scanIndex(
   const plan = plans.length === 1 ? first : planForAll(plans);
   const share = plans.length === 1 ? 1 : first.alive / (plan.groups[0] as Group).needed;
   const hitsMax = Math.min(sought, Math.ceil(2 * sought * share) + SPARE_HITS);
-  const nowMs = Math.floor(parts.hybridClock.nowMs());
+  const nowMs = Math.floor(deps.hybridClock.nowMs());
   const { bucket, number } = index;
   const question = {
     kind: "find",
@@ -129,31 +132,32 @@ export function scanIndex(
     isReverse,
     hitsMax,
     nowMs,
-    step: parts.ring.step,
+    step: deps.ring.topologyVersion,
   } as const;
-  new IndexScan(parts, request, plan, question, done, { placement, sets, plans }).begin();
+  new IndexScan(deps, request, plan, question, done, { placement, sets, plans }).begin();
 }
 
-/** The plan that asks at once all owners that seem alive and count in any of these plans. */
+/** The plan that asks at once all replicas that seem alive and count in any of these plans. */
 function planForAll(plans: readonly Plan[]): Plan {
-  const asked = new Map<NodeId, Owner>();
+  const asked = new Map<NodeId, ReplicaNode>();
   let largest = plans[0] as Plan;
   for (const plan of plans) {
-    for (const { owners } of plan.groups) for (const owner of owners) if (owner.alive) asked.set(owner.node, owner);
+    for (const { replicas } of plan.groups)
+      for (const replica of replicas) if (replica.alive) asked.set(replica.node, replica);
     if (plan.required > largest.required) largest = plan;
   }
-  return { ...largest, groups: [{ owners: [...asked.values()], needed: asked.size }] };
+  return { ...largest, groups: [{ replicas: [...asked.values()], needed: asked.size }] };
 }
 
-/** What a round needs: the plan of each set of owners. */
+/** What a round needs: the plan of each set of replicas. */
 interface Needs {
   readonly placement: number;
-  readonly sets: OwnerSets;
+  readonly sets: ReplicaSets;
   readonly plans: readonly Plan[];
 }
 
 class IndexScan extends QuorumRequest<"find", JoinedEntries> {
-  declare protected readonly parts: IndexScanParts;
+  declare protected readonly deps: IndexScanDeps;
   declare protected readonly request: IndexScanRequest;
   private readonly pages = new Map<NodeId, IndexPage>();
   private readonly building: NodeId[] = [];
@@ -163,18 +167,18 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
   private hasPartlyReady = false;
 
   constructor(
-    parts: CoordinatorParts,
+    deps: CoordinatorDeps,
     request: IndexScanRequest,
     plan: Plan,
     question: MessageOf<"find">,
     done: (outcome: JoinedEntries | Failed) => void,
     private readonly needs: Needs,
   ) {
-    super(parts, request, plan, question, done);
+    super(deps, request, plan, question, done);
   }
 
   protected beginAgain(again: RestartOptions): void {
-    scanIndex(this.parts, { ...this.request, ...again }, this.done);
+    scanIndex(this.deps, { ...this.request, ...again }, this.done);
   }
 
   protected onReply(node: NodeId, reply: MessageOf<"find-reply"> | Refused): void {
@@ -201,7 +205,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
     return !this.hasUncounted || this.needs.plans.every((_, set) => this.missingIn(set, true) === 0);
   }
 
-  /** The answers of the partition that lacks the most. */
+  /** The responses of the partition that lacks the most. */
   protected received(): number {
     const missing = this.needs.plans.reduce((most, _, set) => Math.max(most, this.missingIn(set, false)), 0);
     return this.plan.required - missing;
@@ -218,7 +222,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
   }
 
   /** Joins the pages. The result ends where the shortest page ends, because behind that one node has not looked. */
-  protected answer(): void {
+  protected respond(): void {
     const direction = this.request.isReverse ? -1 : 1;
     const compare = (a: Uint8Array, b: Uint8Array) => direction * compareBytes(a, b);
     const pages = [...this.pages.values()];
@@ -244,23 +248,23 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
 
   /** Whether a read of the row would end if these nodes answered alike. That of a moving row has to write back too. */
   private areEnoughForRead(row: Uint8Array, nodes: readonly NodeId[]): boolean {
-    const { ring } = this.parts;
+    const { ring } = this.deps;
     const { placement, sets, plans } = this.needs;
     const partition = partitionOfRow(row, ring.partitions);
-    if (ring.writeOwnerSetsOf(placement, partition).length > 1) return false;
+    if (ring.writeReplicaSetsOf(placement, partition).length > 1) return false;
     const { groups } = plans[sets.setOf[partition] as number] as Plan;
-    return groups.every(({ owners, needed }) => owners.filter(({ node }) => nodes.includes(node)).length >= needed);
+    return groups.every(({ replicas, needed }) => replicas.filter(({ node }) => nodes.includes(node)).length >= needed);
   }
 
   /** The most answers that a partition of a set lacks. With `isHopeful`, those that may still come count too. */
   private missingIn(set: number, isHopeful: boolean): number {
-    const { partitions } = this.needs.sets.all[set] as OwnerSet;
+    const { partitions } = this.needs.sets.all[set] as ReplicaSet;
     let most = 0;
     for (const partition of partitions) {
       let missing = 0;
-      for (const { owners, needed } of (this.needs.plans[set] as Plan).groups) {
+      for (const { replicas, needed } of (this.needs.plans[set] as Plan).groups) {
         let counted = 0;
-        for (const owner of owners) if (this.counts(owner, partition, isHopeful)) counted++;
+        for (const replica of replicas) if (this.counts(replica, partition, isHopeful)) counted++;
         missing += Math.max(0, needed - counted);
       }
       most = Math.max(most, missing);
@@ -269,9 +273,9 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
     return most;
   }
 
-  private counts(owner: Owner, partition: number, isHopeful: boolean): boolean {
-    const page = this.pages.get(owner.node);
-    if (page === undefined) return isHopeful && this.mayAnswer(owner);
+  private counts(replica: ReplicaNode, partition: number, isHopeful: boolean): boolean {
+    const page = this.pages.get(replica.node);
+    if (page === undefined) return isHopeful && this.mayAnswer(replica);
     return page.ready === undefined || hasBit(page.ready, partition);
   }
 }

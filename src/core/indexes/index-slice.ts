@@ -11,11 +11,11 @@
 
 import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/bytes.js";
 import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import { isPossibleRow } from "../repair/scrub.js";
 import { ALL_AGREEMENTS, agreementKeyOf, rowOfAgreementKey } from "../replica/acceptor.js";
 import type { AgreementDirectory } from "../replica/agreement-directory.js";
-import { BucketWalk, type BucketWalkParts } from "../replica/bucket-walk.js";
+import { BucketWalk, type BucketWalkDeps } from "../replica/bucket-walk.js";
 import { bucketOfRow, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX, TOKEN_OFFSET } from "../replica/rows.js";
 import {
   entriesOf,
@@ -29,9 +29,9 @@ import {
 import { tuplesOf } from "./tuples.js";
 import type { ValueCounts } from "./value-counts.js";
 
-export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
+export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" | "onDisorder"> {
   readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRows">;
-  readonly directory: BucketWalkParts["directory"];
+  readonly directory: BucketWalkDeps["directory"];
   readonly agreementDirectory: Pick<AgreementDirectory, "rowsOf">;
   readonly onDamaged: (row: Uint8Array) => void;
 }
@@ -75,12 +75,12 @@ export class IndexSlice {
 
   /** The slice adds its values to `counts`. */
   constructor(
-    private readonly parts: SliceParts,
+    private readonly deps: SliceDeps,
     private readonly index: KeptIndex,
     from: Uint8Array,
     readonly counts: ValueCounts,
   ) {
-    const { limits, ring, indexEntries } = parts;
+    const { limits, ring, indexEntries } = deps;
     const placement = ring.placementOf(index.bucket);
     const firstRow = positionAt(placement, 0n, index.bucket);
     const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_ROWS_MAX), bytesMax: limits.scrubBytesMax };
@@ -91,11 +91,11 @@ export class IndexSlice {
     } else if (from[0] === SPACE.agreements) {
       this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
       this.nextSpace = firstRow;
-      const rows = parts.agreementDirectory.rowsOf(index.bucket, rowOfAgreementKey(from));
+      const rows = deps.agreementDirectory.rowsOf(index.bucket, rowOfAgreementKey(from));
       this.agreements = rows?.slice(0, SLICE_AGREEMENTS_MAX).map(agreementKeyOf);
     } else {
       this.scan = { from, to: rowBounds(placement, 0n, TOKEN_MAX).to, ...size };
-      this.walk = new BucketWalk(parts, index.bucket, placement, from, size);
+      this.walk = new BucketWalk(deps, index.bucket, placement, from, size);
     }
   }
 
@@ -106,10 +106,10 @@ export class IndexSlice {
 
   /** Compares the slice. Returns where the next one begins, or undefined at the end of the walk. */
   compare(): Uint8Array | undefined {
-    const { storage, onDisorder } = this.parts;
+    const { storage, onDisorder } = this.deps;
     const { from, to, rowsMax, bytesMax } = this.scan;
     if (this.walk !== undefined) {
-      const unseen = new Map(this.parts.indexEntries.pendingRows(this.index).map((row) => [bytesToMapKey(row), row]));
+      const unseen = new Map(this.deps.indexEntries.pendingRows(this.index).map((row) => [bytesToMapKey(row), row]));
       const next = this.compareRows(this.walk, unseen);
       // These rows have their entries, but their writes have left it to the walk to count them.
       for (const row of unseen.values()) {
@@ -160,7 +160,7 @@ export class IndexSlice {
 
   /** Returns the bytes of the values that it has read. */
   private dropIfSurplus(key: Uint8Array): number {
-    const { indexEntries, storage } = this.parts;
+    const { indexEntries, storage } = this.deps;
     const row = rowOfPlace(this.index, key.subarray(PLACE_OFFSET));
     try {
       const { stored, accepted } = row === undefined ? NO_VALUES : indexEntries.valuesOf(row);
@@ -175,7 +175,7 @@ export class IndexSlice {
   }
 
   private addMissing(row: Uint8Array, isCounted: boolean): void {
-    const { indexEntries, storage } = this.parts;
+    const { indexEntries, storage } = this.deps;
     if (bucketOfRow(row) !== this.index.bucket) return;
     try {
       const { stored, accepted } = indexEntries.valuesOf(row);
@@ -203,9 +203,9 @@ export class IndexSlice {
   private onUnreadable(row: Uint8Array | undefined, error: unknown): void {
     if (!(error instanceof StorageDamage)) throw error;
     // No query can find a stray, and the scrubber deletes it.
-    if (row !== undefined && !isPossibleRow(this.parts.ring, row)) return;
+    if (row !== undefined && !isPossibleRow(this.deps.ring, row)) return;
     this.hasDamage = true;
-    if (row !== undefined) this.parts.onDamaged(row);
+    if (row !== undefined) this.deps.onDamaged(row);
   }
 }
 

@@ -10,7 +10,7 @@ import type { JobRun } from "../jobs/runner.js";
 import type { Read, Write } from "../ports.js";
 import type { ScrubOrder } from "../repair/scrub.js";
 import { ALL_INDEXES, type KeptIndex, keyAt } from "./index-entries.js";
-import { definitionOf, type IndexStatus, IndexWalk, type WalkParts } from "./index-walk.js";
+import { definitionOf, type IndexStatus, IndexWalk, type WalkDeps } from "./index-walk.js";
 import type { CountChange } from "./value-counts.js";
 
 export class IndexUpkeep implements Job {
@@ -23,8 +23,8 @@ export class IndexUpkeep implements Job {
   /** The last entry that was deleted, while there may be more. */
   private lastDeleted: Uint8Array | undefined;
 
-  constructor(private readonly parts: WalkParts) {
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: WalkDeps) {
+    this.job = deps.jobs.add(this);
     this.follow();
   }
 
@@ -41,7 +41,7 @@ export class IndexUpkeep implements Job {
 
   /** Begins to build the indexes that are new in the topology, and to delete those that it no longer has. */
   follow(): void {
-    const indexes = this.parts.indexEntries.all;
+    const indexes = this.deps.indexEntries.all;
     const definitions = new Set(indexes.map(definitionOf));
     const dropped = [...this.walks.values()].filter(({ index }) => !definitions.has(definitionOf(index)));
     for (const walk of dropped) {
@@ -50,10 +50,10 @@ export class IndexUpkeep implements Job {
     }
     // The commit deletes the progress, and makes the last entries durable, so that the next step finds them.
     const deletes = dropped.map(({ index }) => ({ key: keyAt(index.number), value: undefined }));
-    if (deletes.length > 0 && this.isRunning) this.parts.storage.commit(deletes, () => this.job.wake());
+    if (deletes.length > 0 && this.isRunning) this.deps.storage.commit(deletes, () => this.job.wake());
     const added = indexes.filter(({ number }) => !this.walks.has(number));
     for (const index of added) {
-      const walk = new IndexWalk(this.parts, index, () => this.showBuilding());
+      const walk = new IndexWalk(this.deps, index, () => this.showBuilding());
       this.walks.set(index.number, walk);
       if (this.isRunning) walk.start();
     }
@@ -90,7 +90,7 @@ export class IndexUpkeep implements Job {
    */
   doubtAll(): void {
     const records = [...this.walks.values()].map((walk) => walk.doubt());
-    if (records.length > 0 && this.isRunning) this.parts.storage.commit(records, () => {});
+    if (records.length > 0 && this.isRunning) this.deps.storage.commit(records, () => {});
   }
 
   /** Walks through the indexes now. `onEnd` gets the number of entries that were wrong or missing. */
@@ -102,7 +102,7 @@ export class IndexUpkeep implements Job {
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.deps.limits;
     return this.lastDeleted === undefined ? [] : [{ from: this.lastDeleted, to: ALL_INDEXES.to, rowsMax, bytesMax }];
   }
 
@@ -116,7 +116,7 @@ export class IndexUpkeep implements Job {
   }
 
   private leftOver(): Write[] {
-    const { storage, limits } = this.parts;
+    const { storage, limits } = this.deps;
     for (let from: Uint8Array = ALL_INDEXES.from; ; ) {
       const [first] = storage.scan(from, ALL_INDEXES.to, 1);
       if (first === undefined) return [];
@@ -128,9 +128,6 @@ export class IndexUpkeep implements Job {
   }
 
   private showBuilding(): void {
-    this.parts.meter.gauge(
-      "murmur_indexes_building",
-      [...this.walks.values()].filter(({ isBuilt }) => !isBuilt).length,
-    );
+    this.deps.meter.gauge("murmur_indexes_building", [...this.walks.values()].filter(({ isBuilt }) => !isBuilt).length);
   }
 }

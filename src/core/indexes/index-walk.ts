@@ -24,16 +24,16 @@ import {
 } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Write } from "../ports.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { keyOfRow, ownRecord, readOwnRecord, sortOfRow } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
 import { added, bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
 import { type KeptIndex, keyAt } from "./index-entries.js";
-import { IndexSlice, isPassed, type SliceParts, shareBefore, startOf } from "./index-slice.js";
+import { IndexSlice, isPassed, type SliceDeps, shareBefore, startOf } from "./index-slice.js";
 import { type CountChange, countsAfter, type ValueCounts } from "./value-counts.js";
 
-export interface WalkParts extends SliceParts, Pick<SyncParts, "clock" | "meter" | "log" | "jobs"> {
+export interface WalkDeps extends SliceDeps, Pick<SyncDeps, "clock" | "meter" | "log" | "jobs"> {
   readonly hybridClock: Pick<HybridClock, "actor">;
 }
 
@@ -94,7 +94,9 @@ const UNBUILT: Progress = {
 /** The wait after damage or a failed commit, and before a walk that is due. */
 const PAUSE_MS = 1000;
 
-/** What makes two indexes the same. The number alone does not, because a cluster log that is founded anew counts anew. */
+/**
+ * What makes two indexes the same. The number alone does not, because a cluster log that is founded again counts again.
+ */
 export function definitionOf({ number, bucket, fields }: KeptIndex): string {
   // Release 0.3.0 opens a store with an index on an array, and keeps no entries for it. It stores its progress without the
   // last word, so the index is built again afterwards. The same holds for typed fields.
@@ -133,7 +135,7 @@ export class IndexWalk implements Job {
   private mustSave = false;
 
   constructor(
-    private readonly parts: WalkParts,
+    private readonly deps: WalkDeps,
     readonly index: KeptIndex,
     private readonly onBuiltChanged: () => void,
   ) {
@@ -142,7 +144,7 @@ export class IndexWalk implements Job {
     this.progress = stored ?? UNBUILT;
     this.subject = `${publicNameOf(index.bucket)}/${index.name}`;
     this.isDue = stored !== undefined && (stored.isDue || stored.followsWrites !== true);
-    this.job = parts.jobs.add(this);
+    this.job = deps.jobs.add(this);
   }
 
   get isBuilt(): boolean {
@@ -154,7 +156,7 @@ export class IndexWalk implements Job {
   }
 
   stop(): void {
-    this.parts.jobs.remove(this.job);
+    this.deps.jobs.remove(this.job);
     this.endOrder();
   }
 
@@ -220,7 +222,7 @@ export class IndexWalk implements Job {
 
   private nextSlice(): IndexSlice | undefined {
     const { position, counted } = this.progress;
-    return position && new IndexSlice(this.parts, this.index, position, { ...counted });
+    return position && new IndexSlice(this.deps, this.index, position, { ...counted });
   }
 
   private begin(step: JobStep): void {
@@ -231,13 +233,13 @@ export class IndexWalk implements Job {
 
   /** The pause between two walks. */
   private pauseMs(): number {
-    const { clock, limits } = this.parts;
-    const restMs = Math.min(limits.scrubIntervalMs, this.progress.endedAtMs + limits.scrubIntervalMs - clock.wallMs());
-    return this.isDue ? PAUSE_MS : Math.max(PAUSE_MS, restMs);
+    const { clock, limits } = this.deps;
+    const pauseMs = Math.min(limits.scrubIntervalMs, this.progress.endedAtMs + limits.scrubIntervalMs - clock.wallMs());
+    return this.isDue ? PAUSE_MS : Math.max(PAUSE_MS, pauseMs);
   }
 
   private walk(step: JobStep, slice: IndexSlice): void {
-    const { storage, clock } = this.parts;
+    const { storage, clock } = this.deps;
     const position = slice.compare();
     const { writes, counts } = slice;
     // An operator's repair must end, and reports damaged rows itself.
@@ -256,7 +258,7 @@ export class IndexWalk implements Job {
 
   /** Called when a slice is durable, before its progress counts. */
   private onWalked(wrong: number, { position, counted }: Progress): void {
-    const { meter, log } = this.parts;
+    const { meter, log } = this.deps;
     const { bucket, name } = this.index;
     this.hasWarned = false;
     if (this.isBuilt && wrong > 0) meter.count("murmur_scrub_found_total", { kind: "entry" }, wrong);
@@ -292,7 +294,7 @@ export class IndexWalk implements Job {
     const { bucket, name } = this.index;
     const work = this.isBuilt ? "check" : "building";
     if (!this.hasWarned)
-      this.parts.log.warn(`the ${work} of the index ${name} of bucket ${publicNameOf(bucket)} waits until ${until}`);
+      this.deps.log.warn(`the ${work} of the index ${name} of bucket ${publicNameOf(bucket)} waits until ${until}`);
     this.hasWarned = true;
     this.endOrder();
     this.mustSave = true;
@@ -306,7 +308,7 @@ export class IndexWalk implements Job {
   }
 
   private recordOf(progress: Progress): Write {
-    const { actor } = this.parts.hybridClock;
+    const { actor } = this.deps.hybridClock;
     const writer = new Writer();
     const { definition, isDue } = this;
     const { isBuilt, position, counted, lastCounted, endedAtMs } = progress;
@@ -326,7 +328,7 @@ export class IndexWalk implements Job {
   }
 
   private storedProgress(): TypeOf<typeof storedProgress> | undefined {
-    const { storage, hybridClock } = this.parts;
+    const { storage, hybridClock } = this.deps;
     const bytes = readOwnRecord(storage, keyAt(this.index.number));
     try {
       const stored = bytes && storedProgress.read(new Reader(bytes));

@@ -3,18 +3,18 @@
  */
 
 import type { DynamoCore } from "../dynamo-core.js";
-import type { FindParts } from "./find.js";
+import type { FindDeps } from "./find.js";
 import { IndexEntries } from "./index-entries.js";
 import { IndexPages } from "./index-pages.js";
 import { IndexUpkeep } from "./index-upkeep.js";
 
-export interface IndexParts {
+export interface IndexDeps {
   readonly upkeep: IndexUpkeep;
   readonly pages: IndexPages;
-  readonly finds: FindParts;
+  readonly finds: FindDeps;
 }
 
-export function openIndexes(core: DynamoCore): IndexParts {
+export function openIndexes(core: DynamoCore): IndexDeps {
   const { world, limits, ring, latticeOf } = core;
   const { incarnation, local, network, background, coordinators } = core;
   const { hybridClock, readiness, acceptorStatus, lostData } = incarnation;

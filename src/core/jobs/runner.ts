@@ -20,9 +20,9 @@ import {
   UNTIL_WOKEN,
   UNTIL_WRITABLE,
 } from "./job.js";
-import { Throttle, type ThrottleParts } from "./throttle.js";
+import { Throttle, type ThrottleDeps } from "./throttle.js";
 
-interface RunnerParts extends ThrottleParts {
+interface RunnerDeps extends ThrottleDeps {
   readonly storage: Pick<Storage, "readAhead" | "commit">;
   readonly meter: Pick<Meter, "count">;
   readonly limits: Limits;
@@ -33,13 +33,13 @@ export class JobRunner {
   readonly throttle: Throttle;
   private readonly runs = new Set<JobRun>();
 
-  constructor(private readonly parts: RunnerParts) {
-    this.throttle = new Throttle(parts);
+  constructor(private readonly deps: RunnerDeps) {
+    this.throttle = new Throttle(deps);
   }
 
   /** Adds a job, which does nothing before it is started. */
   add(job: Job): JobRun {
-    const run = new JobRun(this.parts, this.throttle, job);
+    const run = new JobRun(this.deps, this.throttle, job);
     this.runs.add(run);
     return run;
   }
@@ -80,7 +80,7 @@ export class JobRun {
   private lastPass: (Pass & { readonly endedMs: number }) | undefined;
 
   constructor(
-    private readonly parts: RunnerParts,
+    private readonly deps: RunnerDeps,
     private readonly throttle: Throttle,
     private readonly job: Job,
   ) {}
@@ -117,7 +117,7 @@ export class JobRun {
 
   status(): JobStatus {
     const { job, pass, lastPass, waitsUntil } = this;
-    const nowMs = this.parts.clock.nowMs();
+    const nowMs = this.deps.clock.nowMs();
     const figuresOf = ({ records, begunMs }: Pass, endMs: number) => ({
       records,
       durationMs: Math.round(endMs - begunMs),
@@ -147,12 +147,12 @@ export class JobRun {
   private pause(pauseMs: number): void {
     if (pauseMs <= 0) return this.queue();
     this.enter("pausing");
-    if (pauseMs !== UNTIL_WOKEN) this.cancel = this.parts.clock.after(pauseMs, () => this.queue());
+    if (pauseMs !== UNTIL_WOKEN) this.cancel = this.deps.clock.after(pauseMs, () => this.queue());
   }
 
   private queue(): void {
     const { job, throttle } = this;
-    const { storage, clock } = this.parts;
+    const { storage, clock } = this.deps;
     const isCurrent = this.enter("queued");
     const queuedMs = clock.nowMs();
     const onTurn = () => this.step((step) => job.step(step), clock.nowMs() - queuedMs);
@@ -164,7 +164,7 @@ export class JobRun {
   }
 
   private step(work: (step: JobStep) => void, waitedMs: number): void {
-    const { clock, storage, meter, limits } = this.parts;
+    const { clock, storage, meter, limits } = this.deps;
     const isCurrent = this.enter("stepping");
     const labels = { name: this.job.name };
     const begunMs = clock.nowMs();
@@ -197,7 +197,7 @@ export class JobRun {
   }
 
   private onOutcome(pass: Pass, { kind, pauseMs, until }: Outcome): void {
-    const { clock, meter } = this.parts;
+    const { clock, meter } = this.deps;
     this.waitsUntil = until;
     if (kind === "done") {
       this.lastPass = { ...pass, endedMs: clock.nowMs() };

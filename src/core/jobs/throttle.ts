@@ -30,14 +30,14 @@ export interface Load {
 type ThrottleLimits = Pick<Limits, "upkeepIdlePercent" | "upkeepBusyPercent" | "upkeepLagMs" | "upkeepRestMsMax">;
 
 /** How long background work rests after a turn. */
-export function restMs({ workedMs, lagMs, isBusy }: Load, limits: ThrottleLimits): number {
+export function pauseMs({ workedMs, lagMs, isBusy }: Load, limits: ThrottleLimits): number {
   const percent = isBusy ? limits.upkeepBusyPercent : limits.upkeepIdlePercent;
   const share = (percent / 100) * Math.min(1, limits.upkeepLagMs / Math.max(lagMs, 1e-3));
   const lateMs = lagMs > limits.upkeepLagMs ? lagMs : 0;
   return Math.min(limits.upkeepRestMsMax, Math.max(lateMs, workedMs * (1 / share - 1)));
 }
 
-export interface ThrottleParts {
+export interface ThrottleDeps {
   readonly clock: Pick<Clock, "nowMs" | "after">;
   readonly limits: ThrottleLimits;
   /** Whether clients' requests are running here. */
@@ -54,16 +54,16 @@ interface Waiting {
 export class Throttle {
   private readonly waiting = { yielding: new Set<Waiting>(), steady: new Set<Waiting>() };
   /** When the rest ends for each queue. That of yielding work never ends first. */
-  private readonly restUntilMs = { yielding: Number.NEGATIVE_INFINITY, steady: Number.NEGATIVE_INFINITY };
+  private readonly pauseUntilMs = { yielding: Number.NEGATIVE_INFINITY, steady: Number.NEGATIVE_INFINITY };
   private timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
   private lagMs = 0;
   private isWorking = false;
 
-  constructor(private readonly parts: ThrottleParts) {}
+  constructor(private readonly deps: ThrottleDeps) {}
 
   /** Runs `step` in a later turn, when background work may have one. */
   soon(step: () => void, priority: Priority = "yielding"): Cancel {
-    if (priority === "urgent") return this.parts.clock.after(0, step);
+    if (priority === "urgent") return this.deps.clock.after(0, step);
     const entry = { step };
     this.waiting[priority].add(entry);
     this.arm();
@@ -78,23 +78,23 @@ export class Throttle {
   }
 
   private arm(): void {
-    const { clock } = this.parts;
+    const { clock } = this.deps;
     const queue = this.waiting.steady.size > 0 ? "steady" : "yielding";
     if (this.isWorking || this.waiting[queue].size === 0) return;
     const nowMs = clock.nowMs();
-    const dueMs = Math.max(nowMs, this.restUntilMs[queue]);
+    const dueMs = Math.max(nowMs, this.pauseUntilMs[queue]);
     if (this.timer !== undefined && this.timer.dueMs <= dueMs) return;
     this.timer?.cancel();
     this.timer = { dueMs, cancel: clock.after(dueMs - nowMs, () => this.onTimer(dueMs)) };
   }
 
   private onTimer(dueMs: number): void {
-    const { clock, limits, isBusy } = this.parts;
-    const { waiting, restUntilMs } = this;
+    const { clock, limits, isBusy } = this.deps;
+    const { waiting, pauseUntilMs } = this;
     const startedMs = clock.nowMs();
-    const restEndMs = (lagMs: number) => {
+    const pauseEndMs = (lagMs: number) => {
       const nowMs = clock.nowMs();
-      return nowMs + restMs({ workedMs: nowMs - startedMs, lagMs, isBusy: isBusy() }, limits);
+      return nowMs + pauseMs({ workedMs: nowMs - startedMs, lagMs, isBusy: isBusy() }, limits);
     };
     this.timer = undefined;
     this.lagMs = Math.max(startedMs - dueMs, this.lagMs * LAG_KEPT);
@@ -102,15 +102,15 @@ export class Throttle {
     // A step that is requested during this turn belongs to the next one.
     const steady = [...waiting.steady];
     const [yielding] = waiting.yielding;
-    if (yielding !== undefined && Math.max(startedMs, dueMs) >= restUntilMs.yielding) {
+    if (yielding !== undefined && Math.max(startedMs, dueMs) >= pauseUntilMs.yielding) {
       waiting.yielding.delete(yielding);
       yielding.step();
-      restUntilMs.yielding = restEndMs(this.lagMs);
+      pauseUntilMs.yielding = pauseEndMs(this.lagMs);
     }
     for (const entry of steady) if (waiting.steady.delete(entry)) entry.step();
     this.isWorking = false;
-    restUntilMs.steady = restEndMs(0);
-    restUntilMs.yielding = Math.max(restUntilMs.yielding, restUntilMs.steady);
+    pauseUntilMs.steady = pauseEndMs(0);
+    pauseUntilMs.yielding = Math.max(pauseUntilMs.yielding, pauseUntilMs.steady);
     this.arm();
   }
 }

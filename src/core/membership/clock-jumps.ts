@@ -68,7 +68,7 @@ export class ClockJumps {
     if (Math.abs(peerWallMs - (askedWallMs + roundTripMs / 2)) <= clockSkewMsMax) {
       this.confirmedOffsetMs = askedWallMs - askedMs;
     }
-    // A slow answer is too inexact to show a small jump.
+    // A slow response is too inexact to show a small jump.
     const isCompared = roundTripMs < pingIntervalMs && askedMs > (this.uncomparedSinceMs ?? 0);
     if (isCompared) this.uncomparedSinceMs = undefined;
   }

@@ -87,7 +87,7 @@ export class ClockSkew {
   onRead(node: NodeId, wallMs: number, askedWallMs: number, roundTripMs: number, nowMs: number): void {
     // The peer's clock is taken as read half a round trip ago, which may be wrong by that half.
     const measuredMs = wallMs - (askedWallMs + roundTripMs / 2);
-    // A slow answer is so inexact that it replaces only an offset which it rules out. It must not be left out, or a
+    // A slow response is so inexact that it replaces only an offset which it rules out. It must not be left out, or a
     // slow network would hide a clock that is hours off.
     const knownMs = this.offsetsMs.get(node) ?? 0;
     const isSlow = roundTripMs >= this.limits.pingIntervalMs;

@@ -5,7 +5,7 @@
 import type { Ability, NodeId } from "../ports.js";
 import type { CommonAbilities } from "./redis-peers.js";
 
-interface MemberAbilitiesParts {
+interface MemberAbilitiesDeps {
   /** See `Peers.can`. */
   readonly can: (peer: NodeId, ability: Ability) => boolean;
   /** See `Peers.hasHad`. */
@@ -32,7 +32,7 @@ export class MemberAbilities {
   /** The members that lacked each ability when they were last connected. They lack it also while they restart. */
   private readonly seenWithout = new Map<Ability, readonly NodeId[]>();
 
-  constructor(private readonly parts: MemberAbilitiesParts) {}
+  constructor(private readonly deps: MemberAbilitiesDeps) {}
 
   /** Called when a peer has come up, so that its abilities are known even if it goes down before they are needed. */
   onUp(): void {
@@ -41,7 +41,7 @@ export class MemberAbilities {
 
   /** The members that have never been seen with this ability, or that have gone back to a release without it. */
   lacking(ability: (typeof WATCHED)[number]): NodeId[] {
-    const { hasHad, others, common } = this.parts;
+    const { hasHad, others, common } = this.deps;
     const earlier = this.lastSeenWithout(ability);
     const unseen = others.filter((peer) => !hasHad(peer, ability));
     const isCommon = unseen.length === 0 || common?.has(ability, others) === true;
@@ -52,7 +52,7 @@ export class MemberAbilities {
   }
 
   private lastSeenWithout(ability: Ability): NodeId[] {
-    const { can, others } = this.parts;
+    const { can, others } = this.deps;
     const before = this.seenWithout.get(ability);
     // A peer that is down names no abilities, whereas a connected one of 0.2.0 names "redis".
     const now = others.filter((peer) => (can(peer, "redis") ? !can(peer, ability) : before?.includes(peer)));

@@ -2,7 +2,7 @@
  * The incarnations of each peer's store that this node remembers, so that a restored disk is recognized.
  *
  * A store never returns to an earlier incarnation. If a peer uses the actor of one, its disk was restored to an older
- * state, and lacks later writes. The peer cannot know that. So its report is ignored, and the answer says that its
+ * state, and lacks later writes. The peer cannot know that. So its report is ignored, and the response says that its
  * store is outdated.
  */
 
@@ -10,7 +10,7 @@ import { Reader, Writer } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 
-/** The answer to an earlier incarnation: above any bound that a store can know, so that it begins a new one. */
+/** The response to an earlier incarnation: above any bound that a store can know, so that it begins a new one. */
 export const FORMER_BOUND_US = Number.MAX_SAFE_INTEGER;
 /**
  * How many former incarnations are remembered of each peer. An incarnation ends only when a disk or a clock fails, so

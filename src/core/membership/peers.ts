@@ -199,7 +199,7 @@ export class Peers {
     this.announceStop();
   }
 
-  /** Tells the peers that this node stops, so that none waits for its answers. */
+  /** Tells the peers that this node stops, so that none waits for its responses. */
   announceStop(): void {
     this.members.leave();
     for (const node of this.peers.keys())
@@ -372,7 +372,7 @@ export class Peers {
 
   /**
    * Whether a member's report of itself is older than the one in the table. A member that has forgotten its version in
-   * a restart learns it from the answer.
+   * a restart learns it from the response.
    */
   private isLate(node: NodeId, report: MemberEntry | undefined): boolean {
     const known = this.members.entryOf(node);

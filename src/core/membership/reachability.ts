@@ -2,7 +2,7 @@
  * Reachability: which peers answer this node.
  *
  * A dead node looks like a slow one (Fischer, Lynch, Paterson 1985), so this is a guess. A wrong guess costs time,
- * never data. This node's own experience comes first: any answer makes a peer up, and a peer that answers nothing
+ * never data. This node's own experience comes first: any response makes a peer up, and a peer that answers nothing
  * for `peerSilenceMsMax` is down for this node, even if all others reach it (a one-way or partial partition). For a
  * peer that was asked nothing lately, the common table of members decides (swim.ts).
  *
@@ -23,13 +23,13 @@ interface ReachabilityHost {
 interface Path {
   readonly node: NodeId;
   isUp: boolean;
-  /** Whether the peer was pinged and did not answer. Then only an answer makes it up again. */
+  /** Whether the peer was pinged and did not answer. Then only a response makes it up again. */
   isSilent: boolean;
-  /** Whether the peer has said that it stops. Then its last answers do not make it up again. */
+  /** Whether the peer has said that it stops. Then its last responses do not make it up again. */
   isLeaving: boolean;
-  /** The time of the first ping since the peer's last answer; undefined if no ping is open. */
+  /** The time of the first ping since the peer's last response; undefined if no ping is open. */
   askedMs: number | undefined;
-  /** The time of the peer's last answer. */
+  /** The time of the peer's last response. */
   ackedMs: number;
   pingedMs: number;
 }
@@ -106,7 +106,7 @@ export class Reachability {
   /** This process was stopped for `pausedMs`. That time does not count as silence of the peers. */
   onPaused(pausedMs: number): void {
     const nowMs = this.world.clock.nowMs();
-    // Answers that were read since then have their right time, which must not move into the future.
+    // Responses that were read since then have their right time, which must not move into the future.
     for (const path of this.paths.values()) {
       path.ackedMs = Math.min(nowMs, path.ackedMs + pausedMs);
       if (path.askedMs !== undefined) path.askedMs = Math.min(nowMs, path.askedMs + pausedMs);

@@ -17,7 +17,7 @@ export interface CommonAbilities {
   forget(ability: Ability): void;
 }
 
-interface RedisPeersParts {
+interface RedisPeersDeps {
   /** See `Peers.can`. */
   readonly can: (peer: NodeId, ability: Ability) => boolean;
   /** See `Peers.hasHad`. */
@@ -38,7 +38,7 @@ export class RedisPeers {
   /** Once true it stays so: keys that were written must not become unreadable. */
   private haveDatabases = false;
 
-  constructor(private readonly parts: RedisPeersParts) {}
+  constructor(private readonly deps: RedisPeersDeps) {}
 
   /** Called when a peer has come up, so that its abilities are known even if it goes down before they are needed. */
   onUp(): void {
@@ -49,14 +49,14 @@ export class RedisPeers {
   /** Why a bucket of the type `redis` cannot be used now; undefined: it can. */
   refusal(bucket: string): string | undefined {
     const unknown = this.unknown("redis");
-    if (unknown.length === 0 || this.parts.hasLog()) return undefined;
+    if (unknown.length === 0 || this.deps.hasLog()) return undefined;
     return `the bucket ${bucket} has the type redis, which all nodes must know: start ${unknown.join(", ")} with this release`;
   }
 
   /** Why keys that are not UTF-8 cannot be used now; undefined: they can. Those of databases 1 to 15 are such keys. */
   keysRefusal(): string | undefined {
     if (this.haveDatabases) return undefined;
-    const { common, others } = this.parts;
+    const { common, others } = this.deps;
     const unknown = this.unknown("redis-databases");
     if (unknown.length > 0 && common?.has("redis-databases", others) !== true) {
       return `all nodes must know databases 1 to 15 and keys that are not UTF-8: start ${unknown.join(", ")} with this release`;
@@ -68,21 +68,23 @@ export class RedisPeers {
 
   /** Why Redis' clients can use no key now: nodes would look for it in different buckets. Undefined if they can. */
   filesRefusal(): string | undefined {
-    const nodes = this.parts.withOtherKeys();
+    const nodes = this.deps.withOtherKeys();
     if (nodes.length === 0) return undefined;
     return `the cluster files of this node and of ${nodes.join(", ")} differ in the line ${EXACT_LINE}: restart all nodes with the same file`;
   }
 
-  /** Whether any owner can make the edits that look at the value. A member may have gone back to an earlier release. */
+  /**
+   * Whether any replica can make the edits that look at the value. A member may have gone back to an earlier release.
+   */
   knowLookingEdits(): boolean {
-    const { can, others } = this.parts;
+    const { can, others } = this.deps;
     const isEarlier = (peer: NodeId) => can(peer, "redis") && !can(peer, "redis-databases");
     return this.keysRefusal() === undefined && !others.some(isEarlier);
   }
 
   /** The members that have never been seen with this ability. */
   private unknown(ability: Ability): NodeId[] {
-    const { hasHad, others } = this.parts;
+    const { hasHad, others } = this.deps;
     return others.filter((peer) => !hasHad(peer, ability));
   }
 }

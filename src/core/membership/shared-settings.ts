@@ -27,20 +27,20 @@ export interface NodeAddress {
 
 /** How much of the cluster log a node knows, and where its own cluster file places it. */
 export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
-  /** The step of the node's state; 0 if it has none. */
+  /** The topology version of the node's state; 0 if it has none. */
   readonly step: number;
-  /** The step since which the node's data directory may have rows; 0 if it has none. */
+  /** The topology version since which the node's data directory may have rows; 0 if it has none. */
   readonly bornStep: number;
   /** Whether the node is empty, and will take the layout of any peer that has a state, whatever its own file says. */
   readonly isAsking: boolean;
 }
 
-/** When a node left. Its folders from before that step have missed deletes, so they must not come back. */
+/** When a node left. Its folders from before that topology version have missed deletes, so they must not come back. */
 export interface Departure {
   readonly step: number;
   /**
    * Whether the node left without handing over and dropping its rows. Then its data directory is barred, even if it
-   * learns of later steps.
+   * learns of later topology versions.
    */
   readonly isDead: boolean;
 }
@@ -213,11 +213,18 @@ function addressIn({ host, http, peer }: Readonly<Record<string, unknown>>): Nod
   return { host: safe(host), http, peer };
 }
 
-function standingIn({ rack, datacenter, step, bornStep, isAsking }: Readonly<Record<string, unknown>>): Standing {
+function standingIn({
+  rack,
+  datacenter,
+  step: topologyVersion,
+  bornStep,
+  isAsking,
+}: Readonly<Record<string, unknown>>): Standing {
   const isName = (value: unknown): value is string => typeof value === "string" && /^\P{C}{0,1000}$/u.test(value);
   if (!isName(rack) || !isName(datacenter)) throw new MalformedBytes("a place that is no printable text");
-  if (typeof step !== "number" || typeof bornStep !== "number") throw new MalformedBytes("a step that is no number");
-  return { rack, datacenter, step, bornStep, isAsking: isAsking === true };
+  if (typeof topologyVersion !== "number" || typeof bornStep !== "number")
+    throw new MalformedBytes("a step that is no number");
+  return { rack, datacenter, step: topologyVersion, bornStep, isAsking: isAsking === true };
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {
@@ -326,7 +333,7 @@ function bucketDifferences(
 
 /**
  * Whether `settings` lack a bucket that `others` name, and their defaults do not fit it: the node would take it for
- * another type, or look for its rows at other owners.
+ * another type, or look for its rows at other replicas.
  */
 function isUnknownTo(settings: SharedSettings, name: string, others: SharedSettings): boolean {
   const named = others.buckets.get(name);

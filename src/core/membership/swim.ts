@@ -7,8 +7,8 @@
  * suspected. A suspect that does not refute in time counts as dead for all nodes, until it announces a newer version of
  * itself.
  *
- * The number of open probes is limited to those that begin in one period. So a node that gets no answers in time probes
- * less often, like with Lifeguard's longer interval, and a node that gets them is never slowed down.
+ * The number of open probes is limited to those that begin in one period. So a node that gets no responses in time
+ * probes less often, like with Lifeguard's longer interval, and a node that gets them is never slowed down.
  */
 
 import { shuffled } from "../../util/seeded-random.js";
@@ -21,7 +21,7 @@ import { PING_TIMEOUT_SHARE } from "./reachability.js";
  * Local health: how likely it is that this node itself is slow (Lifeguard 4.1).
  *
  * A counter from 0, healthy, to `awarenessFactorMax` rises with each sign that this node is slow, and falls with each
- * answer in time. The node waits (1 + counter) times as long before it suspects another one.
+ * response in time. The node waits (1 + counter) times as long before it suspects another one.
  */
 export class Awareness {
   private multiplier = 0;
@@ -238,7 +238,7 @@ export class Swim {
     this.probes.delete(node);
     // Missed nacks are a sign that this node is slow. Without any helper, it may be too.
     this.awareness.onMissed(helpers === 0 ? 1 : missedNacks);
-    // If this timer came late, the answer may have been missed: no suspicion.
+    // If this timer came late, the response may have been missed: no suspicion.
     if (this.world.clock.nowMs() - sinceMs > waitMs + this.limits.pingIntervalMs) return;
     const entry = this.host.entryOf(node);
     if (entry === undefined || !this.host.merge(new Map([[node, suspected(entry, this.self)]]))) return;

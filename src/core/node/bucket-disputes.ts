@@ -15,7 +15,7 @@ import { type Definition, isSameDefinition } from "../replica/stored-buckets.js"
 import type { Topology } from "../ring/topology.js";
 
 /** What one node knows about the definitions at the other nodes. */
-export interface DisputeParts {
+export interface DisputeDeps {
   readonly ring: { readonly topology: Topology };
   readonly peerSettings: PeerSettings | undefined;
   /** What the cluster log has of the bucket with this public name. */
@@ -24,24 +24,24 @@ export interface DisputeParts {
 }
 
 /** The members whose cluster files this node has not seen since its start. */
-export function unheardMembers({ ring, peerSettings, isAlive }: DisputeParts): NodeId[] {
+export function unheardMembers({ ring, peerSettings, isAlive }: DisputeDeps): NodeId[] {
   if (peerSettings === undefined) return [];
   // The first releases tell no settings, but connect only if all definitions are equal.
   return nodesOf(ring.topology).filter((node) => peerSettings.of(node) === undefined && !isAlive(node));
 }
 
-export function hasHeardMajority(parts: DisputeParts): boolean {
-  return 2 * unheardMembers(parts).length < nodesOf(parts.ring.topology).length;
+export function hasHeardMajority(deps: DisputeDeps): boolean {
+  return 2 * unheardMembers(deps).length < nodesOf(deps.ring.topology).length;
 }
 
 /** Why a bucket is in dispute, with both definitions; undefined if it is not. */
-export function disputeOf(parts: DisputeParts, name: string): string | undefined {
-  const { peerSettings, ring, isAlive } = parts;
+export function disputeOf(deps: DisputeDeps, name: string): string | undefined {
+  const { peerSettings, ring, isAlive } = deps;
   const candidates = peerSettings?.withOtherLine.get(name);
   if (peerSettings === undefined || candidates === undefined) return undefined;
   const { self, own } = peerSettings;
   const settingsAt = (node: NodeId) => peerSettings.of(node) as SharedSettings;
-  const differing = candidates.filter((node) => !areEqual(parts, name, own, settingsAt(node)));
+  const differing = candidates.filter((node) => !areEqual(deps, name, own, settingsAt(node)));
 
   // A silent peer may still run. This node goes on without it only if its own file is the more credible one.
   const isCredible = isDeclaredIn(own, name) && 2 * differing.length <= nodesOf(ring.topology).length;
@@ -60,7 +60,7 @@ export function disputeOf(parts: DisputeParts, name: string): string | undefined
   return `${lacking.join(", ")} ${verb} not know the bucket ${name} yet: give ${them} the same cluster.yaml and restart ${them}; ${both}`;
 }
 
-function areEqual({ logged }: DisputeParts, name: string, ours: SharedSettings, theirs: SharedSettings): boolean {
+function areEqual({ logged }: DisputeDeps, name: string, ours: SharedSettings, theirs: SharedSettings): boolean {
   // Once the log has the placement of a line, the replication in that line is only a wish.
   const placementIn = (settings: SharedSettings) => {
     const fields = declaredIn(settings, name);

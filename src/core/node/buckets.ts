@@ -30,7 +30,7 @@ import {
 } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import { definitionIn, definitionOf, definitionText, isMade } from "./bucket-definitions.js";
-import { type DisputeParts, disputeOf, hasHeardMajority, unheardMembers } from "./bucket-disputes.js";
+import { type DisputeDeps, disputeOf, hasHeardMajority, unheardMembers } from "./bucket-disputes.js";
 import type { LiveConfig } from "./live-config.js";
 import { justDroppedText } from "./stored-names.js";
 
@@ -55,8 +55,8 @@ export interface Buckets {
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** The same for clients' requests, which a closed generation refuses too. */
   readonly requestRefusal: (bucket: string) => string | undefined;
-  /** Why a request that was checked at this step of the topology no longer fits its bucket; undefined if it does. */
-  readonly outdatedCheck: (bucket: string, checkedAtStep: number | undefined) => string | undefined;
+  /** Why a request that was checked at this topology version no longer fits its bucket; undefined if it does. */
+  readonly outdatedCheck: (bucket: string, checkedAtVersion: number | undefined) => string | undefined;
   /** Why a write may have been sent before the drop of its bucket, by either name; undefined if it was not, or does not say. */
   readonly lateWriteRefusal: (write: DatedWrite) => string | undefined;
   /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back since. */
@@ -68,7 +68,7 @@ export interface Buckets {
   readonly coalesceMsOf: (bucket: string) => number | undefined;
 }
 
-interface BucketsParts extends DisputeParts {
+interface BucketsDeps extends DisputeDeps {
   /** The buckets in it change with the cluster log: see live-config.ts. */
   readonly config: ClusterConfig;
   /** A node that runs no cluster log has none. */
@@ -88,13 +88,13 @@ type SettingsOf = (bucket: string) => BucketConfig;
 /** The settings of so many dropped generations are kept, for the requests that were running at their drop. */
 const FORMER_MAX = 1000;
 
-export function bucketsOf(parts: BucketsParts): Buckets {
-  const { config, live, ring, clock, logged, redisPeers } = parts;
+export function bucketsOf(deps: BucketsDeps): Buckets {
+  const { config, live, ring, clock, logged, redisPeers } = deps;
   const settingsOf = settingsByStoredName(config, ring);
   const latticeOf = latticesOf(config, settingsOf);
   const misconfiguration = (name: string) => live?.definitions.misconfigured.get(name);
   const presentRefusal = (bucket: string) =>
-    doubtAbout(parts, bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
+    doubtAbout(deps, bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
   return {
     latticeOf,
     hasCells: (bucket) => (isDropped(ring.topology, bucket) ? undefined : settingsOf(bucket).type === ROW),
@@ -103,12 +103,12 @@ export function bucketsOf(parts: BucketsParts): Buckets {
       const entry = logged(name);
       return isMade(entry) && bucket === storedNameOf(ring.topology.drops, name) ? definitionOf(entry) : undefined;
     },
-    isOrphaned: orphanCheck(parts),
-    isDisputed: (name) => !isMade(logged(name)) && disputeOf(parts, name) !== undefined,
-    definitionRefusal: (name) => misconfiguration(name) ?? doubtAbout(parts, storedNameOf(ring.topology.drops, name)),
-    keepingCommand: () => keepingCommand(parts),
-    dropCommand: (name) => dropCommand(parts, name),
-    isVacant: (name) => isVacant(parts, name),
+    isOrphaned: orphanCheck(deps),
+    isDisputed: (name) => !isMade(logged(name)) && disputeOf(deps, name) !== undefined,
+    definitionRefusal: (name) => misconfiguration(name) ?? doubtAbout(deps, storedNameOf(ring.topology.drops, name)),
+    keepingCommand: () => keepingCommand(deps),
+    dropCommand: (name) => dropCommand(deps, name),
+    isVacant: (name) => isVacant(deps, name),
     outdatedCheck: outdatedChecks(config, ring),
     lateWriteRefusal: lateWriteRefusals(ring, clock),
     bucketRefusal: (bucket) => {
@@ -120,7 +120,7 @@ export function bucketsOf(parts: BucketsParts): Buckets {
       const { drops } = ring.topology;
       if (drops === undefined) return misconfiguration(bucket) ?? presentRefusal(bucket);
       const name = publicNameOf(bucket);
-      if (isDropped(ring.topology, bucket) || isVacant(parts, name)) return justDroppedText(bucket);
+      if (isDropped(ring.topology, bucket) || isVacant(deps, name)) return justDroppedText(bucket);
       if (!awaitsFence(drops, name) || !settingsOf(bucket).isAgreed)
         return misconfiguration(name) ?? presentRefusal(bucket);
       return `${justDroppedText(bucket)}, and begins anew when a majority of its replicas has heard of that`;
@@ -134,41 +134,41 @@ export function bucketsOf(parts: BucketsParts): Buckets {
 }
 
 /** Why this node cannot be sure of the definition of a present generation; undefined if it can. */
-function doubtAbout(parts: BucketsParts, bucket: string): string | undefined {
-  const { live, ring, config, peerSettings, logged } = parts;
+function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
+  const { live, ring, config, peerSettings, logged } = deps;
   const name = publicNameOf(bucket);
-  if (parts.isRetiring(bucket)) return `${ring.self} is moving records of the bucket ${name} to its shelf`;
+  if (deps.isRetiring(bucket)) return `${ring.self} is moving records of the bucket ${name} to its shelf`;
   const entry = logged(name);
   if (isMade(entry)) return undefined;
-  const dispute = disputeOf(parts, name);
-  if (dispute !== undefined || live === undefined || parts.notes().has(bucket)) return dispute;
+  const dispute = disputeOf(deps, name);
+  if (dispute !== undefined || live === undefined || deps.notes().has(bucket)) return dispute;
 
   // The first row fixes the definition, so it must not rest on this node's file if anything speaks against that.
   if (entry === undefined) {
-    const hasLostState = parts.clusterState() === undefined && peerSettings?.requiredAbilities.has("drop");
+    const hasLostState = deps.clusterState() === undefined && peerSettings?.requiredAbilities.has("drop");
     return hasLostState ? `${ring.self} has lost its record of the cluster's buckets: start another member` : undefined;
   }
   const [declared, own] = [definitionOf(entry), definitionIn(live.definitions.all, name)];
   const mayBeVacant = name !== bucket && !config.buckets.has(name);
-  if ((isSameDefinition(declared, own) && !mayBeVacant) || hasHeardMajority(parts)) return undefined;
+  if ((isSameDefinition(declared, own) && !mayBeVacant) || hasHeardMajority(deps)) return undefined;
   const both = `${definitionText(declared, ring.layout)}, and ${ring.self} takes it for ${definitionText(own, ring.layout)}`;
-  return `the bucket ${name} was declared as ${both}: start ${unheardMembers(parts).join(", ")}, whose files may still declare it`;
+  return `the bucket ${name} was declared as ${both}: start ${unheardMembers(deps).join(", ")}, whose files may still declare it`;
 }
 
 /**
  * A bucket that was declared after its drop may have keys when its line leaves the files. Those stay readable: a node
  * that has some makes the cluster log keep the bucket (`keepingCommand`), and until then a peer still has the line.
  */
-function isVacant(parts: BucketsParts, name: string): boolean {
-  const { config, ring, logged, notes, peerSettings } = parts;
+function isVacant(deps: BucketsDeps, name: string): boolean {
+  const { config, ring, logged, notes, peerSettings } = deps;
   const { drops } = ring.topology;
   if (drops?.generations.has(name) !== true || config.buckets.has(name)) return false;
   if (notes().has(storedNameOf(drops, name))) return false;
-  return logged(name) === undefined || (!peerSettings?.isDeclaredAtPeer(name) && hasHeardMajority(parts));
+  return logged(name) === undefined || (!peerSettings?.isDeclaredAtPeer(name) && hasHeardMajority(deps));
 }
 
-function keepingCommand(parts: BucketsParts): Command | undefined {
-  const { config, ring, logged, notes, peerSettings } = parts;
+function keepingCommand(deps: BucketsDeps): Command | undefined {
+  const { config, ring, logged, notes, peerSettings } = deps;
   const { drops } = ring.topology;
   if (drops === undefined) return undefined;
   for (const [bucket, note] of notes()) {
@@ -179,20 +179,20 @@ function keepingCommand(parts: BucketsParts): Command | undefined {
     // A silent member may have a line. That does no harm if the line which the log has seen fits these rows.
     const entry = logged(name);
     const fitsLoggedLine = entry !== undefined && isSameDefinition(definitionOf(entry), note);
-    const knowsAllLines = fitsLoggedLine ? hasHeardMajority(parts) : unheardMembers(parts).length === 0;
+    const knowsAllLines = fitsLoggedLine ? hasHeardMajority(deps) : unheardMembers(deps).length === 0;
     if (!knowsAllLines || peerSettings?.isDeclaredAtPeer(name)) continue;
     return { kind: "bucket", name, settings: { ...config.defaults, inherits: ["read", "write", "hedge"] } };
   }
   return undefined;
 }
 
-function dropCommand(parts: BucketsParts, name: string): DropCommand {
-  const { config, live, ring, logged, peerSettings } = parts;
+function dropCommand(deps: BucketsDeps, name: string): DropCommand {
+  const { config, live, ring, logged, peerSettings } = deps;
   const { isAgreed } = config.buckets.get(name) ?? config.defaults;
   const entry = logged(name);
   // The other nodes may have made transactions while this one was down with another cluster file.
   const mayBeAgreedElsewhere =
-    peerSettings?.isAgreedAtPeer(name) || (entry?.settings.isAgreed && unheardMembers(parts).length > 0);
+    peerSettings?.isAgreedAtPeer(name) || (entry?.settings.isAgreed && unheardMembers(deps).length > 0);
   return {
     kind: "drop-bucket",
     name,
@@ -202,8 +202,8 @@ function dropCommand(parts: BucketsParts, name: string): DropCommand {
   };
 }
 
-function orphanCheck({ ring, notes, clusterState }: BucketsParts): Buckets["isOrphaned"] {
-  // The purge asks for each record, and an answer takes a pass over the history.
+function orphanCheck({ ring, notes, clusterState }: BucketsDeps): Buckets["isOrphaned"] {
+  // The purge asks for each record, and a response takes a pass over the history.
   const endedByDrop = new Map<string, boolean>();
   ring.onTopology(() => endedByDrop.clear());
   return (bucket) => {
@@ -216,20 +216,23 @@ function orphanCheck({ ring, notes, clusterState }: BucketsParts): Buckets["isOr
 
 function outdatedChecks(config: ClusterConfig, ring: Ring): Buckets["outdatedCheck"] {
   // A bucket that only writes have made has the default type. Its creation may give it another, without a drop.
-  const retypedAtStep = new Map<string, number>();
+  const retypedAtVersion = new Map<string, number>();
   let known = new Set(config.buckets.keys());
   ring.onTopology(() => {
-    for (const name of retypedAtStep.keys()) if (!config.buckets.has(name)) retypedAtStep.delete(name);
+    for (const name of retypedAtVersion.keys()) if (!config.buckets.has(name)) retypedAtVersion.delete(name);
     for (const [name, settings] of config.buckets) {
-      if (!known.has(name) && kindOfRows(settings) !== kindOfRows(config.defaults)) retypedAtStep.set(name, ring.step);
+      if (!known.has(name) && kindOfRows(settings) !== kindOfRows(config.defaults))
+        retypedAtVersion.set(name, ring.topologyVersion);
     }
     known = new Set(config.buckets.keys());
   });
-  return (bucket, checkedAtStep) => {
-    if (checkedAtStep === undefined || checkedAtStep === ring.step) return undefined;
+  return (bucket, checkedAtVersion) => {
+    if (checkedAtVersion === undefined || checkedAtVersion === ring.topologyVersion) return undefined;
     const name = publicNameOf(bucket);
-    if ((ring.topology.drops?.generations.get(name)?.step ?? 0) > checkedAtStep) return justDroppedText(name);
-    return (retypedAtStep.get(name) ?? 0) > checkedAtStep ? `the bucket ${name} has just been created` : undefined;
+    if ((ring.topology.drops?.generations.get(name)?.step ?? 0) > checkedAtVersion) return justDroppedText(name);
+    return (retypedAtVersion.get(name) ?? 0) > checkedAtVersion
+      ? `the bucket ${name} has just been created`
+      : undefined;
   };
 }
 
@@ -244,9 +247,9 @@ function lateWriteRefusals(ring: Ring, clock: Clock): Buckets["lateWriteRefusal"
   ring.onTopology((previous) => {
     const generations = ring.topology.drops?.generations;
     for (const name of heardAtMs.keys()) if (!generations?.has(name)) heardAtMs.delete(name);
-    for (const [name, { step, isDisposable }] of generations ?? []) {
+    for (const [name, { step: topologyVersion, isDisposable }] of generations ?? []) {
       const isCreation = isDisposable && !previous.drops?.generations.has(name);
-      if (step > previous.step && !isCreation) heardAtMs.set(name, clock.nowMs());
+      if (topologyVersion > previous.step && !isCreation) heardAtMs.set(name, clock.nowMs());
     }
   });
   return ({ bucket, attempt, sentUs }) => {
@@ -266,8 +269,9 @@ function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {
   const asAgreed: BucketConfig = { ...config.defaults, type: "register", cells: undefined, isAgreed: true };
   let before = new Map(config.buckets);
   ring.onTopology((previous) => {
-    for (const [name, { step }] of ring.topology.drops?.generations ?? []) {
-      if (step > previous.step) former.set(storedNameOf(previous.drops, name), before.get(name) ?? config.defaults);
+    for (const [name, { step: topologyVersion }] of ring.topology.drops?.generations ?? []) {
+      if (topologyVersion > previous.step)
+        former.set(storedNameOf(previous.drops, name), before.get(name) ?? config.defaults);
     }
     for (const stored of former.keys()) if (former.size > FORMER_MAX) former.delete(stored);
     before = new Map(config.buckets);

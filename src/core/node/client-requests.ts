@@ -15,7 +15,7 @@ import type { RunningRequests } from "./drain.js";
 import type { EarlyRequests } from "./early-requests.js";
 import { type Begin, READ, type RequestKind, WRITE } from "./request-kinds.js";
 import { withStoredName } from "./stored-names.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 type BeginWrite = Begin<WriteRequest, WriteOutcome>;
 
@@ -23,7 +23,7 @@ export class ClientRequests {
   constructor(
     private readonly turn: Turn,
     private readonly ring: Ring,
-    private readonly parts: Pick<NodeParts, "buckets" | "coordinators" | "agreement">,
+    private readonly deps: Pick<NodeDeps, "buckets" | "coordinators" | "agreement">,
     private readonly early: EarlyRequests,
     private readonly running: RunningRequests,
   ) {}
@@ -32,43 +32,43 @@ export class ClientRequests {
     const outcome = this.readLocally(request);
     if (outcome !== undefined) return done(outcome);
 
-    const { single, coalescedReads, gathered } = this.parts.coordinators;
+    const { single, coalescedReads, batched } = this.deps.coordinators;
     const read: Begin<ReadRequest, ReadOutcome> = (begun, answer) => coalescedReads.read(begun, answer);
     const begin = this.prepare(READ, request, (begun, answer) => readInSession(single, begun, answer, read), done);
-    if (gathered.takesRead(withStoredName(this.ring.topology.drops, request))) gathered.add(begin);
+    if (batched.takesRead(withStoredName(this.ring.topology.drops, request))) batched.add(begin);
     else this.turn.run(begin);
   }
 
   /** Most reads at ONE come to a replica of their key, and end here. Returns undefined for any other read. */
   private readLocally(request: ReadRequest): ReadOutcome | undefined {
     const { ring } = this;
-    const { single, ownAnswer, hotKeys } = this.parts.coordinators;
-    const { bucket, key, level, checkedAtStep = ring.step } = request;
+    const { single, ownResponse, hotKeys } = this.deps.coordinators;
+    const { bucket, key, level, checkedAtVersion = ring.topologyVersion } = request;
     const isRebalancing = ring.topology.new !== undefined;
-    const hasTopologyChanged = checkedAtStep !== ring.step;
+    const hasTopologyChanged = checkedAtVersion !== ring.topologyVersion;
     const mayBeCached = single.limits.hotKeyCacheMs > 0;
     if (!this.early.isOver || isRebalancing || hasTopologyChanged || mayBeCached) return undefined;
 
     const stored = withStoredName(ring.topology.drops, request);
-    const isQuorumOfOne = level === "QUORUM" && ring.ownersOf(ring.placementOf(stored.bucket), 0).length === 1;
+    const isQuorumOfOne = level === "QUORUM" && ring.replicasOf(ring.placementOf(stored.bucket), 0).length === 1;
     if (!isLevelOne(level) && !isQuorumOfOne) return undefined;
 
-    const outcome = this.turn.run(() => readOwnReplica(single, stored, ownAnswer));
+    const outcome = this.turn.run(() => readOwnReplica(single, stored, ownResponse));
     if (outcome === undefined || !isFinal(single, stored, outcome)) return undefined;
     hotKeys.record(keyNameOf(bucket, key), "read");
     return outcome;
   }
 
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
-    const { single, increments, hotKeys, gathered } = this.parts.coordinators;
+    const { single, increments, hotKeys, batched } = this.deps.coordinators;
     hotKeys.record(keyNameOf(request.bucket, request.key), "write");
 
     if (request.caller !== undefined) {
-      const { tickets } = this.parts.agreement;
+      const { tickets } = this.deps.agreement;
       this.serve(WRITE, request, (begun, answer) => writeWithTicket(single, tickets, begun, answer), done);
-    } else if (gathered.takesWrite(withStoredName(this.ring.topology.drops, request))) {
-      const begin = this.inSession(request, (begun, answer) => write(gathered.parts, begun, answer));
-      gathered.add(this.prepare(WRITE, request, begin, done));
+    } else if (batched.takesWrite(withStoredName(this.ring.topology.drops, request))) {
+      const begin = this.inSession(request, (begun, answer) => write(batched.deps, begun, answer));
+      batched.add(this.prepare(WRITE, request, begin, done));
     } else {
       // An increment that must follow a state cannot share the write of others.
       const begin = this.inSession(request, (begun, answer) => {
@@ -80,7 +80,7 @@ export class ClientRequests {
 
   private inSession({ seen }: WriteRequest, begin: BeginWrite): BeginWrite {
     if (seen === undefined) return begin;
-    return (begun, answer) => writeInSession(this.parts.coordinators.single, begun, seen, begin, answer);
+    return (begun, answer) => writeInSession(this.deps.coordinators.single, begun, seen, begin, answer);
   }
 
   /** Begins a request now, but after the batched requests, so that writes reach their replicas in order. */
@@ -91,14 +91,14 @@ export class ClientRequests {
     done: (outcome: Outcome) => void,
   ): void {
     const beginOwn = this.prepare(kind, asked, begin, done);
-    this.beginGathered();
+    this.beginBatched();
     this.turn.run(beginOwn);
   }
 
   /** Begins the batched requests in a turn of their own, at whose end their messages leave. */
-  beginGathered(): void {
-    const { gathered } = this.parts.coordinators;
-    if (!gathered.isEmpty) this.turn.run(() => gathered.beginAll());
+  beginBatched(): void {
+    const { batched } = this.deps.coordinators;
+    if (!batched.isEmpty) this.turn.run(() => batched.beginAll());
   }
 
   /** Counts a request as running, and returns the function that begins the request within a turn. */
@@ -109,7 +109,7 @@ export class ClientRequests {
     done: (outcome: Outcome) => void,
   ): () => void {
     const { turn, ring, early, running } = this;
-    const { buckets } = this.parts;
+    const { buckets } = this.deps;
     const { drops } = ring.topology;
     const request = drops === undefined ? asked : kind.withStoredNames(drops, asked);
 

@@ -4,11 +4,11 @@
 
 import type { NodeId } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 /** Tells the parts that a peer is up that was down, or had never answered. */
 export function onPeerUp(
-  { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeParts,
+  { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeDeps,
   peer: NodeId,
   nowMs: number,
 ): void {
@@ -23,7 +23,7 @@ export function onPeerUp(
 
 /** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
 export function onTopology(
-  { incarnation, local, background, agreement, indexes, feeds }: NodeParts,
+  { incarnation, local, background, agreement, indexes, feeds }: NodeDeps,
   previous: Topology,
 ): void {
   local.merkle.addPlacements();
@@ -38,7 +38,7 @@ export function onTopology(
 }
 
 /** Tells the parts that the topology has gone on to a later step. */
-export function onStep({ background, agreement }: NodeParts, previous: Topology): void {
+export function onStep({ background, agreement }: NodeDeps, previous: Topology): void {
   agreement.join.follow(previous);
   background.moves.wake();
 }

@@ -4,16 +4,18 @@
 
 import { type BackupHold, DRAIN_MS_MAX } from "../agreement/transactions/backup-hold.js";
 import type { Limits } from "../config/limits.js";
-import { type AskAllParts, askAll, nodesWithRows } from "../coordinator/ask-all.js";
+import { type AskAllDeps, askAll, nodesWithRows } from "../coordinator/ask-all.js";
 import type { NodeId } from "../ports.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Turn } from "../turn.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 export interface HoldOutcome {
-  /** What each member has answered. If two outcomes are equal in this, no step of a transaction was sent between them. */
+  /**
+   * What each member has answered. If two outcomes are equal in this, no phase of a transaction was sent between them.
+   */
   readonly progress: readonly { readonly node: NodeId; readonly progress: string }[];
-  /** The members without an answer, each with its reason: "n3 is down". */
+  /** The members without a response, each with its reason: "n3 is down". */
   readonly failures: readonly string[];
   /** Whether the hold goes on at this node. */
   readonly held: boolean;
@@ -27,7 +29,7 @@ export interface HoldApi {
   release(name: string, opened: readonly NodeId[], done: (outcome: HoldOutcome) => void): void;
 }
 
-interface ClusterHoldParts extends AskAllParts {
+interface ClusterHoldDeps extends AskAllDeps {
   readonly turn: Turn;
   readonly limits: Limits;
   readonly backupHold: BackupHold;
@@ -35,49 +37,53 @@ interface ClusterHoldParts extends AskAllParts {
 }
 
 export class ClusterHold implements HoldApi {
-  /** Tells this process from earlier ones, whose counts of steps began at 0 too. It is drawn when it is first needed. */
+  /**
+   * Tells this process from earlier ones, whose counts of phases began at 0 too. It is drawn when it is first needed.
+   */
   private processName: string | undefined;
-  private readonly parts: ClusterHoldParts;
+  private readonly deps: ClusterHoldDeps;
 
-  constructor(turn: Turn, { coordinators, network, agreement }: NodeParts) {
+  constructor(turn: Turn, { coordinators, network, agreement }: NodeDeps) {
     const { backupHold } = agreement;
     const { limits } = coordinators.single;
     const canHold = (node: NodeId) => network.peers.can(node, "transactions");
-    this.parts = { ...coordinators.everyNode, turn, limits, backupHold, canHold };
+    this.deps = { ...coordinators.everyNode, turn, limits, backupHold, canHold };
   }
 
   take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void {
-    const nodes = isForAll ? nodesWithRows(this.parts.ring) : [];
+    const nodes = isForAll ? nodesWithRows(this.deps.ring) : [];
     this.askMembers({ kind: "hold", action: "take", name, nodes }, done);
   }
 
   release(name: string, opened: readonly NodeId[], done: (outcome: HoldOutcome) => void): void {
-    const nodes = nodesWithRows(this.parts.ring).filter((node) => opened.includes(node));
+    const nodes = nodesWithRows(this.deps.ring).filter((node) => opened.includes(node));
     this.askMembers({ kind: "hold", action: "release", name, nodes }, done);
   }
 
   onRequest({ action, name, nodes }: MessageOf<"hold">, reply: (reply: MessageOf<"hold-reply">) => void): void {
-    const { backupHold, limits, turn } = this.parts;
+    const { backupHold, limits, turn } = this.deps;
     const { random } = turn.world;
     this.processName ??= `${random.u32()}-${random.u32()}`;
-    const answer = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.stepsSent}` });
+    const answer = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.phasesSent}` });
     if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, answer);
-    // The answer comes first, because the release sends the steps that have waited.
+    // The response comes first, because the release sends the phases that have waited.
     answer();
     backupHold.release(name, nodes);
   }
 
-  /** Whether a proposal may go on. No hold reaches a node that is no member, so its steps are held and counted here. */
-  admits(from: NodeId, { step }: MessageOf<"propose">): boolean {
-    const { ring, backupHold } = this.parts;
-    return step === undefined || nodesWithRows(ring).includes(from) || backupHold.tryStep();
+  /**
+   * Whether a proposal may go on. No hold reaches a node that is no member, so its phases are held and counted here.
+   */
+  admits(from: NodeId, { step: phase }: MessageOf<"propose">): boolean {
+    const { ring, backupHold } = this.deps;
+    return phase === undefined || nodesWithRows(ring).includes(from) || backupHold.tryPhase();
   }
 
   private askMembers(request: MessageOf<"hold">, done: (outcome: HoldOutcome) => void): void {
-    const { turn, limits, backupHold, isAlive, canHold } = this.parts;
+    const { turn, limits, backupHold, isAlive, canHold } = this.deps;
     const timeoutMs = DRAIN_MS_MAX + limits.requestDeadlineMs;
     const question = { requestFor: () => request, timeoutMs, patienceMs: timeoutMs, isEnough: () => false };
-    const able = { ...this.parts, isAlive: (node: NodeId) => isAlive(node) && canHold(node) };
+    const able = { ...this.deps, isAlive: (node: NodeId) => isAlive(node) && canHold(node) };
     const failureOf = ([node, reason]: [NodeId, string]) =>
       `${node} ${isAlive(node) && !canHold(node) ? "is not connected, or runs an earlier release" : reason}`;
     turn.run(() =>

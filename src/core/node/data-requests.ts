@@ -5,10 +5,10 @@
 import { unreachable } from "../../util/assert.js";
 import { wereClocksRight } from "../coordinator/repeated-write.js";
 import type { NodeId } from "../ports.js";
-import type { Accept, AgreementAnswer, Prepare } from "../rpc/agreement-messages.js";
+import type { Accept, AgreementResponse, Prepare } from "../rpc/agreement-messages.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import type { ClusterHold } from "./cluster-hold.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 /** The requests that are about stored data, and not about the cluster and its members. */
 type DataRequest = Exclude<
@@ -28,13 +28,13 @@ type DataRequest = Exclude<
 >;
 
 export function answerDataRequest(
-  parts: NodeParts,
+  deps: NodeDeps,
   hold: ClusterHold,
   from: NodeId,
   request: DataRequest,
   reply: (reply: Reply) => void,
 ): void {
-  const { local, background, coordinators, agreement } = parts;
+  const { local, background, coordinators, agreement } = deps;
   switch (request.kind) {
     case "read":
       return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
@@ -46,7 +46,7 @@ export function answerDataRequest(
       local.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
       return;
     case "update":
-      return answerUpdate(parts, request, reply);
+      return answerUpdate(deps, request, reply);
     case "keep-hint":
       local.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
       return;
@@ -63,15 +63,15 @@ export function answerDataRequest(
       return reply(
         local.ranges.range(
           request,
-          from === coordinators.single.self || parts.network.peers.can(from, "unsettled-cells"),
+          from === coordinators.single.self || deps.network.peers.can(from, "unsettled-cells"),
         ),
       );
     case "find":
-      return reply(parts.indexes.pages.find(request));
+      return reply(deps.indexes.pages.find(request));
     case "journal-read":
-      return parts.feeds.answers.read(request, reply);
+      return deps.feeds.answers.read(request, reply);
     case "journal-wait":
-      return parts.feeds.answers.wait(from, request, reply);
+      return deps.feeds.answers.wait(from, request, reply);
     case "before-clear":
       return reply(local.replica.beforeClear(request.row, coordinators.single.refusal() === undefined));
     case "raise-clock":
@@ -83,7 +83,7 @@ export function answerDataRequest(
       return reply(local.tombstones.vote(request.rows));
     case "prepare":
     case "accept":
-      return answerRound(parts, from, request, reply);
+      return answerRound(deps, from, request, reply);
     case "propose":
       if (!hold.admits(from, request)) return reply({ kind: "refused", reason: "not-ready" });
       agreement.agreedCells.propose(request, reply);
@@ -105,7 +105,7 @@ export function answerDataRequest(
 }
 
 function answerUpdate(
-  { local }: NodeParts,
+  { local }: NodeDeps,
   { changes, further }: Extract<Request, { kind: "update" }>,
   reply: (reply: Reply) => void,
 ): void {
@@ -113,13 +113,13 @@ function answerUpdate(
 }
 
 function answerRound(
-  { local, agreement }: NodeParts,
+  { local, agreement }: NodeDeps,
   from: NodeId,
   request: Prepare | Accept,
   reply: (reply: Reply) => void,
 ): void {
-  const onAnswers = (answers: AgreementAnswer[]) => reply({ kind: "agreement-reply", answers });
+  const onResponses = (responses: AgreementResponse[]) => reply({ kind: "agreement-reply", answers: responses });
   agreement.lastProposers.observe(from, request);
-  if (request.kind === "prepare") local.acceptor.prepare(request, onAnswers);
-  else local.acceptor.accept(request, onAnswers);
+  if (request.kind === "prepare") local.acceptor.prepare(request, onResponses);
+  else local.acceptor.accept(request, onResponses);
 }

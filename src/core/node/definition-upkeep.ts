@@ -16,13 +16,13 @@ import type { Topology } from "../ring/topology.js";
 import { definitionIn } from "./bucket-definitions.js";
 import { settlementOf } from "./bucket-disputes.js";
 import type { LiveConfig } from "./live-config.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
-interface UpkeepParts {
+interface UpkeepDeps {
   readonly world: World;
   readonly ring: Ring;
   readonly live: LiveConfig;
-  readonly parts: NodeParts;
+  readonly deps: NodeDeps;
   readonly clusterLog: ClusterLog;
   readonly peerSettings?: PeerSettings | undefined;
   /** Called when the definitions that this node announces to its peers have changed. */
@@ -42,8 +42,8 @@ export class DefinitionUpkeep {
   private searched: Topology | undefined;
   private warned: ReadonlyMap<string, string> = new Map();
 
-  constructor(private readonly node: UpkeepParts) {
-    this.notes = node.parts.local.replica.buckets;
+  constructor(private readonly node: UpkeepDeps) {
+    this.notes = node.deps.local.replica.buckets;
     node.ring.onTopology(() => this.publish());
   }
 
@@ -67,11 +67,13 @@ export class DefinitionUpkeep {
   }
 
   holdingOf(bucket: string): Holding {
-    const { ring, live, parts } = this.node;
+    const { ring, live, deps } = this.node;
     const isKnown = this.restoreNote(bucket);
-    const { readiness } = parts.incarnation;
+    const { readiness } = deps.incarnation;
     const isReady = ring.layout.owners.every((partitions, placement) =>
-      partitions.every((owners, partition) => !owners.includes(ring.self) || readiness.isReady(placement, partition)),
+      partitions.every(
+        (replicas, partition) => !replicas.includes(ring.self) || readiness.isReady(placement, partition),
+      ),
     );
 
     return {
@@ -84,8 +86,8 @@ export class DefinitionUpkeep {
   /** Notes a bucket that has rows without a note. Returns false if it stays unknown whether the bucket has rows. */
   private restoreNote(bucket: string): boolean {
     if (this.notes.all.has(bucket)) return true;
-    const { world, ring, live, parts, clusterLog } = this.node;
-    const { directory } = parts.local;
+    const { world, ring, live, deps, clusterLog } = this.node;
+    const { directory } = deps.local;
     const isQuick = directory.upkeep.isComplete(bucket) || directory.upkeep.isLarge(bucket);
     if (!isQuick && this.notes.isComplete) return true;
 
@@ -112,10 +114,10 @@ export class DefinitionUpkeep {
   }
 
   private askAboutDisputes(): void {
-    const { ring, parts, clusterLog, peerSettings } = this.node;
+    const { ring, deps, clusterLog, peerSettings } = this.node;
     if (this.isAsking) return;
     if (this.unasked.length === 0) this.unasked = [...(peerSettings?.withOtherLine.keys() ?? [])];
-    const names = this.unasked.splice(0, ASKED_MAX).filter(parts.buckets.isDisputed);
+    const names = this.unasked.splice(0, ASKED_MAX).filter(deps.buckets.isDisputed);
     if (names.length === 0) return;
 
     const { topology } = ring;
@@ -128,7 +130,7 @@ export class DefinitionUpkeep {
       for (const bucket of buckets) {
         const holdings = others.map((node) => reports.get(node)?.holdings?.get(bucket));
         const settlement = settlementOf(this.holdingOf(bucket), holdings);
-        if (settlement === "shelve") parts.background.bucketPurge.retire(bucket, () => this.redefine());
+        if (settlement === "shelve") deps.background.bucketPurge.retire(bucket, () => this.redefine());
         else if (settlement !== "wait") this.notes.note({ ...settlement, bucket });
       }
       if (this.notes.all.size > notedBefore) this.redefine();
@@ -142,7 +144,7 @@ export class DefinitionUpkeep {
    * merely be behind, so the rows are shelved only after a majority has confirmed the state.
    */
   private shelveUnknownGenerations(): void {
-    const { ring, parts, clusterLog } = this.node;
+    const { ring, deps, clusterLog } = this.node;
     if (this.searched === ring.topology) return;
     this.searched = ring.topology;
     const unknown = () => [...this.notes.all.keys()].filter((bucket) => isUnknownGeneration(ring.topology, bucket));
@@ -150,7 +152,7 @@ export class DefinitionUpkeep {
 
     clusterLog.read((state) => {
       if (state === undefined) this.searched = undefined;
-      else for (const bucket of unknown()) parts.background.bucketPurge.retire(bucket, () => {});
+      else for (const bucket of unknown()) deps.background.bucketPurge.retire(bucket, () => {});
     });
   }
 

@@ -1,8 +1,8 @@
 /**
  * How a node stops without leaving the outcome of a write unknown at another node.
  *
- * A coordinator cannot tell what a silent owner has done. So a node that stops goes on answering until nobody counts on
- * it any more:
+ * A coordinator cannot tell what a silent replica has done. So a node that stops goes on answering until nobody counts
+ * on it any more:
  *
  * 1. It finishes the agreed changes that it has begun as their proposer, and refuses further ones. Only then do
  *    coordinators turn to another proposer, because two proposers of one cell may lose track of a change. Before
@@ -20,7 +20,7 @@ import type { Peers } from "../membership/peers.js";
 import type { NodeId, World } from "../ports.js";
 import type { Rpc } from "../rpc/rpc.js";
 
-interface DrainParts {
+interface DrainDeps {
   readonly world: Pick<World, "clock" | "transport">;
   readonly limits: Pick<Limits, "peerSilenceMsMax">;
   readonly rpc: Pick<Rpc, "call">;
@@ -34,8 +34,8 @@ const CHECK_MS = 5;
 const TRANSACTIONS_SHARE = 0.25;
 
 /** Drains this node, which is about to stop. `onDrained` comes once, after `timeoutMs` at the latest. */
-export function drain(parts: DrainParts, timeoutMs: number, onDrained: () => void): void {
-  const { world, limits, rpc, peers, agreedCells, transactions } = parts;
+export function drain(deps: DrainDeps, timeoutMs: number, onDrained: () => void): void {
+  const { world, limits, rpc, peers, agreedCells, transactions } = deps;
   const time = new RequestTime(world.clock, timeoutMs);
   const waitUntil = (isDone: () => boolean, then: () => void) => {
     if (isDone() || time.elapsedMs >= timeoutMs) then();

@@ -11,19 +11,19 @@ import type { Clock } from "../ports.js";
 
 /** Where the requests of one kind have their deadline. */
 export interface Timing<Request> {
-  deadlineOf(request: Request): number;
+  timeoutOf(request: Request): number;
   shortened(request: Request, byMs: number): Request;
 }
 
-interface WithDeadline {
-  readonly deadlineMs: number;
+interface WithTimeout {
+  readonly timeoutMs: number;
 }
 
-export const WITH_DEADLINE = {
-  deadlineOf: ({ deadlineMs }: WithDeadline): number => deadlineMs,
-  shortened: <Request extends WithDeadline>(request: Request, byMs: number): Request => ({
+export const WITH_TIMEOUT = {
+  timeoutOf: ({ timeoutMs }: WithTimeout): number => timeoutMs,
+  shortened: <Request extends WithTimeout>(request: Request, byMs: number): Request => ({
     ...request,
-    deadlineMs: timeLeftMs(request.deadlineMs, byMs),
+    timeoutMs: timeLeftMs(request.timeoutMs, byMs),
   }),
 };
 
@@ -32,30 +32,33 @@ const WAITING_SHARE = 0.5;
 export class EarlyRequests {
   private readonly waiting = new Set<() => void>();
 
-  /** The latest step of the topology that a peer had when this node started. */
-  private stepOfPeers = 0;
+  /** The latest topology version that a peer had when this node started. */
+  private topologyVersionOfPeers = 0;
 
   constructor(
     private readonly clock: Clock,
-    private readonly ring: { readonly step: number },
+    private readonly ring: { readonly topologyVersion: number },
     private readonly isCompared: () => boolean,
   ) {}
 
-  /** Peers refuse a node that is two steps behind, but its own replica would answer with the rows of a dropped bucket. */
+  /**
+   * Peers refuse a node that is two topology versions behind, but its own replica would answer with the rows of a
+   * dropped bucket.
+   */
   get isOver(): boolean {
-    return this.isCompared() && this.ring.step + 1 >= this.stepOfPeers;
+    return this.isCompared() && this.ring.topologyVersion + 1 >= this.topologyVersionOfPeers;
   }
 
-  onLaterStep(step: number): void {
-    if (!this.isCompared()) this.stepOfPeers = Math.max(this.stepOfPeers, step);
+  onLaterTopology(topologyVersion: number): void {
+    if (!this.isCompared()) this.topologyVersionOfPeers = Math.max(this.topologyVersionOfPeers, topologyVersion);
   }
 
   /** Calls `begin` once, with the request and the rest of its time. */
   add<Request>(timing: Timing<Request>, request: NoInfer<Request>, begin: (request: Request) => void): void {
     const cameMs = this.clock.nowMs();
-    const cancel = this.clock.after(timing.deadlineOf(request) * WAITING_SHARE, () => {
+    const cancel = this.clock.after(timing.timeoutOf(request) * WAITING_SHARE, () => {
       // A node that cannot store the state must not delay each of its requests.
-      if (this.isCompared()) this.stepOfPeers = 0;
+      if (this.isCompared()) this.topologyVersionOfPeers = 0;
       start();
     });
     const start = () => {

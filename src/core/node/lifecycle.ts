@@ -3,7 +3,7 @@
  */
 
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 /** A part with timers or unfinished work. One that only acts when it is asked has no `start`. */
 interface Service {
@@ -18,12 +18,8 @@ interface Service {
  * The services start in this order, and stop in the reverse one. So the cluster log transfers its leadership before peers
  * hear of the stop, and all parts can send messages until they have stopped.
  */
-function servicesOf(
-  parts: NodeParts,
-  clusterLog: ClusterLog | undefined,
-  definitions: Service = {},
-): readonly Service[] {
-  const { incarnation, local, network, background, coordinators, agreement, tokens, feeds, pubsub } = parts;
+function servicesOf(deps: NodeDeps, clusterLog: ClusterLog | undefined, definitions: Service = {}): readonly Service[] {
+  const { incarnation, local, network, background, coordinators, agreement, tokens, feeds, pubsub } = deps;
   return [
     { stop: () => network.rpc.close() },
     incarnation,
@@ -38,7 +34,7 @@ function servicesOf(
     feeds.readers,
     feeds.upkeep,
     pubsub,
-    parts.indexes.upkeep,
+    deps.indexes.upkeep,
     background.repair,
     background.storeRebuild,
     background.rowRepair,
@@ -74,16 +70,16 @@ export class Lifecycle {
   private isStopped = false;
 
   constructor(
-    private readonly parts: NodeParts,
+    private readonly deps: NodeDeps,
     clusterLog: ClusterLog | undefined,
     definitions: Service | undefined,
   ) {
-    this.services = servicesOf(parts, clusterLog, definitions);
+    this.services = servicesOf(deps, clusterLog, definitions);
   }
 
   /** `onStarted` is called when the Merkle trees are built and all services run. */
   start(onStarted: () => void): void {
-    const { local, background } = this.parts;
+    const { local, background } = this.deps;
     for (const service of this.services) if (!service.needsTrees) service.start?.();
     local.merkle.build(
       () => {
@@ -98,7 +94,7 @@ export class Lifecycle {
 
   /** `onStopped` is called when the disk has the record of a clean stop. */
   stop(onStopped: () => void): void {
-    const { local, incarnation } = this.parts;
+    const { local, incarnation } = this.deps;
     this.isStopped = true;
     for (const service of [...this.services].reverse()) service.stop?.();
     // The record of a clean stop must be the last write.

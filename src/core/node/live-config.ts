@@ -16,7 +16,7 @@ import {
   fixedCountOf,
   type Hedge,
   type NodeConfig,
-  ownersCount,
+  replicationFactor,
 } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
@@ -163,7 +163,7 @@ function withInherited(bucket: BucketConfig, defaults: BucketConfig): BucketConf
     if (!inherits.includes(use)) return bucket.consistency[use];
     const level = defaults.consistency[use];
     // The bucket may have fewer replicas than the defaults, and the checks of a cluster file do not know it.
-    return (fixedCountOf(level) ?? 0) > ownersCount(bucket.replication) ? "ALL" : level;
+    return (fixedCountOf(level) ?? 0) > replicationFactor(bucket.replication) ? "ALL" : level;
   };
   const hedgeFor = (part: keyof Hedge): Hedge =>
     (inherits.includes("hedge") || inherits.includes(`hedge.${part}`) ? defaults : bucket).hedge;

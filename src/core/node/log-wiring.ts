@@ -14,44 +14,45 @@ import type { Progress } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
 import type { LiveConfig } from "./live-config.js";
 import type { NodeOptions } from "./node-options.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 interface LoggedNode {
   readonly turn: Turn;
   readonly ring: Ring;
   readonly live: LiveConfig;
-  readonly parts: NodeParts;
+  readonly deps: NodeDeps;
   readonly stored: StateRecord | undefined;
   progress(): Progress;
   holdingOf(bucket: string): Holding;
 }
 
 export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
-  const { turn, ring, live, parts, stored, progress, holdingOf } = node;
+  const { turn, ring, live, deps, stored, progress, holdingOf } = node;
   const { self, config, peerSettings } = options;
   const { world } = turn;
-  const { rpc, peers } = parts.network;
+  const { rpc, peers } = deps.network;
   const onFatal = (message: string) => turn.answer(() => options.onFatal(message));
   const onState = (record: StateRecord) => {
     const { state, bornStep } = record;
-    const { step, phase } = state.topology;
-    if (isBarred(state.departures[self], { step, bornStep })) {
+    const { step: topologyVersion, phase } = state.topology;
+    if (isBarred(state.departures[self], { step: topologyVersion, bornStep })) {
       const remedy = "take its line out of the cluster file; or, to add it again, move its data directory away";
       return onFatal(`${self} was removed from the cluster as dead: ${remedy}`);
     }
-    if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
+    if (topologyVersion !== ring.topologyVersion)
+      world.log.info(`the layout is in the phase ${phase}`, { step: topologyVersion });
     // A node of an earlier release would ignore the features, and write without their entries.
     const { features, hasHadOverrides, drops } = state.topology;
     const required = [
-      ...(features === undefined ? [] : parts.requiredAbilities.writesFor("feed")),
-      ...(hasHadOverrides ? parts.requiredAbilities.writesFor("bucket-overrides") : []),
-      ...(drops === undefined ? [] : parts.requiredAbilities.writesFor("drop")),
-      ...indexKindsIn(features).flatMap(({ ability }) => parts.requiredAbilities.writesFor(ability)),
+      ...(features === undefined ? [] : deps.requiredAbilities.writesFor("feed")),
+      ...(hasHadOverrides ? deps.requiredAbilities.writesFor("bucket-overrides") : []),
+      ...(drops === undefined ? [] : deps.requiredAbilities.writesFor("drop")),
+      ...indexKindsIn(features).flatMap(({ ability }) => deps.requiredAbilities.writesFor(ability)),
     ];
     if (required.length > 0) world.storage.commit(required, () => {});
     options.onState(record);
     peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));
-    ring.follow(live.follow(state, parts.local.replica.buckets.all.values()));
+    ring.follow(live.follow(state, deps.local.replica.buckets.all.values()));
   };
   const known = () => peerSettings?.peers ?? config.nodes.map(({ id }) => id);
   const isWaiting = (node: NodeId) => node !== self && !peers.others.includes(node);
@@ -67,11 +68,11 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
     onFatal,
     address: peerSettings?.own.address,
     peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
-    nowUs: () => parts.local.entryAges.nowUs(),
-    memberAbilities: parts.memberAbilities,
+    nowUs: () => deps.local.entryAges.nowUs(),
+    memberAbilities: deps.memberAbilities,
     facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
-    keepingCommand: parts.buckets.keepingCommand,
+    keepingCommand: deps.buckets.keepingCommand,
     holdings: (buckets) => new Map(buckets.map((bucket) => [bucket, holdingOf(bucket)])),
   });
 }

@@ -37,6 +37,6 @@ export interface NodeOptions {
   readonly onFatal: (message: string) => void;
   /** Returns what this node tells operators about its store, as JSON for its reports to the cluster log. */
   readonly storeFacts: () => string;
-  /** Returns the answer, as JSON, to a question that the dashboard has asked through a peer. */
+  /** Returns the response, as JSON, to a question that the dashboard has asked through a peer. */
   readonly answerSurvey: (question: PeerQuestion) => string;
 }

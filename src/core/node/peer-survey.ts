@@ -1,5 +1,5 @@
 /**
- * Carries questions for reports to peers, and their answers back. What is asked and answered is in http/survey/.
+ * Carries questions for reports to peers, and their responses back. What is asked and answered is in http/survey/.
  */
 
 import type { Peers } from "../membership/peers.js";
@@ -8,21 +8,21 @@ import type { Ring } from "../ring/ring.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
-import type { PeerAnswer, PeerQuestion, PeersApi } from "./node-api.js";
+import type { PeerQuestion, PeerResponse, PeersApi } from "./node-api.js";
 
 export class PeerSurvey implements PeersApi {
   constructor(
     private readonly turn: Turn,
     private readonly ring: Ring,
     private readonly network: { readonly rpc: Rpc; readonly peers: Peers },
-    private readonly answer: (question: PeerQuestion) => string,
+    private readonly respond: (question: PeerQuestion) => string,
   ) {}
 
   members(): { node: NodeId; isUp: boolean }[] {
     return this.ring.members.map(({ id }) => ({ node: id, isUp: this.network.peers.isAlive(id) }));
   }
 
-  ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void {
+  ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (response: PeerResponse) => void): void {
     const { turn, network } = this;
     const { peers } = network;
     if (!peers.isAlive(node)) {
@@ -41,6 +41,6 @@ export class PeerSurvey implements PeersApi {
   }
 
   onRequest(question: MessageOf<"survey">): MessageOf<"survey-reply"> {
-    return { kind: "survey-reply", json: this.answer(question) };
+    return { kind: "survey-reply", json: this.respond(question) };
   }
 }

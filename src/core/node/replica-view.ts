@@ -3,13 +3,13 @@
  */
 
 import type { CircuitBreaker } from "../coordinator/circuit-breaker.js";
-import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../coordinator/coordinator.js";
 import type { Peers } from "../membership/peers.js";
 import type { Clock, NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import { layoutForReads } from "../ring/topology.js";
 
-interface ViewParts {
+interface ViewDeps {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly ring: Pick<Ring, "layout" | "onTopology">;
@@ -20,11 +20,11 @@ interface ViewParts {
 }
 
 type ReplicaView = Pick<
-  CoordinatorParts,
+  CoordinatorDeps,
   | "isAlive"
   | "isDraining"
   | "canCheckClock"
-  | "haveOwnersChangedSince"
+  | "haveReplicasChangedSince"
   | "canAgree"
   | "isBeforeAgreement"
   | "canReadConditionally"
@@ -36,18 +36,18 @@ type ReplicaView = Pick<
 
 const US_PER_MS = 1000;
 
-export function replicaViewOf(parts: ViewParts): ReplicaView {
-  const { self, clock, ring, peers, breaker, isAwaitedBy } = parts;
+export function replicaViewOf(deps: ViewDeps): ReplicaView {
+  const { self, clock, ring, peers, breaker, isAwaitedBy } = deps;
   // This time is by the monotonic clock, so that a wall clock which was wrong at that moment has no lasting effect.
-  let ownersChangedMs = clock.nowMs();
+  let replicasChangedMs = clock.nowMs();
   ring.onTopology((previous) => {
-    if (layoutForReads(previous).version !== ring.layout.version) ownersChangedMs = clock.nowMs();
+    if (layoutForReads(previous).version !== ring.layout.version) replicasChangedMs = clock.nowMs();
   });
   return {
     isAlive: (node) => peers.isAlive(node) && !breaker.isOpen(node, clock.nowMs()),
     isDraining: (node) => isAwaitedBy(node) && peers.can(node, "stopping"),
     canCheckClock: (node) => node !== self && peers.can(node, "clock-check"),
-    haveOwnersChangedSince: (timeUs) => timeUs < (clock.wallMs() - (clock.nowMs() - ownersChangedMs)) * US_PER_MS,
+    haveReplicasChangedSince: (timeUs) => timeUs < (clock.wallMs() - (clock.nowMs() - replicasChangedMs)) * US_PER_MS,
     canAgree: (node) => peers.can(node, "agreement"),
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
     canReadConditionally: (node) => node === self || peers.can(node, "same-state"),

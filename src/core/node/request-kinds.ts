@@ -27,7 +27,7 @@ import type { FindOutcome, FindRequest } from "../indexes/find.js";
 import { type Drops, isDropped } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
 import type { Buckets, DatedWrite } from "./buckets.js";
-import { type Timing, WITH_DEADLINE } from "./early-requests.js";
+import { type Timing, WITH_TIMEOUT } from "./early-requests.js";
 import type { ReplicaCopy, ReplicasRequest } from "./replicas.js";
 import { justDroppedText, withStoredName } from "./stored-names.js";
 
@@ -52,7 +52,7 @@ export interface RequestKind<Asked, Outcome> extends Timing<Asked> {
 
 interface InOneBucket extends Checked, DatedWrite {
   readonly level: Level;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 function unavailable(level: Level, detail: string): Failed {
@@ -60,8 +60,8 @@ function unavailable(level: Level, detail: string): Failed {
 }
 
 function refusalIfOutdated(buckets: Generations, request: InOneBucket): Failed | undefined {
-  const { bucket, checkedAtStep, level } = request;
-  const detail = buckets.outdatedCheck(bucket, checkedAtStep) ?? buckets.lateWriteRefusal(request);
+  const { bucket, checkedAtVersion, level } = request;
+  const detail = buckets.outdatedCheck(bucket, checkedAtVersion) ?? buckets.lateWriteRefusal(request);
   return detail === undefined ? undefined : unavailable(level, detail);
 }
 
@@ -79,7 +79,7 @@ function inOneBucket<Asked extends InOneBucket, Outcome extends { readonly ok: b
   Outcome | Failed
 > {
   return {
-    ...WITH_DEADLINE,
+    ...WITH_TIMEOUT,
     withStoredNames: withStoredName,
     beginIfCurrent(buckets, request, begin, answer) {
       const refusal = refusalIfOutdated(buckets, request);
@@ -99,14 +99,14 @@ export const CLEAR = inOneBucket<ClearRequest, WriteOutcome>();
 
 /** Each item of a batch is a request of its own. */
 export const BATCH: RequestKind<BatchRequest, BatchOutcome> = {
-  deadlineOf({ reads, writes }) {
-    const deadlines = [...reads, ...writes].map(({ deadlineMs }) => deadlineMs);
+  timeoutOf({ reads, writes }) {
+    const deadlines = [...reads, ...writes].map(({ timeoutMs }) => timeoutMs);
     // An empty batch has no deadline, and nothing to wait for.
     return deadlines.length === 0 ? 0 : Math.min(...deadlines);
   },
   shortened: ({ reads, writes }, byMs) => ({
-    reads: reads.map((read) => WITH_DEADLINE.shortened(read, byMs)),
-    writes: writes.map((write) => WITH_DEADLINE.shortened(write, byMs)),
+    reads: reads.map((read) => WITH_TIMEOUT.shortened(read, byMs)),
+    writes: writes.map((write) => WITH_TIMEOUT.shortened(write, byMs)),
   }),
   withStoredNames: (drops, { reads, writes }) => ({
     reads: withStoredNames(drops, reads),
@@ -152,7 +152,7 @@ function asOneRequest<Asked extends Checked, Outcome>(
 ): Pick<RequestKind<Asked, Outcome | Failed>, "beginIfCurrent" | "unlessDropped"> {
   return {
     beginIfCurrent(buckets, request, begin, answer) {
-      const details = keysOf(request).map(({ bucket }) => buckets.outdatedCheck(bucket, request.checkedAtStep));
+      const details = keysOf(request).map(({ bucket }) => buckets.outdatedCheck(bucket, request.checkedAtVersion));
       const detail = details.find(Boolean);
       if (detail === undefined) begin(request, answer);
       else answer(unavailable("QUORUM", detail));
@@ -163,7 +163,7 @@ function asOneRequest<Asked extends Checked, Outcome>(
 }
 
 export const TRANSACTION: RequestKind<TransactRequest, TransactOutcome> = {
-  ...WITH_DEADLINE,
+  ...WITH_TIMEOUT,
   ...asOneRequest<TransactRequest, TransactOutcome>(({ writes, checks }) => [...writes, ...checks]),
   withStoredNames: (drops, request) => ({
     ...request,
@@ -173,14 +173,14 @@ export const TRANSACTION: RequestKind<TransactRequest, TransactOutcome> = {
 };
 
 export const READ_TOGETHER: RequestKind<ReadTogetherRequest, ReadTogetherOutcome> = {
-  ...WITH_DEADLINE,
+  ...WITH_TIMEOUT,
   ...asOneRequest<ReadTogetherRequest, ReadTogetherOutcome>(({ keys }) => keys),
   withStoredNames: (drops, request) => ({ ...request, keys: withStoredNames(drops, request.keys) }),
 };
 
 /** The report of what each replica holds. It has no failure, and says for each replica what has gone wrong. */
 export const REPLICAS: RequestKind<ReplicasRequest, readonly ReplicaCopy[]> = {
-  ...WITH_DEADLINE,
+  ...WITH_TIMEOUT,
   withStoredNames: withStoredName,
   beginIfCurrent: (_buckets, request, begin, answer) => begin(request, answer),
   unlessDropped: (_topology, _request, copies) => copies,

@@ -3,7 +3,7 @@
  */
 
 import type { Limits } from "../config/limits.js";
-import type { NodeParts } from "./wiring.js";
+import type { NodeDeps } from "./wiring.js";
 
 /** The size of one limited queue or cache. */
 export interface Usage {
@@ -13,7 +13,7 @@ export interface Usage {
 }
 
 /** The sizes of queues and caches, with their limits. The simulator checks them all the time. */
-export function usageOf({ local, background, coordinators }: NodeParts, limits: Limits): readonly Usage[] {
+export function usageOf({ local, background, coordinators }: NodeDeps, limits: Limits): readonly Usage[] {
   const { hintDelivery, rowRepair } = background;
   // The last write before the limit is reached may exceed it.
   const commitBytesMax = limits.pendingCommitBytesMax + Math.max(limits.stateBytesMax, limits.valueBytesMax);

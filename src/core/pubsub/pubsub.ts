@@ -5,7 +5,8 @@
  * node, and is effective at once. The requests of a node are numbered: a peer drops a repeated or overtaken one, and
  * tells its subscribers of a gap when it has missed one.
  *
- * A peer that has lately been late is *stalled*. It is still sent every message, but no publisher waits for its answer.
+ * A peer that has lately been late is *stalled*. It is still sent every message, but no publisher waits for its
+ * response.
  */
 
 import { NO_BYTES, utf8 } from "../../util/bytes.js";
@@ -49,7 +50,7 @@ export type PubSubApi = Pick<
   "publish" | "count" | "countReceivers" | "sendToInbox" | "keepInbox" | "subscribe" | "topics"
 >;
 
-interface PubSubParts {
+interface PubSubDeps {
   readonly turn: Turn;
   readonly rpc: Pick<Rpc, "call">;
   readonly limits: Pick<
@@ -99,14 +100,14 @@ export class PubSub {
   /** When each peer was last late, if it has not answered in time since. */
   private readonly lateAtMs = new Map<NodeId, number>();
 
-  constructor(private readonly parts: PubSubParts) {
-    this.session = Math.max(0, Math.floor(parts.turn.world.clock.wallMs()));
+  constructor(private readonly deps: PubSubDeps) {
+    this.session = Math.max(0, Math.floor(deps.turn.world.clock.wallMs()));
   }
 
   /** Sends messages to all nodes. `done` is called exactly once, at the latest after `publishWaitMs`. */
   publish(messages: readonly PublishedMessage[], done: (outcome: PublishOutcome) => void): void {
-    this.parts.turn.run(() => {
-      this.parts.turn.world.meter.count("murmur_published_total", undefined, messages.length);
+    this.deps.turn.run(() => {
+      this.deps.turn.world.meter.count("murmur_published_total", undefined, messages.length);
       this.broadcast(messages, false, done);
     });
   }
@@ -114,7 +115,7 @@ export class PubSub {
   /** Sends a message to an inbox, at whichever node that is. `done` is called exactly once. */
   sendToInbox(name: string, bytes: Uint8Array, done: (hasArrived: boolean) => void): void {
     const onOutcome = ({ receivers: [count = 0] }: PublishOutcome) => done(count > 0);
-    this.parts.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome, []));
+    this.deps.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome, []));
   }
 
   /**
@@ -123,7 +124,7 @@ export class PubSub {
    */
   count(channels: readonly string[], done: (counts: readonly number[]) => void): void {
     const questions = channels.map((name) => ({ channel: COUNTING + name, bytes: NO_BYTES }));
-    this.parts.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
+    this.deps.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
   }
 
   /** Counts as `count` does, but with patterns: the result is what `publish` would answer now. */
@@ -132,16 +133,16 @@ export class PubSub {
     const questions = names.map((channel) => ({ channel, bytes: NO_BYTES }));
     const onOutcome = ({ receivers }: PublishOutcome): void =>
       done(channels.map((_, index) => (receivers[2 * index] ?? 0) + (receivers[2 * index + 1] ?? 0)));
-    this.parts.turn.run(() => this.broadcast(questions, true, onOutcome));
+    this.deps.turn.run(() => this.broadcast(questions, true, onOutcome));
   }
 
   /** Subscribes to a topic. Returns the function that ends the subscription, or undefined if this node has too many. */
   subscribe({ kind, name }: Topic, subscriber: Subscriber): Cancel | undefined {
-    if (this.subscriptions >= this.parts.limits.subscribedItemsMax) return undefined;
+    if (this.subscriptions >= this.deps.limits.subscribedItemsMax) return undefined;
     const byName = this.subscribers[kind];
     const bytes = kind === "pattern" ? utf8(name).length : 0;
     if (!byName.has(name)) {
-      if (this.patternBytes + bytes > this.parts.limits.patternBytesMax) return undefined;
+      if (this.patternBytes + bytes > this.deps.limits.patternBytesMax) return undefined;
       this.patternBytes += bytes;
     }
     const all = byName.get(name) ?? new Set();
@@ -177,7 +178,7 @@ export class PubSub {
 
   /** Tells a peer how many requests it should have got. Without this it would notice a gap only at the next one. */
   remind(peer: NodeId): void {
-    if (this.sequence > 0 && this.parts.isAlive(peer)) this.send(peer, [], false, () => {});
+    if (this.sequence > 0 && this.deps.isAlive(peer)) this.send(peer, [], false, () => {});
   }
 
   /**
@@ -185,7 +186,7 @@ export class PubSub {
    * cut off, and go on publishing.
    */
   onGap(): void {
-    const { turn } = this.parts;
+    const { turn } = this.deps;
     if (this.subscriptions === 0) return;
     turn.world.meter.count("murmur_subscription_gaps_total", { cause: "peer" });
     turn.answer(() => {
@@ -204,7 +205,7 @@ export class PubSub {
     done: (outcome: PublishOutcome) => void,
     stalled = this.stalledPeers(),
   ): void {
-    const { turn, limits, others, isAlive } = this.parts;
+    const { turn, limits, others, isAlive } = this.deps;
     const receivers = messages.map((message) => this.deliver(message, isDirect));
     const unreached = new Set(others);
     const asked = messages.length === 0 ? [] : others.filter(isAlive);
@@ -231,36 +232,36 @@ export class PubSub {
 
   /** If half of the cluster or more seems stalled, this node may be the slow one itself, and waits for all. */
   private stalledPeers(): readonly NodeId[] {
-    const { turn, others } = this.parts;
+    const { turn, others } = this.deps;
     if (this.lateAtMs.size === 0) return [];
     for (const [peer, atMs] of this.lateAtMs)
       if (turn.world.clock.nowMs() - atMs > STALLED_MS) this.lateAtMs.delete(peer);
     return 2 * this.lateAtMs.size <= others.length ? [...this.lateAtMs.keys()] : [];
   }
 
-  /** Sends messages to one peer. `onAnswer` gets undefined if the peer may not have got the request. */
+  /** Sends messages to one peer. `onResponse` gets undefined if the peer may not have got the request. */
   private send(
     peer: NodeId,
     messages: readonly PublishedMessage[],
     isDirect: boolean,
-    onAnswer: (receivers: readonly number[] | undefined) => void,
+    onResponse: (receivers: readonly number[] | undefined) => void,
   ): void {
-    const { turn, rpc, limits } = this.parts;
-    if (turn.world.transport.can?.(peer, "pubsub") !== true) return onAnswer(undefined);
+    const { turn, rpc, limits } = this.deps;
+    if (turn.world.transport.can?.(peer, "pubsub") !== true) return onResponse(undefined);
     const request = { kind: "publish", session: this.session, sequence: this.sequence, isDirect, messages } as const;
     const sentMs = turn.world.clock.nowMs();
     rpc.call(peer, request, limits.requestDeadlineMs, (reply) => {
       const nowMs = turn.world.clock.nowMs();
       if (reply !== undefined && nowMs - sentMs < limits.publishWaitMs) this.lateAtMs.delete(peer);
       else if (this.lateAtMs.has(peer)) this.lateAtMs.set(peer, nowMs);
-      if (reply?.kind === "publish-reply") return onAnswer(reply.receivers);
+      if (reply?.kind === "publish-reply") return onResponse(reply.receivers);
       this.remindLater(peer);
-      onAnswer(undefined);
+      onResponse(undefined);
     });
   }
 
   private remindLater(peer: NodeId): void {
-    const { turn, limits } = this.parts;
+    const { turn, limits } = this.deps;
     if (this.reminders.has(peer)) return;
     const cancel = turn.world.clock.after(limits.pingIntervalMs, () => {
       this.reminders.delete(peer);
@@ -280,7 +281,7 @@ export class PubSub {
     }
     const byName = (isDirect ? inbox : channel).get(message.channel) ?? [];
     const matched = [...byName, ...(isDirect ? [] : this.byPattern(message.channel))];
-    this.parts.turn.answer(() => {
+    this.deps.turn.answer(() => {
       for (const subscriber of matched) subscriber.onMessage(message);
     });
     return matched.length;
@@ -296,6 +297,6 @@ export class PubSub {
 
   private countSubscriptions(change: number): void {
     this.subscriptions += change;
-    this.parts.turn.world.meter.gauge("murmur_subscriptions", this.subscriptions);
+    this.deps.turn.world.meter.gauge("murmur_subscriptions", this.subscriptions);
   }
 }

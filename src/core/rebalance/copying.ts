@@ -1,12 +1,12 @@
 /**
- * Copying: how a new owner gets a moving partition, in the phase `copy` of a change of the layout.
+ * Copying: how a new replica gets a moving partition, in the phase `copy` of a change of the layout.
  *
- * It meets the old owners one after the other. From each it takes the records of agreements, and then syncs the rows:
+ * It meets the old replicas one after the other. From each it takes the records of agreements, and then syncs the rows:
  * a state may move from the record into the row meanwhile. The first sync fetches the rows, and the later ones only
- * what differs. A partition is copied when N-W+1 ready old owners were met, because one of them has each write at
- * QUORUM. Only owners in this phase answer, and they take no more writes that the new owners are not sent.
+ * what differs. A partition is copied when N-W+1 ready old replicas were met, because one of them has each write at
+ * QUORUM. Only replicas in this phase answer, and they take no more writes that the new replicas are not sent.
  *
- * A write at ONE may be on any old owner, and a read at ALL must find it. So all others are met too, unless
+ * A write at ONE may be on any old replica, and a read at ALL must find it. So all others are met too, unless
  * the operator has given them up as dead.
  */
 
@@ -14,16 +14,16 @@ import { NO_BYTES } from "../../util/bytes.js";
 import { shuffled } from "../../util/seeded-random.js";
 import type { NodeId } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import type { Move, SessionEnd } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import type { Acceptor } from "../replica/acceptor.js";
 import type { SyncedPeers } from "../replica/readiness.js";
 import { isRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
-import { ownersIn } from "../ring/layout.js";
+import { replicasIn } from "../ring/layout.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 
-export interface CopyingParts extends SyncParts {
+export interface CopyingDeps extends SyncDeps {
   readonly antiEntropy: Pick<AntiEntropy, "run">;
   readonly acceptor: Acceptor;
   /** Whether any bucket is agreed. */
@@ -33,7 +33,7 @@ export interface CopyingParts extends SyncParts {
 /** A source may have a damaged row that nobody can repair. So after this many sessions, what they lack is left out. */
 const FLAWED_MAX = 3;
 
-/** The moving partitions of which this node is a new owner, also if it is an old one. */
+/** The moving partitions of which this node is a new replica, also if it is an old one. */
 export function partitionsToCopy(ring: Ring): PartitionSet {
   const { new: coming } = ring.topology;
   return partitionsWhere(
@@ -41,16 +41,19 @@ export function partitionsToCopy(ring: Ring): PartitionSet {
     (placement, partition) =>
       coming !== undefined &&
       ring.isMoving(placement, partition) &&
-      ownersIn(coming, placement, partition).includes(ring.self),
+      replicasIn(coming, placement, partition).includes(ring.self),
   );
 }
 
 /** The copying of one change, in one incarnation of the store. */
 export class Copying {
-  /** The step at which the present meeting began. A later step ends the meeting, but what it has achieved stays. */
-  private step = 0;
+  /**
+   * The topology version at which the present meeting began. A later version ends the meeting, but what it has achieved
+   * stays.
+   */
+  private topologyVersion = 0;
   private readonly wanted: PartitionSet;
-  /** The other old owners, with the next to be met first. */
+  /** The other old replicas, with the next to be met first. */
   private readonly sources: NodeId[];
   /**
    * The sources with which a session was complete, or with which `FLAWED_MAX` sessions have compared all but some rows.
@@ -63,31 +66,31 @@ export class Copying {
   private readonly syncedPeers: Map<number, SyncedPeers>[];
 
   constructor(
-    private readonly parts: CopyingParts,
+    private readonly deps: CopyingDeps,
     private readonly onPulled: (bytes: number) => void,
   ) {
-    const { ring, random } = parts;
+    const { ring, random } = deps;
     this.wanted = partitionsToCopy(ring);
     this.syncedPeers = this.wanted.byPlacement.map(() => new Map());
-    const owners = new Set(
-      this.wanted.all.flatMap(([placement, partition]) => ring.readOwnersOf(placement, partition)),
+    const replicas = new Set(
+      this.wanted.all.flatMap(([placement, partition]) => ring.readReplicasOf(placement, partition)),
     );
-    owners.delete(ring.self);
-    this.sources = shuffled(random, [...owners]);
+    replicas.delete(ring.self);
+    this.sources = shuffled(random, [...replicas]);
   }
 
-  /** Whether an old owner that is not dead has not been met yet. */
+  /** Whether an old replica that is not dead has not been met yet. */
   get hasUntried(): boolean {
-    const { dead } = this.parts.ring.topology;
+    const { dead } = this.deps.ring.topology;
     return this.sources.some((source) => !this.tried.has(source) && !dead?.includes(source));
   }
 
-  /** Meets one old owner, if any is needed. `onDone` says whether it is worth going on at once. */
+  /** Meets one old replica, if any is needed. `onDone` says whether it is worth going on at once. */
   next(onDone: (goesOn: boolean) => void): void {
-    const { ring, readiness, isAlive } = this.parts;
-    this.step = ring.step;
+    const { ring, readiness, isAlive } = this.deps;
+    this.topologyVersion = ring.topologyVersion;
     const missing = this.wanted.all.filter(([placement, partition]) => !readiness.hasCopied(placement, partition));
-    // An owner that stays may be all the old owners that it needs.
+    // A replica that stays may be all the old replicas that it needs.
     for (const [placement, partition] of missing) this.check(placement, partition);
     const up = this.sources.filter(isAlive);
     const untried = up.filter((source) => !this.tried.has(source));
@@ -111,15 +114,15 @@ export class Copying {
    * for. Later ones take only what is still missing.
    */
   private needs(source: NodeId, placement: number, partition: number): boolean {
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
-    if (!ring.readOwnersOf(placement, partition).includes(source)) return false;
+    if (!ring.readReplicasOf(placement, partition).includes(source)) return false;
     if (this.syncedPeersIn(placement, partition).ready.has(source)) return false;
     return !this.tried.has(source) || !readiness.hasCopied(placement, partition);
   }
 
   private copyFrom(source: NodeId, onEnd: (end: SessionEnd | "flawed") => void): void {
-    const { ring, antiEntropy, hasAgreements, incarnationsWith } = this.parts;
+    const { ring, antiEntropy, hasAgreements, incarnationsWith } = this.deps;
     const partitions = partitionsWhere(ring, (placement, partition) => this.needs(source, placement, partition));
     const incarnations = incarnationsWith(source);
     const syncRows = (isAdmitted: boolean) => {
@@ -130,14 +133,20 @@ export class Copying {
         if (isReady && isAdmitted) ready.add(source);
         this.check(placement, partition);
       };
-      const move: Move = { kind: "copy", step: this.step, partitions, onSynced, onPulled: this.onPulled };
+      const move: Move = {
+        kind: "copy",
+        topologyVersion: this.topologyVersion,
+        partitions,
+        onSynced,
+        onPulled: this.onPulled,
+      };
       antiEntropy.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, (end, report) =>
         onEnd(end === "broken" && report.partitions === partitions.all.length ? "flawed" : end),
       );
     };
     if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRows(true);
-    this.isAtStep(source, (isAtStep) => {
-      if (!isAtStep) return onEnd("busy");
+    this.isAtVersion(source, (isAtVersion) => {
+      if (!isAtVersion) return onEnd("busy");
       this.copyRecords(source, partitions, NO_BYTES, (isAdmitted) => {
         if (isAdmitted === undefined) return onEnd("broken");
         if (isAdmitted) this.recorded.set(source, incarnations);
@@ -147,14 +156,14 @@ export class Copying {
   }
 
   /**
-   * Finds out whether a source is at this step, by a sync of no partitions. Records that a source sent before this
-   * phase could lack later states.
+   * Finds out whether a source is at this topology version, by a sync of no partitions. Records that a source sent
+   * before this phase could lack later states.
    */
-  private isAtStep(source: NodeId, onKnown: (isAtStep: boolean) => void): void {
-    const { antiEntropy, ring } = this.parts;
+  private isAtVersion(source: NodeId, onKnown: (isAtVersion: boolean) => void): void {
+    const { antiEntropy, ring } = this.deps;
     const move: Move = {
       kind: "copy",
-      step: this.step,
+      topologyVersion: this.topologyVersion,
       partitions: partitionsWhere(ring, () => false),
       onSynced() {},
       onPulled() {},
@@ -172,11 +181,12 @@ export class Copying {
     from: Uint8Array,
     onDone: (isAdmitted: boolean | undefined) => void,
   ): void {
-    const { rpc, ring, limits, acceptor, throttle } = this.parts;
+    const { rpc, ring, limits, acceptor, throttle } = this.deps;
     const isWanted = (row: Uint8Array) =>
       isRow(row) && partitions.byPlacement[placementOfRow(row)]?.has(partitionOfRow(row, ring.partitions)) === true;
     rpc.call(source, { kind: "agreement-records", floorUs: 0, from }, limits.syncDeadlineMs, (reply) => {
-      if (reply?.kind !== "agreement-records-reply" || ring.step !== this.step) return onDone(undefined);
+      if (reply?.kind !== "agreement-records-reply" || ring.topologyVersion !== this.topologyVersion)
+        return onDone(undefined);
       const { records, next, isMember: isAdmitted } = reply;
       const onRest = (rest: boolean | undefined) => onDone(rest && isAdmitted);
       acceptor.copy(
@@ -191,11 +201,11 @@ export class Copying {
   }
 
   private check(placement: number, partition: number): void {
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     if (readiness.hasCopied(placement, partition)) return;
     const syncedPeers = this.syncedPeersIn(placement, partition);
-    const isOldOwner = ring.readOwnersOf(placement, partition).includes(ring.self);
-    if (isOldOwner && readiness.isReady(placement, partition)) syncedPeers.ready.add(ring.self);
+    const isOldReplica = ring.readReplicasOf(placement, partition).includes(ring.self);
+    if (isOldReplica && readiness.isReady(placement, partition)) syncedPeers.ready.add(ring.self);
     if (readiness.isCovered(placement, partition, syncedPeers)) readiness.markCopied(placement, partition);
   }
 

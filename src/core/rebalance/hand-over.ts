@@ -1,7 +1,7 @@
 /**
  * The hand-over: how a node gets rid of partitions that it no longer owns.
  *
- * It syncs each with one present owner, so that this has all that the node had: a write at ONE may be nowhere else.
+ * It syncs each with one present replica, so that this has all that the node had: a write at ONE may be nowhere else.
  * Mostly the sums agree, and no row is sent. Then it deletes the rows, and the records of agreements (partition-drop.ts).
  *
  * A node that gains a partition does the same with what it still has of it from an earlier time, and begins empty.
@@ -16,9 +16,9 @@ import { agreementKeyOf } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { partitionBounds } from "../replica/rows.js";
 import type { PartitionSet } from "../ring/ring.js";
-import type { DropParts, Partition, PartitionDrop } from "./partition-drop.js";
+import type { DropDeps, Partition, PartitionDrop } from "./partition-drop.js";
 
-export interface HandOverParts extends DropParts {
+export interface HandOverDeps extends DropDeps {
   readonly antiEntropy: Pick<AntiEntropy, "run">;
 }
 
@@ -37,7 +37,7 @@ export class HandOver {
   private readonly left: Set<number>[];
 
   constructor(
-    private readonly parts: HandOverParts,
+    private readonly deps: HandOverDeps,
     private readonly drop: PartitionDrop,
     partitions: PartitionSet,
     /** Whether the node has stopped or gone on to another step, in which it may own the partitions again. */
@@ -50,19 +50,25 @@ export class HandOver {
     return this.left.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** Hands over all that one owner takes, and deletes it. `onDone` says whether it is worth going on at once. */
+  /** Hands over all that one replica takes, and deletes it. `onDone` says whether it is worth going on at once. */
   next(onDone: (goesOn: boolean) => void): void {
-    const { ring, antiEntropy } = this.parts;
-    const peer = this.chooseOwner();
+    const { ring, antiEntropy } = this.deps;
+    const peer = this.chooseReplica();
     if (peer === undefined) return onDone(false);
     const partitions = partitionsWhere(
       ring,
       (placement, partition) =>
-        this.left[placement]?.has(partition) === true && ring.readOwnersOf(placement, partition).includes(peer),
+        this.left[placement]?.has(partition) === true && ring.readReplicasOf(placement, partition).includes(peer),
     );
     const synced: Partition[] = [];
     const onSynced = (placement: number, partition: number) => void synced.push([placement, partition]);
-    const move: Move = { kind: "hand-over", step: ring.step, partitions, onSynced, onPulled() {} };
+    const move: Move = {
+      kind: "hand-over",
+      topologyVersion: ring.topologyVersion,
+      partitions,
+      onSynced,
+      onPulled() {},
+    };
     antiEntropy.run({ peer, isCheck: false, bucket: undefined, move }, () => {
       const before = this.partitionsLeft;
       this.drop.begin({
@@ -75,15 +81,15 @@ export class HandOver {
   }
 
   /**
-   * Chooses the owner to hand over to, in this datacenter if possible. The choice is random, so that an owner that
+   * Chooses the replica to hand over to, in this datacenter if possible. The choice is random, so that a replica that
    * fails does not hold up the rest.
    */
-  private chooseOwner(): NodeId | undefined {
-    const { ring, random, isAlive } = this.parts;
+  private chooseReplica(): NodeId | undefined {
+    const { ring, random, isAlive } = this.deps;
     const isNear = (node: NodeId) => ring.datacenterOf(node) === ring.datacenterOf(ring.self);
     const candidates = this.left.flatMap((numbers, placement) =>
       [...numbers].flatMap((partition) => {
-        const up = ring.readOwnersOf(placement, partition).filter(isAlive);
+        const up = ring.readReplicasOf(placement, partition).filter(isAlive);
         return up.some(isNear) ? up.filter(isNear) : up;
       }),
     );

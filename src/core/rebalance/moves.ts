@@ -14,19 +14,19 @@ import { partitionsWhere } from "../repair/sync-scope.js";
 import { ALL_AGREEMENTS, agreementKeysFrom } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
-import { ownersIn } from "../ring/layout.js";
+import { replicasIn } from "../ring/layout.js";
 import type { PartitionSet } from "../ring/ring.js";
-import { FIRST_STEP, isSameStage, type Progress, type Topology } from "../ring/topology.js";
-import { Copying, type CopyingParts, partitionsToCopy } from "./copying.js";
-import { HandOver, type HandOverParts, isStored } from "./hand-over.js";
-import { isOutside, type ReroutingParts, rerouteHints } from "./hint-rerouting.js";
+import { FIRST_TOPOLOGY_VERSION, isSameStage, type Progress, type Topology } from "../ring/topology.js";
+import { Copying, type CopyingDeps, partitionsToCopy } from "./copying.js";
+import { HandOver, type HandOverDeps, isStored } from "./hand-over.js";
+import { isOutside, type ReroutingDeps, rerouteHints } from "./hint-rerouting.js";
 import { PartitionDrop } from "./partition-drop.js";
 
-type MovesParts = CopyingParts &
-  HandOverParts &
-  ReroutingParts & {
+type MovesDeps = CopyingDeps &
+  HandOverDeps &
+  ReroutingDeps & {
     readonly hybridClock: Pick<HybridClock, "actor">;
-    /** Whether agreed buckets miss this owner; see agreement-join.ts. */
+    /** Whether agreed buckets miss this replica; see agreement-join.ts. */
     readonly missesPromises: () => boolean;
     /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
     readonly isConfirmed: () => boolean;
@@ -34,8 +34,8 @@ type MovesParts = CopyingParts &
 
 /** The work of one phase, in one incarnation of the store. */
 interface Work {
-  /** The latest step at which the writes of all earlier ones were durable. */
-  step: number;
+  /** The latest topology version at which the writes of all earlier ones were durable. */
+  topologyVersion: number;
   readonly topology: Topology;
   readonly actor: Actor;
   readonly old: PartitionSet;
@@ -68,11 +68,11 @@ export class Moves {
   private cancelTick: Cancel | undefined;
   private readonly drop: PartitionDrop;
 
-  constructor(private readonly parts: MovesParts) {
-    this.drop = new PartitionDrop(parts);
+  constructor(private readonly deps: MovesDeps) {
+    this.drop = new PartitionDrop(deps);
   }
 
-  /** Begins the work of the present step. The Merkle trees must be built. */
+  /** Begins the work of the present topology version. The Merkle trees must be built. */
   start(): void {
     this.isRunning = true;
     this.wake();
@@ -85,8 +85,8 @@ export class Moves {
 
   /** The topology has changed, or the incarnation of the store. */
   wake(): void {
-    const { ring, readiness } = this.parts;
-    if (ring.step === FIRST_STEP) return;
+    const { ring, readiness } = this.deps;
+    if (ring.topologyVersion === FIRST_TOPOLOGY_VERSION) return;
     if (this.work !== undefined && !isSameStage(this.work.topology, ring.topology)) this.work = undefined;
     // At once, so that the first write of the change counts here.
     if (ring.topology.new !== undefined && !readiness.isEmptied && this.staleNow().all.length === 0)
@@ -99,25 +99,25 @@ export class Moves {
     this.restoredHints++;
     if (this.work?.areHintsRouted !== true) return;
     this.work.areHintsRouted = false;
-    this.tickAfter(this.parts.limits.syncRetryMs);
+    this.tickAfter(this.deps.limits.syncRetryMs);
   }
 
   progress(): Progress {
-    const { ring, readiness, acceptor, missesPromises } = this.parts;
+    const { ring, readiness, acceptor, missesPromises } = this.deps;
     const { work } = this;
     const facts = { highestBallotUs: acceptor.highestUs, copiedBytes: this.copiedBytes };
     if (work === undefined || !this.isPresent(work)) {
-      // Until the scan is done this replica tells of an earlier step, and promises nothing for it.
-      const unknown = ring.step === FIRST_STEP ? 0 : 1;
+      // Until the scan is done this replica tells of an earlier topology version, and promises nothing for it.
+      const unknown = ring.topologyVersion === FIRST_TOPOLOGY_VERSION ? 0 : 1;
       const unreadyOld = Math.max(unknown, readiness.rebuilding);
-      return { step: ring.step - unknown, unreadyOld, unreadyNew: unknown, undropped: unknown, ...facts };
+      return { step: ring.topologyVersion - unknown, unreadyOld, unreadyNew: unknown, undropped: unknown, ...facts };
     }
     const lacking = ({ all }: PartitionSet, condition: "isReady" | "hasCopied") =>
       missesPromises()
         ? all.length
         : all.filter(([placement, partition]) => !readiness[condition](placement, partition)).length;
     return {
-      step: work.step,
+      step: work.topologyVersion,
       unreadyOld: lacking(work.old, "isReady"),
       unreadyNew: Math.max(lacking(work.toCopy, "hasCopied"), work.copying?.hasUntried ? 1 : 0),
       undropped: Math.max(work.stale.partitionsLeft + work.lost.partitionsLeft, this.hasHintsToMove(work) ? 1 : 0),
@@ -126,15 +126,17 @@ export class Moves {
   }
 
   private hasHintsToMove({ areHintsRouted }: Work): boolean {
-    const { ring, hints } = this.parts;
+    const { ring, hints } = this.deps;
     return !areHintsRouted || (isOutside(ring) && hints.progress.hints > 0);
   }
 
-  private isPresent({ step, actor }: Pick<Work, "step" | "actor">): boolean {
-    return this.isRunning && step === this.parts.ring.step && actor === this.parts.hybridClock.actor;
+  private isPresent({ topologyVersion, actor }: Pick<Work, "topologyVersion" | "actor">): boolean {
+    return (
+      this.isRunning && topologyVersion === this.deps.ring.topologyVersion && actor === this.deps.hybridClock.actor
+    );
   }
 
-  /** Whether the running piece of work is of an earlier step or incarnation, and has to end. */
+  /** Whether the running piece of work is of an earlier topology version or incarnation, and has to end. */
   private get isOvertaken(): boolean {
     return this.work === undefined || !this.isPresent(this.work);
   }
@@ -142,11 +144,11 @@ export class Moves {
   private tickAfter(delayMs: number): void {
     if (!this.isRunning || this.isBusy) return;
     this.cancelTick?.();
-    this.cancelTick = this.parts.clock.after(delayMs, () => this.tick());
+    this.cancelTick = this.deps.clock.after(delayMs, () => this.tick());
   }
 
   private tick(): void {
-    const { random, limits } = this.parts;
+    const { random, limits } = this.deps;
     const task = this.nextTask();
     if (task === undefined) return;
     this.isBusy = true;
@@ -158,9 +160,9 @@ export class Moves {
     });
   }
 
-  /** The next piece of work, or undefined if nothing is left to do at this step. */
+  /** The next piece of work, or undefined if nothing is left to do at this topology version. */
   private nextTask(): Task | undefined {
-    const { ring, readiness, missesPromises, isConfirmed } = this.parts;
+    const { ring, readiness, missesPromises, isConfirmed } = this.deps;
     const { work } = this;
     if (work === undefined || !this.isPresent(work)) return (onDone) => this.scanStore(() => onDone(true));
     const tasks: Task[] = [];
@@ -186,10 +188,10 @@ export class Moves {
   }
 
   private reroute(work: Work, onDone: (goesOn: boolean) => void): void {
-    if (!this.parts.hints.isLoaded) return onDone(false);
+    if (!this.deps.hints.isLoaded) return onDone(false);
     const { restoredHints } = this;
     rerouteHints(
-      this.parts,
+      this.deps,
       () => !this.isPresent(work),
       (areAllRerouted) => {
         work.areHintsRouted = areAllRerouted && restoredHints === this.restoredHints;
@@ -199,26 +201,27 @@ export class Moves {
   }
 
   /**
-   * Finds the work of the present step in the store. The scan begins when all writes of earlier steps are durable, and
-   * so can be found and copied. Within a phase the work goes on, or a change would never end while buckets are created.
+   * Finds the work of the present topology version in the store. The scan begins when all writes of earlier versions
+   * are durable, and so can be found and copied. Within a phase the work goes on, or a change would never end while
+   * buckets are created.
    */
   private scanStore(onDone: () => void): void {
-    const { ring, storage, hybridClock } = this.parts;
-    const { step } = ring;
+    const { ring, storage, hybridClock } = this.deps;
+    const { topologyVersion } = ring;
     const { actor } = hybridClock;
     if (this.work?.actor !== actor) this.work = undefined;
     storage.commit([], () =>
       this.scanPromises(ALL_AGREEMENTS.from, () => {
-        if (!this.isPresent({ step, actor })) return onDone();
+        if (!this.isPresent({ topologyVersion, actor })) return onDone();
         this.work ??= this.workNow();
-        this.work.step = step;
+        this.work.topologyVersion = topologyVersion;
         onDone();
       }),
     );
   }
 
   private scanPromises(from: Uint8Array, onDone: () => void): void {
-    const { storage, limits, acceptor, throttle } = this.parts;
+    const { storage, limits, acceptor, throttle } = this.deps;
     if (this.arePromisesScanned || !this.isRunning) return onDone();
     const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
     acceptor.noteStoredPromises(keys);
@@ -229,9 +232,9 @@ export class Moves {
   }
 
   private workNow(): Work {
-    const { parts } = this;
-    const { ring, hybridClock } = parts;
-    const { step, phase, old, new: coming } = ring.topology;
+    const { deps } = this;
+    const { ring, hybridClock } = deps;
+    const { step: topologyVersion, phase, old, new: coming } = ring.topology;
     if (coming !== undefined && coming.version !== this.copiedFor) {
       this.copiedFor = coming.version;
       this.copiedBytes = 0;
@@ -239,30 +242,30 @@ export class Moves {
     const onPulled = (bytes: number) => {
       this.copiedBytes += bytes;
     };
-    const lost = this.storedWhere((placement, partition) => !ring.ownersOf(placement, partition).includes(ring.self));
+    const lost = this.storedWhere((placement, partition) => !ring.replicasOf(placement, partition).includes(ring.self));
     const isOver = () => this.isOvertaken;
     return {
-      step,
+      topologyVersion,
       topology: ring.topology,
       actor: hybridClock.actor,
-      old: partitionsWhere(ring, (placement, partition) => ownersIn(old, placement, partition).includes(ring.self)),
+      old: partitionsWhere(ring, (placement, partition) => replicasIn(old, placement, partition).includes(ring.self)),
       toCopy: partitionsToCopy(ring),
-      stale: new HandOver(parts, this.drop, this.staleNow(), isOver),
-      lost: new HandOver(parts, this.drop, lost, isOver),
-      copying: phase === "copy" ? new Copying(parts, onPulled) : undefined,
+      stale: new HandOver(deps, this.drop, this.staleNow(), isOver),
+      lost: new HandOver(deps, this.drop, lost, isOver),
+      copying: phase === "copy" ? new Copying(deps, onPulled) : undefined,
       areHintsRouted: false,
     };
   }
 
   private staleNow(): PartitionSet {
-    const { readiness } = this.parts;
+    const { readiness } = this.deps;
     return this.storedWhere(
       (placement, partition) => !readiness.isEmptied && readiness.isNewcomer(placement, partition),
     );
   }
 
   private storedWhere(isWanted: (placement: number, partition: number) => boolean): PartitionSet {
-    const { ring, storage } = this.parts;
+    const { ring, storage } = this.deps;
     return partitionsWhere(
       ring,
       (placement, partition) =>

@@ -6,7 +6,7 @@ import { each } from "../../util/each.js";
 import { busy, done, idle, type Job, type JobStep, type Outcome } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Row } from "../ports.js";
-import type { SyncParts } from "../repair/blocks.js";
+import type { SyncDeps } from "../repair/blocks.js";
 import { agreementKeyOf, agreementKeysFrom } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
@@ -15,7 +15,7 @@ import { partitionBounds, stateOfRecord } from "../replica/rows.js";
 import { readSlice, type SliceSize } from "../replica/slice.js";
 import type { PartitionSet } from "../ring/ring.js";
 
-export interface DropParts extends SyncParts {
+export interface DropDeps extends SyncDeps {
   readonly hybridClock: Pick<HybridClock, "advance">;
 }
 
@@ -47,8 +47,8 @@ export class PartitionDrop implements Job {
   private readonly job: JobRun;
   private present: Present | undefined;
 
-  constructor(private readonly parts: DropParts) {
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: DropDeps) {
+    this.job = deps.jobs.add(this);
   }
 
   /** The order before this one must have ended. */
@@ -71,7 +71,7 @@ export class PartitionDrop implements Job {
     const { order, cursor, to } = present;
     if (order.isOver()) return step.end(this.end(order, idle()));
     if (cursor === undefined) return this.dropRecords(step, present);
-    const { rows, next } = readSlice(this.parts.storage, cursor, to, this.sliceSize);
+    const { rows, next } = readSlice(this.deps.storage, cursor, to, this.sliceSize);
     step.count(rows.length);
     const dropRow = (row: Row, onDone: (isDeleted: boolean) => void) => this.dropRow(row, onDone);
     each(rows, dropRow, (deleted) => {
@@ -83,12 +83,12 @@ export class PartitionDrop implements Job {
   }
 
   private get sliceSize(): SliceSize {
-    return { rowsMax: this.parts.limits.scanRowsMax, bytesMax: this.parts.limits.scanBytesMax };
+    return { rowsMax: this.deps.limits.scanRowsMax, bytesMax: this.deps.limits.scanBytesMax };
   }
 
   /** Gives up the readiness of the order's next partition, which the next steps delete. */
   private release(order: Order, index: number): Outcome {
-    const { ring, readiness, hybridClock } = this.parts;
+    const { ring, readiness, hybridClock } = this.deps;
     const next = order.partitions[index];
     if (next === undefined) return this.end(order, index > 0 ? done() : idle());
     if (order.isOver()) return this.end(order, idle());
@@ -102,7 +102,7 @@ export class PartitionDrop implements Job {
   }
 
   private dropRow({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
-    const { storage, merkle, replica, shelf } = this.parts;
+    const { storage, merkle, replica, shelf } = this.deps;
     // A newcomer takes writes meanwhile, so a newer record may be pending.
     const record = unlessDamaged(() => storage.latest(key), value);
     const onCommitted = (error: unknown) => onDone(error === undefined);
@@ -116,7 +116,7 @@ export class PartitionDrop implements Job {
 
   private dropRecords(step: JobStep, { order, index, from, to }: Present): void {
     const { rowsMax, bytesMax } = this.sliceSize;
-    const keys = agreementKeysFrom(this.parts.storage, agreementKeyOf(from), rowsMax, bytesMax, agreementKeyOf(to));
+    const keys = agreementKeysFrom(this.deps.storage, agreementKeyOf(from), rowsMax, bytesMax, agreementKeyOf(to));
     const deletes = keys.map((key) => ({ key, value: undefined }));
     step.count(deletes.length);
     if (deletes.length > 0)
@@ -129,7 +129,7 @@ export class PartitionDrop implements Job {
 
   /** A damaged row leaves its true digest behind in the tree. */
   private checkTree([placement, partition]: Partition): void {
-    const { merkle } = this.parts;
+    const { merkle } = this.deps;
     const root = merkle.leaves.root(placement, partition);
     if (countOf(root) > 0 || root.every((word) => word === 0)) return;
     const { perPartition } = merkle.leaves;

@@ -1,5 +1,5 @@
 /**
- * Anti-entropy: the background sync between the owners of the same partitions (Dynamo 4.7).
+ * Anti-entropy: the background sync between the replicas of the same partitions (Dynamo 4.7).
  *
  * Every `syncIntervalMs` a node compares its rows with the next few peers that share partitions with it (rotation.ts),
  * and at once with a peer that comes back. So a node that was down, or lost its disk, catches up even on keys that no
@@ -16,15 +16,15 @@ import { jitter, shuffled } from "../../util/seeded-random.js";
 import type { Cancel, NodeId } from "../ports.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
-import { BlockAnswers } from "./exchange-answers.js";
-import { answerFetch } from "./fetch-answer.js";
+import { BlockResponses } from "./exchange-responses.js";
+import { answerFetch } from "./fetch-response.js";
 import { Fill, SOURCES_MAX } from "./fill.js";
 import { answerRecent } from "./recent-sync.js";
 import { PEERS_PER_INTERVAL, Rotation } from "./rotation.js";
-import { answerSpan } from "./span-answer.js";
-import { isAtSameStep, partitionsIn } from "./sync-scope.js";
+import { answerSpan } from "./span-response.js";
+import { isAtSameVersion, partitionsIn } from "./sync-scope.js";
 
 const INTERVAL_SPREAD = 0.2;
 const RETRY_SPREAD = 0.8;
@@ -71,10 +71,10 @@ export class AntiEntropy {
   private isStopped = false;
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     private readonly others: readonly NodeId[],
   ) {
-    this.fill = new Fill(parts, others);
+    this.fill = new Fill(deps, others);
   }
 
   /** Syncs with peers, now and at intervals. */
@@ -83,36 +83,36 @@ export class AntiEntropy {
   }
 
   private tick(): void {
-    if (this.parts.readiness.rebuilding > 0) this.wakeAll();
+    if (this.deps.readiness.rebuilding > 0) this.wakeAll();
     else this.wakeDue();
-    const { syncIntervalMs, syncRetryMs } = this.parts.limits;
-    const { rebuilding } = this.parts.readiness;
+    const { syncIntervalMs, syncRetryMs } = this.deps.limits;
+    const { rebuilding } = this.deps.readiness;
     // A rebuilding node syncs again soon, as its peers may have become ready meanwhile; without progress it waits ever
     // longer.
     this.rebuildIntervalMs =
       rebuilding === this.rebuilding ? Math.min(2 * this.rebuildIntervalMs, syncIntervalMs) : syncRetryMs;
     this.rebuilding = rebuilding;
     const intervalMs = rebuilding > 0 ? this.rebuildIntervalMs : syncIntervalMs;
-    this.cancelTick = this.parts.clock.after(jitter(this.parts.random, intervalMs, INTERVAL_SPREAD), () => this.tick());
+    this.cancelTick = this.deps.clock.after(jitter(this.deps.random, intervalMs, INTERVAL_SPREAD), () => this.tick());
   }
 
   /** The topology has changed. A node that lacks partitions in the new one syncs at once. */
   onTopology(): void {
     this.barriers++;
-    this.parts.storage.commit([], () => this.barriers--);
-    if (this.cancelTick === undefined || this.isStopped || this.parts.readiness.rebuilding === 0) return;
+    this.deps.storage.commit([], () => this.barriers--);
+    if (this.cancelTick === undefined || this.isStopped || this.deps.readiness.rebuilding === 0) return;
     this.cancelTick();
     this.rebuilding = 0;
     this.tick();
   }
 
   wakeAll(): void {
-    for (const node of shuffled(this.parts.random, this.others)) this.wake(node);
+    for (const node of shuffled(this.deps.random, this.others)) this.wake(node);
   }
 
   /** Peers that share no partition get the turns that are left, and at least one, for the news of disks. */
   private wakeDue(): void {
-    const { ring, random } = this.parts;
+    const { ring, random } = this.deps;
     const peers = shuffled(random, this.others);
     const shares = (peer: NodeId) => ring.sharedWith(peer).all.length > 0;
     const sharing = this.rotation.next(peers.filter(shares), PEERS_PER_INTERVAL);
@@ -151,25 +151,25 @@ export class AntiEntropy {
     reply: (reply: Reply) => void,
   ): void {
     if (request.kind === "sync-shared") return reply(this.onShared(from, request));
-    if (!this.parts.merkle.isBuilt) return reply(NOT_READY);
+    if (!this.deps.merkle.isBuilt) return reply(NOT_READY);
     // In a long transfer the peer reads or stores many rows between two requests, and is worth waiting for.
-    const { syncLeaseMs, syncDeadlineMs } = this.parts.limits;
+    const { syncLeaseMs, syncDeadlineMs } = this.deps.limits;
     const leaseMs = request.kind === "sync-blocks" ? syncLeaseMs : Math.max(syncLeaseMs, syncDeadlineMs);
-    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from, leaseMs)) return reply(BUSY);
-    if (request.kind === "sync-fetch") answerFetch(this.parts, request, reply);
-    else if (request.kind === "sync-span") answerSpan(this.parts, from, request, reply);
-    else if (request.kind === "sync-recent") reply(answerRecent(this.parts, from, request));
-    else new BlockAnswers(this.parts, from, request, reply).start();
+    if (!isAtSameVersion(this.deps.ring, request.scope) || !this.serve(from, leaseMs)) return reply(BUSY);
+    if (request.kind === "sync-fetch") answerFetch(this.deps, request, reply);
+    else if (request.kind === "sync-span") answerSpan(this.deps, from, request, reply);
+    else if (request.kind === "sync-recent") reply(answerRecent(this.deps, from, request));
+    else new BlockResponses(this.deps, from, request, reply).start();
   }
 
   private onShared(from: NodeId, request: SyncShared): SyncSharedReply | Refused {
-    const { diskNews, merkle, readiness, ring } = this.parts;
+    const { diskNews, merkle, readiness, ring } = this.deps;
     diskNews.hear(from, request.disk);
     if (!merkle.isBuilt) return NOT_READY;
     const same = equalBytes(merkle.digestOf(partitionsIn(ring, from, request.scope).byPlacement), request.digest);
     // A peer that begins a new comparison has ended the exchange that it led.
     if (this.exchange?.peer === from && !this.exchange.isOurs) this.exchange = undefined;
-    if (!isAtSameStep(ring, request.scope) || this.barriers > 0) return BUSY;
+    if (!isAtSameVersion(ring, request.scope) || this.barriers > 0) return BUSY;
     const readyPartitions = readiness.bitmaps();
     const disk = diskNews.newsFor(from);
     return { kind: "sync-shared-reply", same, readyPartitions, disk, horizonUs: disk && diskNews.horizonFor(from) };
@@ -177,7 +177,7 @@ export class AntiEntropy {
 
   private next(): void {
     const { running, fill } = this;
-    if (this.isStopped || !this.parts.merkle.isBuilt) return;
+    if (this.isStopped || !this.deps.merkle.isBuilt) return;
     const isFilling = running.size > 0;
     if (isFilling && (running.size > fill.shares.size || running.size >= SOURCES_MAX || this.orders.length > 0)) return;
     const order = this.orders.shift();
@@ -185,7 +185,7 @@ export class AntiEntropy {
     for (const peer of this.waiting) {
       if (isFilling && (running.has(peer) || fill.openAt(peer).length === 0)) continue;
       this.waiting.delete(peer);
-      if (!this.parts.isAlive(peer)) continue;
+      if (!this.deps.isAlive(peer)) continue;
       return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true }, (end) => {
         if (end === "busy") this.retry(peer);
         if (end === "broken") this.unfinished.add(peer);
@@ -194,10 +194,10 @@ export class AntiEntropy {
   }
 
   private begin(order: SessionOrder, onEnd: QueuedOrder["onEnd"]): void {
-    const { clock, log, meter } = this.parts;
+    const { clock, log, meter } = this.deps;
     const startedMs = clock.nowMs();
     const { peer } = order;
-    const session = new SyncSession(this.parts, order, {
+    const session = new SyncSession(this.deps, order, {
       beginExchange: (wanted, readyPartitions) => this.beginExchange(order, wanted, readyPartitions),
       isExtra: () => this.running.keys().next().value !== peer,
       onEnd: (end, report) => {
@@ -241,7 +241,7 @@ export class AntiEntropy {
   private retry(peer: NodeId): void {
     if (this.postponed.has(peer)) return;
     this.postponed.add(peer);
-    const { clock, random, limits } = this.parts;
+    const { clock, random, limits } = this.deps;
     clock.after(jitter(random, limits.syncRetryMs, RETRY_SPREAD), () => {
       this.postponed.delete(peer);
       if (!this.isStopped) this.wake(peer);
@@ -256,7 +256,7 @@ export class AntiEntropy {
    */
   private lead(peer: NodeId, isPeerRebuilding: boolean): boolean {
     const { exchange } = this;
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     const hasPrecedence = ring.self < peer && !(isPeerRebuilding && readiness.rebuilding === 0);
     const isFree = exchange === undefined || this.isOver(exchange);
     if (!isFree && !(exchange.peer === peer && hasPrecedence)) return false;
@@ -266,7 +266,7 @@ export class AntiEntropy {
 
   /** Ends an exchange that this node led. A new comparison frees the peer at once, before its lease is over. */
   private release(peer: NodeId, end: SessionEnd): void {
-    const { rpc, merkle, limits } = this.parts;
+    const { rpc, merkle, limits } = this.deps;
     if (this.fill.shares.size === 0) this.exchange = undefined;
     if (end !== "complete") return;
     rpc.call(peer, { kind: "sync-shared", digest: merkle.digestWith(peer) }, limits.syncDeadlineMs, () => {});
@@ -275,7 +275,7 @@ export class AntiEntropy {
   /** Joins or continues an exchange that a peer leads. Returns false if this node is busy. */
   private serve(peer: NodeId, leaseMs: number): boolean {
     const { exchange } = this;
-    const untilMs = this.parts.clock.nowMs() + leaseMs;
+    const untilMs = this.deps.clock.nowMs() + leaseMs;
     const isFree = exchange === undefined || this.isOver(exchange);
     if (!isFree && (exchange.peer !== peer || exchange.hasPrecedence === true)) return false;
     // This node's own session with that peer, if there is one, ends as busy if the peer has precedence.
@@ -284,6 +284,6 @@ export class AntiEntropy {
   }
 
   private isOver({ untilMs }: Exchange): boolean {
-    return this.parts.clock.nowMs() > untilMs;
+    return this.deps.clock.nowMs() > untilMs;
   }
 }

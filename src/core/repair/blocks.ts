@@ -44,7 +44,7 @@ import type { RestoredRows } from "./restored-rows.js";
 import type { Shelf } from "./shelf.js";
 
 /** The parts of a node that a sync uses. */
-export interface SyncParts {
+export interface SyncDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly meter: Meter;
@@ -79,15 +79,15 @@ export interface SyncParts {
 }
 
 /** Whether a row is so new that a difference is most likely a write on its way to the other replica. */
-function isYoung(parts: SyncParts, row: Uint8Array, record: Uint8Array): boolean {
-  const lattice = parts.latticeOf(bucketOfRow(row));
+function isYoung(deps: SyncDeps, row: Uint8Array, record: Uint8Array): boolean {
+  const lattice = deps.latticeOf(bucketOfRow(row));
   try {
     // Without checking the checksum: that takes milliseconds for a large value, and a wrong result only delays a
     // repair.
     const stamp = lattice.lastStamp(lattice.decode(record.subarray(DIGEST_BYTES)));
-    const ageMs = parts.clock.wallMs() - (stamp?.timeUs ?? 0) / 1000;
+    const ageMs = deps.clock.wallMs() - (stamp?.timeUs ?? 0) / 1000;
     // A stamp in the future does not count as young, or the row would stay young until then.
-    return ageMs >= 0 && ageMs < parts.limits.settleMs;
+    return ageMs >= 0 && ageMs < deps.limits.settleMs;
   } catch (error) {
     // A damaged row is worth a repair at any age.
     if (error instanceof MalformedBytes) return false;
@@ -160,7 +160,7 @@ export function isCrowded(rows: number, { syncSegmentRows }: Limits): boolean {
  * The time after which a node that answers a request begins no more reading. The rest of the deadline is for the
  * network, and for a reading that was begun just before.
  */
-export function answerDueMs({ clock, limits }: SyncParts): number {
+export function responseDueMs({ clock, limits }: SyncDeps): number {
   return clock.nowMs() + limits.syncDeadlineMs / 4;
 }
 
@@ -198,7 +198,7 @@ export class Blocks {
   private readonly allowance = { rows: 0, bytes: 0 };
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     compared: PartitionSet,
   ) {
     this.shared = compared.byPlacement;
@@ -207,9 +207,9 @@ export class Blocks {
   /** The sum of a block, from memory, or undefined if the block is smaller than a leaf. */
   sumOf(placement: number, block: TokenBlock): BlockSum | undefined {
     const shared = this.shared[placement] as ReadonlySet<number>;
-    const sum = this.parts.merkle.sumOf(placement, block, (partition) => shared.has(partition));
+    const sum = this.deps.merkle.sumOf(placement, block, (partition) => shared.has(partition));
     if (sum === undefined) return undefined;
-    const all = this.parts.merkle.sumOf(placement, block, () => true) as Sum;
+    const all = this.deps.merkle.sumOf(placement, block, () => true) as Sum;
     return { digest: digestOfSum(sum), count: countOf(all) };
   }
 
@@ -241,12 +241,12 @@ export class Blocks {
 
   /** The segments of a span, each small enough to be listed. It reads rows for that until the time `untilMs`. */
   smallSegmentsOf(span: Span, untilMs: number, onFound: (found: SegmentsFound) => void): void {
-    this.findSegments(span, SMALL_SPAN_SEGMENTS * this.parts.limits.syncSegmentRows, untilMs, onFound);
+    this.findSegments(span, SMALL_SPAN_SEGMENTS * this.deps.limits.syncSegmentRows, untilMs, onFound);
   }
 
   /** Cuts the segments of a span in throttled turns, at least once, until none has more than `rowsMax` rows. */
   private findSegments(span: Span, rowsMax: number, untilMs: number, onFound: (found: SegmentsFound) => void): void {
-    const { clock, limits, merkle, storage, throttle } = this.parts;
+    const { clock, limits, merkle, storage, throttle } = this.deps;
     const { segments } = merkle;
     const shared = this.shared[placementOfRow(span.from)] as ReadonlySet<number>;
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
@@ -264,7 +264,7 @@ export class Blocks {
 
   /** Lists the first rows of a span, as many as fit into one message. Covered cells are left out. */
   list({ from, to }: Span, onListed: (listing: BlockListing) => void): void {
-    const { scanRowsMax, syncBatchBytesMax } = this.parts.limits;
+    const { scanRowsMax, syncBatchBytesMax } = this.deps.limits;
     const placement = placementOfRow(from);
     const rows: ListedRow[] = [];
     let bytes = 0;
@@ -272,7 +272,7 @@ export class Blocks {
     let leftOut = 0;
     let next: Uint8Array | undefined;
     const take = (slice: Slice) => {
-      const covered = new CoveredCells(this.parts);
+      const covered = new CoveredCells(this.deps);
       for (const { key, value } of slice.rows) {
         if (bytes >= syncBatchBytesMax) {
           next = key;
@@ -295,7 +295,7 @@ export class Blocks {
 
   /** Reads the slices of a walk from a position on. `isCached` says that the next slice has been read ahead. */
   private walk(walk: Walk, from: Uint8Array, isCached = false): void {
-    const { limits, throttle, storage, onDisorder } = this.parts;
+    const { limits, throttle, storage, onDisorder } = this.deps;
     const { allowance } = this;
     if (allowance.rows <= 0 || allowance.bytes <= 0) {
       throttle.soon(() => {
@@ -328,11 +328,11 @@ export class Blocks {
   }
 
   private isShared(placement: number, row: Uint8Array): boolean {
-    return (this.shared[placement] as ReadonlySet<number>).has(partitionOfRow(row, this.parts.ring.partitions));
+    return (this.shared[placement] as ReadonlySet<number>).has(partitionOfRow(row, this.deps.ring.partitions));
   }
 
   private listed(row: Uint8Array, record: Uint8Array): ListedRow {
-    return { row, digest: copyOf(digestOfRecord(record)), young: isYoung(this.parts, row, record) };
+    return { row, digest: copyOf(digestOfRecord(record)), young: isYoung(this.deps, row, record) };
   }
 }
 

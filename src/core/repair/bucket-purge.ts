@@ -12,18 +12,18 @@ import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTI
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Row } from "../ports.js";
 import { rowOfAgreementKey } from "../replica/acceptor.js";
-import { BucketWalk, type BucketWalkParts, findRow } from "../replica/bucket-walk.js";
+import { BucketWalk, type BucketWalkDeps, findRow } from "../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
 import { stateInRecord } from "../replica/derived.js";
 import { bucketOfRow, isRow, isSoundRecord, placementOfRow, SPACE } from "../replica/rows.js";
 import { type Definition, isSameDefinition } from "../replica/stored-buckets.js";
 import { isDropped, isForgotten } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import { isPossibleRow } from "./scrub.js";
 
-type BucketPurgeParts = BucketWalkParts &
-  Pick<SyncParts, "storage" | "ring" | "merkle" | "replica" | "jobs" | "shelf"> & {
+type BucketPurgeDeps = BucketWalkDeps &
+  Pick<SyncDeps, "storage" | "ring" | "merkle" | "replica" | "jobs" | "shelf"> & {
     readonly buckets: {
       loggedDefinition(bucket: string): Definition | undefined;
       isOrphaned(bucket: string): boolean;
@@ -45,18 +45,18 @@ export class BucketPurge implements Job {
   /** Whether the walk removes all records of its bucket, and not only those that do not fit. */
   private isWhole = false;
 
-  constructor(private readonly parts: BucketPurgeParts) {
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: BucketPurgeDeps) {
+    this.job = deps.jobs.add(this);
   }
 
   start(): void {
     this.job.start(Number.POSITIVE_INFINITY);
     this.follow(undefined);
-    for (const bucket of this.parts.replica.buckets.all.keys()) this.findMisplaced(bucket);
+    for (const bucket of this.deps.replica.buckets.all.keys()) this.findMisplaced(bucket);
   }
 
   follow(previous: Topology | undefined): void {
-    const { ring, replica, hasClusterState } = this.parts;
+    const { ring, replica, hasClusterState } = this.deps;
     for (const note of replica.buckets.all.values()) {
       const { bucket, placement } = note;
       const isAlive = note.isUnconfirmed && hasClusterState() && !isDropped(ring.topology, bucket);
@@ -71,7 +71,7 @@ export class BucketPurge implements Job {
   /** Moves all records of a noted generation to the shelf, and forgets its note. The node takes no new ones meanwhile. */
   retire(bucket: string, onDone: () => void): void {
     this.retiring.set(bucket, onDone);
-    this.enqueue(bucket, (this.parts.replica.buckets.all.get(bucket) as Definition).placement);
+    this.enqueue(bucket, (this.deps.replica.buckets.all.get(bucket) as Definition).placement);
   }
 
   isRetiring(bucket: string): boolean {
@@ -80,7 +80,7 @@ export class BucketPurge implements Job {
 
   /** The scrubber has read these rows. Only this finds a generation whose note is missing, and single rows that do not fit. */
   onScrubbed(rows: readonly Row[]): void {
-    const { topology } = this.parts.ring;
+    const { topology } = this.deps.ring;
     for (const row of rows) {
       const bucket = bucketOfRow(row.key);
       const isDue = isForgotten(topology, bucket) ? isSoundRecord(row.key, row.value) : this.isMisfit(row);
@@ -108,12 +108,12 @@ export class BucketPurge implements Job {
     each(records, removeOne, (removed) => {
       if (!removed.includes(false)) return step.end(busy());
       this.walk = undefined;
-      step.end(blocked(UNTIL_WRITABLE, this.parts.limits.healRetryMs));
+      step.end(blocked(UNTIL_WRITABLE, this.deps.limits.healRetryMs));
     });
   }
 
   private isOutOfService(bucket: string): boolean {
-    return isForgotten(this.parts.ring.topology, bucket) || this.isRetiring(bucket);
+    return isForgotten(this.deps.ring.topology, bucket) || this.isRetiring(bucket);
   }
 
   private consider(bucket: string, placement: number): void {
@@ -129,24 +129,24 @@ export class BucketPurge implements Job {
 
   /** Release 0.5.0 could store one generation in two placements, of which the note has only the first. */
   private findMisplaced(bucket: string): void {
-    const logged = this.parts.buckets.loggedDefinition(bucket);
+    const logged = this.deps.buckets.loggedDefinition(bucket);
     if (logged === undefined) return;
-    for (let placement = 0; placement < this.parts.ring.placements; placement++) {
-      const hasRow = placement !== logged.placement && typeof findRow(this.parts, bucket, placement) === "object";
+    for (let placement = 0; placement < this.deps.ring.placements; placement++) {
+      const hasRow = placement !== logged.placement && typeof findRow(this.deps, bucket, placement) === "object";
       if (hasRow) this.enqueue(bucket, placement);
     }
   }
 
   /** Whether the first row of a bucket had another definition than the cluster log gives it. */
   private isNotedWrongly(bucket: string): boolean {
-    const noted = this.parts.replica.buckets.all.get(bucket);
-    const logged = this.parts.buckets.loggedDefinition(bucket);
+    const noted = this.deps.replica.buckets.all.get(bucket);
+    const logged = this.deps.buckets.loggedDefinition(bucket);
     return noted !== undefined && logged !== undefined && !isSameDefinition(noted, logged);
   }
 
   /** Whether a record does not fit the definition that the cluster log gives its bucket. */
   private isMisfit({ key, value }: Row): boolean {
-    const { buckets, replica } = this.parts;
+    const { buckets, replica } = this.deps;
     if (buckets.loggedDefinition(bucketOfRow(key)) === undefined) return false;
     // The scrubber asks for each row, so the checksum is verified last.
     if (isRow(key)) return replica.isStray(key, value.subarray(DIGEST_BYTES)) && isSoundRecord(key, value);
@@ -160,7 +160,7 @@ export class BucketPurge implements Job {
     const [bucket, [placement]] = first;
     // A scan does not show the writes from before the drop until they are durable.
     step.commit([], () => {
-      this.walk = new BucketWalk(this.parts, bucket, placement as number);
+      this.walk = new BucketWalk(this.deps, bucket, placement as number);
       this.isWhole = this.isOutOfService(bucket);
       return busy();
     });
@@ -172,7 +172,7 @@ export class BucketPurge implements Job {
     this.queue.delete(bucket);
     if (hasGaps) {
       this.queue.set(bucket, placements);
-      const { healRetryMs, healRetryMsMax } = this.parts.limits;
+      const { healRetryMs, healRetryMsMax } = this.deps.limits;
       const pauseMs = Math.min(healRetryMsMax, 2 * (this.retryMs.get(bucket) ?? healRetryMs));
       this.retryMs.set(bucket, pauseMs);
       return step.end(this.retryMs.size < this.queue.size ? busy() : blocked(UNTIL_REPAIRED, pauseMs));
@@ -187,7 +187,7 @@ export class BucketPurge implements Job {
   }
 
   private updateNote(bucket: string): void {
-    const { replica, buckets } = this.parts;
+    const { replica, buckets } = this.deps;
     if (this.isWhole) {
       const onRetired = this.retiring.get(bucket);
       this.retiring.delete(bucket);
@@ -199,7 +199,7 @@ export class BucketPurge implements Job {
   }
 
   private remove({ key, value }: Row, onDone: (isRemoved: boolean) => void): void {
-    const { storage, merkle, ring, shelf, buckets } = this.parts;
+    const { storage, merkle, ring, shelf, buckets } = this.deps;
     const onCommitted = (error: unknown) => onDone(error === undefined);
     const bucket = bucketOfRow(key);
     const isMeantByDrop = isForgotten(ring.topology, bucket) && !buckets.isOrphaned(bucket);

@@ -11,7 +11,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import { type Marks, markRowOf, type StoredMark } from "../replica/marks.js";
 import { bucketOfRow, isRow, sortOfRow } from "../replica/rows.js";
 
-interface CoveredCellsParts {
+interface CoveredCellsDeps {
   readonly marks: Marks;
   readonly latticeOf: (bucket: string) => AnyLattice;
 }
@@ -20,12 +20,12 @@ interface CoveredCellsParts {
 export class CoveredCells {
   private last: { readonly markRow: Uint8Array; readonly mark: StoredMark } | undefined;
 
-  constructor(private readonly parts: CoveredCellsParts) {}
+  constructor(private readonly deps: CoveredCellsDeps) {}
 
   /** Whether this node's mark leaves nothing of a cell in this state. A covered cell with idempotency keys is still needed. */
   isCovered(row: Uint8Array, state: Uint8Array): boolean {
     if (!isRow(row)) return false;
-    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    const lattice = this.deps.latticeOf(bucketOfRow(row));
     if (lattice.hasMarks !== true || sortOfRow(row).length === 0) return false;
     const mark = this.markOf(row);
     const stamp = mark === "damaged" ? undefined : mark?.stampAt(sortOfRow(row));
@@ -40,14 +40,14 @@ export class CoveredCells {
   /** Whether a cell of this node's store is left out of the page. If so, this makes sure that the purge will come to it. */
   leavesOut(row: Uint8Array, state: Uint8Array): boolean {
     if (!this.isCovered(row, state)) return false;
-    this.parts.marks.onCovered(row);
+    this.deps.marks.onCovered(row);
     return true;
   }
 
   private markOf(row: Uint8Array): StoredMark {
     const markRow = markRowOf(row);
     if (this.last === undefined || !equalBytes(this.last.markRow, markRow)) {
-      this.last = { markRow, mark: this.parts.marks.of(row, "durable") };
+      this.last = { markRow, mark: this.deps.marks.of(row, "durable") };
     }
     return this.last.mark;
   }

@@ -2,7 +2,7 @@
  * The comparison of a crowded block: one with many rows that tokens cannot part, which nearly always means a wide row.
  *
  * It works like that of blocks (exchange.ts), but with spans between two positions. The peer splits a span into parts
- * with about equally many of its rows (span-answer.ts), and this node compares their sums with those of its segments
+ * with about equally many of its rows (span-response.ts), and this node compares their sums with those of its segments
  * (core/replica/merkle/segments.ts). A part that differs is split again, and a small one is listed. A part of which
  * this node lacks most is fetched.
  *
@@ -18,7 +18,7 @@ import {
   isSame,
   isSmallSpan,
   type Listing,
-  type SyncParts,
+  type SyncDeps,
 } from "./blocks.js";
 import type { Transfer, TransferHost } from "./transfer.js";
 
@@ -36,7 +36,7 @@ export interface CrowdedBlockHost {
   compareRows(ours: BlockListing, theirs: Listing): Uint8Array | undefined;
   /** Some rows of the block stay different, or cannot be read. */
   onNotSynced(): void;
-  /** The peer's answer makes no sense, so the session ends. */
+  /** The peer's response makes no sense, so the session ends. */
   onBroken(): void;
   onCompared(): void;
 }
@@ -47,14 +47,14 @@ interface PendingSpan extends Span {
   readonly wasFetched: boolean;
 }
 
-type SpanAnswer = MessageOf<"sync-span-reply">["answer"];
+type SpanResponse = MessageOf<"sync-span-reply">["answer"];
 
 export class CrowdedBlock {
   /** The spans that differ, the lowest on top. */
   private readonly stack: PendingSpan[];
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     bounds: Span,
     private readonly host: CrowdedBlockHost,
   ) {
@@ -64,10 +64,10 @@ export class CrowdedBlock {
   /** Goes on with the lowest span, after moving the rows that differ if they fill a message. */
   next(): void {
     const { transfer, scope } = this.host;
-    if (transfer.waiting >= this.parts.limits.syncBatchRowsMax) return transfer.run(() => this.next());
+    if (transfer.waiting >= this.deps.limits.syncBatchRowsMax) return transfer.run(() => this.next());
     const span = this.stack.pop();
     if (span === undefined) return this.host.onCompared();
-    this.parts.meter.count("murmur_sync_spans_total", { step: span.step });
+    this.deps.meter.count("murmur_sync_spans_total", { step: span.step });
     if (span.step !== "fetch") return this.ask(span);
     transfer.fetch(span.from, span.to, scope, () => this.ask({ ...span, step: "split", wasFetched: true }));
   }
@@ -75,20 +75,20 @@ export class CrowdedBlock {
   private ask(span: PendingSpan): void {
     const { from, to, step } = span;
     const request = { kind: "sync-span", from, to, wantsRows: step === "list", scope: this.host.scope } as const;
-    this.host.call(request, ({ answer }) => this.onAnswer(span, answer));
+    this.host.call(request, ({ answer: response }) => this.onResponse(span, response));
   }
 
-  private onAnswer(span: PendingSpan, answer: SpanAnswer): void {
-    switch (answer.kind) {
+  private onResponse(span: PendingSpan, response: SpanResponse): void {
+    switch (response.kind) {
       case "reading":
         return this.ask(span);
       case "damaged":
         this.host.onNotSynced();
         return this.next();
       case "rows":
-        return this.compareRows(span, answer);
+        return this.compareRows(span, response);
       case "split":
-        return arePartsOf(span, answer.parts) ? this.compareParts(span, answer.parts, 0, []) : this.host.onBroken();
+        return arePartsOf(span, response.parts) ? this.compareParts(span, response.parts, 0, []) : this.host.onBroken();
     }
   }
 
@@ -121,7 +121,7 @@ export class CrowdedBlock {
     if (ours !== undefined && isSame(ours, theirs)) return undefined;
     const treatment = ours === undefined || wasFetched ? "compare" : this.host.treatmentOf(ours, theirs);
     if (treatment === "fetch") return "fetch";
-    if (treatment === "compare") return isSmallSpan(theirs.count, this.parts.limits) ? "list" : "split";
+    if (treatment === "compare") return isSmallSpan(theirs.count, this.deps.limits) ? "list" : "split";
     this.host.onNotSynced();
     return undefined;
   }

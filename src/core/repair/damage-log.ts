@@ -10,7 +10,7 @@ import { publicNameOf } from "../ring/generations.js";
 
 const INTERVAL_MS = 60_000;
 
-interface DamageLogParts {
+interface DamageLogDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly storage: Pick<Storage, "file">;
@@ -24,10 +24,10 @@ export class DamageLog {
   /** Cancels the next summary. It is undefined while none is due. */
   private cancelSum: Cancel | undefined;
 
-  constructor(private readonly parts: DamageLogParts) {}
+  constructor(private readonly deps: DamageLogDeps) {}
 
   add(row: Uint8Array): void {
-    const { log, ring, storage } = this.parts;
+    const { log, ring, storage } = this.deps;
     const bucket = publicNameOf(bucketOfRow(row));
     this.found.set(bytesToMapKey(row), bucket);
     if (this.cancelSum !== undefined) return;
@@ -46,7 +46,7 @@ export class DamageLog {
   }
 
   private sumUpLater(): void {
-    this.cancelSum = this.parts.clock.after(INTERVAL_MS, () => this.sumUp());
+    this.cancelSum = this.deps.clock.after(INTERVAL_MS, () => this.sumUp());
   }
 
   private sumUp(): void {
@@ -57,7 +57,7 @@ export class DamageLog {
     this.replaced = 0;
     const buckets = [...new Set(found.values())].sort().join(", ");
     const sentence = `in the last minute ${found.size} damaged records were found, and ${replaced} were replaced`;
-    this.parts.log.warn(sentence, { buckets, file: this.parts.storage.file });
+    this.deps.log.warn(sentence, { buckets, file: this.deps.storage.file });
     this.sumUpLater();
   }
 }

@@ -12,7 +12,7 @@ import type { FeedHorizon } from "../replica/horizon.js";
 import type { LostData } from "../replica/lost-data.js";
 import type { DiskNews } from "../rpc/messages.js";
 
-interface DisksParts {
+interface DisksDeps {
   readonly transport: Transport;
   readonly emptyDisk: EmptyDisk;
   readonly lostData: LostData;
@@ -25,32 +25,32 @@ interface DisksParts {
 }
 
 export class DiskNewsExchange {
-  constructor(private readonly parts: DisksParts) {}
+  constructor(private readonly deps: DisksDeps) {}
 
   /** The news to send to a peer, or undefined if the peer would not understand it. */
   newsFor(peer: NodeId): DiskNews | undefined {
-    const { transport, emptyDisk, lostData, earliestOf } = this.parts;
+    const { transport, emptyDisk, lostData, earliestOf } = this.deps;
     if (transport.can?.(peer, "disk-news") !== true) return undefined;
     return { isEmpty: emptyDisk.isEmpty, earliest: earliestOf(peer), lost: lostData.encoded };
   }
 
   /** The horizon of the feeds for a peer, or undefined if there is none, or the peer would not understand it. */
   horizonFor(peer: NodeId): number | undefined {
-    const { transport, horizon } = this.parts;
+    const { transport, horizon } = this.deps;
     return horizon.timeUs > 0 && transport.can?.(peer, "feed") === true ? horizon.timeUs : undefined;
   }
 
   /** Whether each peer that is up has said what it remembers of this node, or is of a version that never does. */
   haveAllAnswered(): boolean {
-    const { transport, emptyDisk, others, isAlive } = this.parts;
+    const { transport, emptyDisk, others, isAlive } = this.deps;
     const hasAnswered = (peer: NodeId) => emptyDisk.hasAnswered(peer) || transport.can?.(peer, "disk-news") !== true;
     return others.every((peer) => !isAlive(peer) || hasAnswered(peer));
   }
 
   hear(peer: NodeId, news: DiskNews | undefined, horizonUs = 0): void {
-    this.parts.horizon.hear(horizonUs);
+    this.deps.horizon.hear(horizonUs);
     if (news === undefined) return;
-    this.parts.lostData.merge(news.lost);
-    this.parts.emptyDisk.onRemembered(peer, news.earliest);
+    this.deps.lostData.merge(news.lost);
+    this.deps.emptyDisk.onRemembered(peer, news.earliest);
   }
 }

@@ -23,7 +23,7 @@ import { isReadyIn } from "../replica/readiness.js";
 import { bucketOfRow, partitionOfRow, placementOfRow, TOKEN_BITS } from "../replica/rows.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type {
-  BlockAnswer,
+  BlockResponse,
   BlockSum,
   ReplyTo,
   Request,
@@ -32,7 +32,7 @@ import type {
   SyncScope,
   TokenBlock,
 } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import {
   type BlockListing,
   Blocks,
@@ -53,7 +53,7 @@ import { Transfer } from "./transfer.js";
 
 /**
  * `complete`: all shared partitions were compared. `broken`: the peer went away or refused. `busy`: the peer, or this
- * node, exchanges rows with another node, or the two are at different steps of the topology.
+ * node, exchanges rows with another node, or the two are at different versions of the topology.
  */
 export type SessionEnd = "complete" | "broken" | "busy";
 
@@ -75,10 +75,10 @@ export interface SessionOrder {
 
 /** The part of a session's order that is about a change of the layout. */
 export interface Move {
-  /** `copy`: this node is a new owner. `hand-over`: it is a former one, which only sends what the peer lacks. */
+  /** `copy`: this node is a new replica. `hand-over`: it is a former one, which only sends what the peer lacks. */
   readonly kind: "copy" | "hand-over";
-  /** The step of the topology for which the partitions were chosen. */
-  readonly step: number;
+  /** The topology version for which the partitions were chosen. */
+  readonly topologyVersion: number;
   readonly partitions: PartitionSet;
   /** Called for each partition that is in sync. */
   onSynced(placement: number, partition: number, isPeerReady: boolean): void;
@@ -128,8 +128,8 @@ export class SyncSession {
   /** Blocks to compare, the lowest on top. */
   private readonly stack: PendingBlock[] = [];
   private partitions: PartitionSet;
-  /** The session ends when this node goes on to another step. */
-  private readonly step: number;
+  /** The session ends when this node goes on to another topology version. */
+  private readonly topologyVersion: number;
   private scope: SyncScope | undefined;
   /** How many of the shared partitions have been compared. */
   private compared = 0;
@@ -142,16 +142,16 @@ export class SyncSession {
   private readonly incarnations: string;
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     private readonly order: SessionOrder,
     private readonly host: SessionHost,
   ) {
-    this.incarnations = parts.incarnationsWith(order.peer);
-    this.step = order.move?.step ?? parts.ring.step;
-    this.partitions = order.move?.partitions ?? usualPartitions(parts.ring, order.peer);
-    this.scope = scopeOf(parts.ring, order.peer, this.partitions);
-    this.blocks = new Blocks(parts, this.partitions);
-    this.transfer = new Transfer(parts, {
+    this.incarnations = deps.incarnationsWith(order.peer);
+    this.topologyVersion = order.move?.topologyVersion ?? deps.ring.topologyVersion;
+    this.partitions = order.move?.partitions ?? usualPartitions(deps.ring, order.peer);
+    this.scope = scopeOf(deps.ring, order.peer, this.partitions);
+    this.blocks = new Blocks(deps, this.partitions);
+    this.transfer = new Transfer(deps, {
       peer: order.peer,
       move: order.move,
       isExtra: () => host.isExtra(),
@@ -161,7 +161,7 @@ export class SyncSession {
   }
 
   start(): void {
-    const { diskNews, limits, merkle } = this.parts;
+    const { diskNews, limits, merkle } = this.deps;
     const digest = merkle.digestOf(this.partitions.byPlacement);
     const disk = diskNews.newsFor(this.order.peer);
     // A scope follows the news in its message. Without news the peer is not connected.
@@ -174,8 +174,8 @@ export class SyncSession {
       const granted = this.host.beginExchange(this.partitions, reply.readyPartitions);
       if (granted === undefined) return this.end("busy");
       this.partitions = granted;
-      this.scope = scopeOf(this.parts.ring, this.order.peer, granted);
-      this.blocks = new Blocks(this.parts, granted);
+      this.scope = scopeOf(this.deps.ring, this.order.peer, granted);
+      this.blocks = new Blocks(this.deps, granted);
       for (let placement = this.partitions.byPlacement.length - 1; placement >= 0; placement--) {
         const sum = this.blocks.sumOf(placement, WHOLE_RING) as BlockSum;
         this.stack.push({ placement, block: { ...WHOLE_RING, ...sum } });
@@ -192,7 +192,7 @@ export class SyncSession {
   }
 
   private next(): void {
-    if (this.transfer.waiting >= this.parts.limits.syncBatchRowsMax || !this.isUsualBlockNext) {
+    if (this.transfer.waiting >= this.deps.limits.syncBatchRowsMax || !this.isUsualBlockNext) {
       this.transfer.run(() => {
         this.markCompared();
         if (this.stack.length === 0) this.complete();
@@ -219,7 +219,7 @@ export class SyncSession {
   private compareCrowded(): void {
     const { placement, block, wasFetched } = this.stack.at(-1) as PendingBlock;
     const mayFetch = wasFetched !== true && this.mayFetch(block);
-    new CrowdedBlock(this.parts, boundsOf(placement, block), {
+    new CrowdedBlock(this.deps, boundsOf(placement, block), {
       blocks: this.blocks,
       transfer: this.transfer,
       scope: this.scope,
@@ -242,7 +242,7 @@ export class SyncSession {
     const fetched: TokenBlock[] = [];
     let to = from;
     let rows = 0;
-    while (this.isFetchNext && rows < FETCH_PAGES * this.parts.limits.syncBatchRowsMax) {
+    while (this.isFetchNext && rows < FETCH_PAGES * this.deps.limits.syncBatchRowsMax) {
       const top = this.stack.at(-1) as Required<PendingBlock>;
       const bounds = boundsOf(top.placement, top.block);
       if (!equalBytes(bounds.from, to)) break;
@@ -265,7 +265,7 @@ export class SyncSession {
     const top = this.stack.at(-1) as PendingBlock;
     const sent: PendingBlock[] = [];
     while (
-      sent.length < this.parts.limits.syncBlocksMax &&
+      sent.length < this.deps.limits.syncBlocksMax &&
       this.stack.at(-1)?.placement === top.placement &&
       this.isUsualBlockNext
     ) {
@@ -274,23 +274,26 @@ export class SyncSession {
     const large = sent.filter((pending) => this.mayGuess(pending)).map(({ block }) => block);
     if (large.length > 0) return this.compareRecent(top.placement, sent, large);
     const blocks = sent.map(({ block }) => block);
-    this.call({ kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope }, ({ answers }) => {
-      if (answers.length === 0 || answers.length > sent.length) return this.end("broken");
-      // Blocks without an answer are sent again.
-      this.stack.push(...sent.splice(answers.length).reverse());
-      this.handleAnswers(sent, answers, 0, []);
-    });
+    this.call(
+      { kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope },
+      ({ answers: responses }) => {
+        if (responses.length === 0 || responses.length > sent.length) return this.end("broken");
+        // Blocks without a response are sent again.
+        this.stack.push(...sent.splice(responses.length).reverse());
+        this.handleResponses(sent, responses, 0, []);
+      },
+    );
   }
 
   /** Only routine sessions guess. The others count each difference once, or are not about missed writes. */
   private mayGuess({ placement, block, wasGuessed }: PendingBlock): boolean {
     if (wasGuessed === true || this.order.isRoutine !== true) return false;
-    return this.parts.hasRecentKeys(this.order.peer) && isWorthGuessing(this.parts, placement, block);
+    return this.deps.hasRecentKeys(this.order.peer) && isWorthGuessing(this.deps, placement, block);
   }
 
   /** Compares the last keys of the large ones among some blocks, and puts all that still differ back on the stack. */
   private compareRecent(placement: number, taken: PendingBlock[], large: readonly SummedBlock[]): void {
-    new RecentSync(this.parts, placement, large, {
+    new RecentSync(this.deps, placement, large, {
       blocks: this.blocks,
       transfer: this.transfer,
       scope: this.scope,
@@ -308,10 +311,10 @@ export class SyncSession {
     }).ask();
   }
 
-  /** Handles the answers from `index` on. `differing` collects the blocks that are to be compared next. */
-  private handleAnswers(
+  /** Handles the responses from `index` on. `differing` collects the blocks that are to be compared next. */
+  private handleResponses(
     sent: readonly PendingBlock[],
-    answers: readonly BlockAnswer[],
+    responses: readonly BlockResponse[],
     index: number,
     differing: PendingBlock[],
   ): void {
@@ -320,20 +323,20 @@ export class SyncSession {
       this.stack.push(...differing.reverse());
       return this.next();
     }
-    this.handleAnswer(pending, answers[index] as BlockAnswer, (parts) => {
+    this.handleResponse(pending, responses[index] as BlockResponse, (parts) => {
       differing.push(...parts);
-      this.handleAnswers(sent, answers, index + 1, differing);
+      this.handleResponses(sent, responses, index + 1, differing);
     });
   }
 
   /** `onDone` gets the parts of the block that differ, the lowest first. */
-  private handleAnswer(
+  private handleResponse(
     pending: PendingBlock,
-    answer: BlockAnswer,
+    response: BlockResponse,
     onDone: (differing: readonly PendingBlock[]) => void,
   ): void {
     const { placement, block } = pending;
-    switch (answer.kind) {
+    switch (response.kind) {
       case "same":
         return onDone([]);
       case "damaged":
@@ -342,13 +345,13 @@ export class SyncSession {
       case "rows":
       case "first-rows":
         return this.blocks.list(restOf(placement, block), (ours) => {
-          const rest = this.compareRows(pending, ours, answer);
+          const rest = this.compareRows(pending, ours, response);
           onDone(rest === undefined ? [] : [{ ...pending, block: { ...block, rest } }]);
         });
       case "crowded":
         return onDone([{ ...pending, isCrowded: true }]);
       case "split":
-        return this.compareParts(pending, answer.parts, onDone);
+        return this.compareParts(pending, response.parts, onDone);
     }
   }
 
@@ -378,7 +381,7 @@ export class SyncSession {
       );
     if (known.length === parts.length) return differing(known);
     // The peer's leaves are smaller than this node's, which would have to read a wide row in each session.
-    if (isCrowded(block.count, this.parts.limits) && this.parts.hasSegments(this.order.peer)) {
+    if (isCrowded(block.count, this.deps.limits) && this.deps.hasSegments(this.order.peer)) {
       return onDone([{ ...whole, isCrowded: true }]);
     }
     this.blocks.read(placement, block, 0, (ours) => {
@@ -394,8 +397,8 @@ export class SyncSession {
    */
   private mayFetch(block: TokenBlock): boolean {
     const { peer, isRoutine, move } = this.order;
-    if (block.bits < Math.max(1, Math.log2(this.parts.ring.partitions))) return false;
-    return (isRoutine === true || move?.kind === "copy") && this.parts.canFetch(peer);
+    if (block.bits < Math.max(1, Math.log2(this.deps.ring.partitions))) return false;
+    return (isRoutine === true || move?.kind === "copy") && this.deps.canFetch(peer);
   }
 
   /**
@@ -403,14 +406,14 @@ export class SyncSession {
    * is split first, and only the parts that are still missing are fetched.
    */
   private treatmentOf(ours: BlockSum, theirs: BlockSum): Treatment {
-    if (this.lacksMost(ours, theirs)) return ours.count <= this.parts.limits.syncBatchRowsMax ? "fetch" : "compare";
+    if (this.lacksMost(ours, theirs)) return ours.count <= this.deps.limits.syncBatchRowsMax ? "fetch" : "compare";
     // The peer fetches such a block in a session of its own, which is far quicker than to push it.
-    const mayLeave = this.order.isRoutine === true && this.parts.readiness.rebuilding === 0;
+    const mayLeave = this.order.isRoutine === true && this.deps.readiness.rebuilding === 0;
     return mayLeave && this.lacksMost(theirs, ours) ? "leave" : "compare";
   }
 
   private lacksMost(few: BlockSum, many: BlockSum): boolean {
-    return many.count >= this.parts.limits.syncFetchRowsMin && 2 * few.count < many.count;
+    return many.count >= this.deps.limits.syncFetchRowsMin && 2 * few.count < many.count;
   }
 
   /** Queues the rows that differ between two listings. Returns the position from which the rest is not compared yet. */
@@ -420,7 +423,7 @@ export class SyncSession {
     const difference = differenceOf(ours, theirs);
     for (const { row, young } of difference.theirs) {
       // A rebuilding node takes young rows too: it must not become ready while a write is still on its way to it.
-      const isWanted = !young || this.parts.readiness.rebuilding > 0 || this.order.isWhole === true;
+      const isWanted = !young || this.deps.readiness.rebuilding > 0 || this.order.isWhole === true;
       if (isWanted) this.onDiffering(row, "pull");
     }
     for (const { row, young } of difference.ours) if (!young) this.onDiffering(row, "push");
@@ -440,7 +443,7 @@ export class SyncSession {
 
   private onDiffering(row: Uint8Array, direction: "pull" | "push"): void {
     // Each replica purges a dropped bucket at its own pace.
-    if (this.parts.replica.isForgotten(row)) return;
+    if (this.deps.replica.isForgotten(row)) return;
     const { bucket, isCheck } = this.order;
     if (bucket !== undefined && bucketOfRow(row) !== bucket) return this.markRowNotSynced(row);
     this.differing++;
@@ -453,7 +456,7 @@ export class SyncSession {
   }
 
   private markNotSynced(placement: number, { from, bits }: TokenBlock): void {
-    const partitionBits = Math.log2(this.parts.ring.partitions);
+    const partitionBits = Math.log2(this.deps.ring.partitions);
     const first = Number(from >> BigInt(TOKEN_BITS - partitionBits));
     const end = first + 2 ** Math.max(0, partitionBits - bits);
     for (let partition = first; partition < end; partition++) this.notSynced.add(nameOf(placement, partition));
@@ -462,7 +465,7 @@ export class SyncSession {
   /** Marks the partitions before the top block of the stack as compared. */
   private markCompared(): void {
     const top = this.stack.at(-1);
-    if (top === undefined && this.parts.readiness.rebuilding === 0 && this.order.move === undefined) {
+    if (top === undefined && this.deps.readiness.rebuilding === 0 && this.order.move === undefined) {
       // The usual case: a node that is ready everywhere does not have to record its syncs.
       this.compared = this.partitions.all.length;
       return;
@@ -487,29 +490,29 @@ export class SyncSession {
   }
 
   private markSynced(placement: number, partition: number): void {
-    if (this.parts.incarnationsWith(this.order.peer) !== this.incarnations) return;
-    if (this.parts.ring.step !== this.step) return;
+    if (this.deps.incarnationsWith(this.order.peer) !== this.incarnations) return;
+    if (this.deps.ring.topologyVersion !== this.topologyVersion) return;
     const isReady = isReadyIn(this.peerReadyPartitions, placement, partition);
     if (this.order.move !== undefined) return this.order.move.onSynced(placement, partition, isReady);
-    this.parts.readiness.markSynced(placement, partition, this.order.peer, isReady, this.isPeerEmpty);
+    this.deps.readiness.markSynced(placement, partition, this.order.peer, isReady, this.isPeerEmpty);
   }
 
   private partitionOf(row: Uint8Array): number {
-    return partitionOfRow(row, this.parts.ring.partitions);
+    return partitionOfRow(row, this.deps.ring.partitions);
   }
 
   private partitionAt(token: bigint): number {
-    return Number(token >> BigInt(TOKEN_BITS - Math.log2(this.parts.ring.partitions)));
+    return Number(token >> BigInt(TOKEN_BITS - Math.log2(this.deps.ring.partitions)));
   }
 
   private call<Kind extends Request["kind"]>(
     request: RequestOf<Kind>,
     onReply: (reply: ReplyTo[Kind]) => void,
-    timeoutMs = this.parts.limits.syncDeadlineMs,
+    timeoutMs = this.deps.limits.syncDeadlineMs,
   ): void {
-    this.parts.rpc.call<Kind>(this.order.peer, request, timeoutMs, (reply) => {
+    this.deps.rpc.call<Kind>(this.order.peer, request, timeoutMs, (reply) => {
       if (reply === undefined) this.end("broken");
-      else if (this.parts.ring.step !== this.step) this.end("busy");
+      else if (this.deps.ring.topologyVersion !== this.topologyVersion) this.end("busy");
       else if (reply.kind === "refused") this.end(reply.reason === "busy" ? "busy" : "broken");
       else onReply(reply as ReplyTo[Kind]);
     });

@@ -3,13 +3,13 @@
  *
  * A session that finds a difference narrows itself to a *share*: partitions in which its peer is ready, and which no
  * other session has taken. So each row is fetched once. This only saves time. Partitions get ready as always, when the
- * usual sessions have compared them with further owners.
+ * usual sessions have compared them with further replicas.
  */
 
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
 import type { PartitionSet } from "../ring/ring.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import { partitionsWhere, usualPartitions } from "./sync-scope.js";
 
 /** The most peers from which a disk is filled at once. */
@@ -22,13 +22,13 @@ export class Fill {
   private readonly taken = new Set<string>();
 
   constructor(
-    private readonly parts: Pick<SyncParts, "ring" | "readiness" | "diskNews" | "canFetch">,
+    private readonly deps: Pick<SyncDeps, "ring" | "readiness" | "diskNews" | "canFetch">,
     private readonly others: readonly NodeId[],
   ) {}
 
   /** The partitions that could be the share of a peer. Every release that can fetch also knows scopes. */
   openAt(peer: NodeId): PartitionSet["all"] {
-    const { ring, readiness, diskNews, canFetch } = this.parts;
+    const { ring, readiness, diskNews, canFetch } = this.deps;
     if (diskNews.newsFor(peer)?.isEmpty !== true || !canFetch(peer)) return [];
     return usualPartitions(ring, peer).all.filter(
       (each) => !this.taken.has(each.join()) && !readiness.hasSyncedWithReady(...each),
@@ -37,7 +37,7 @@ export class Fill {
 
   /** Gives a peer its share, if any partition is open in which it is ready. */
   take(peer: NodeId, readyPartitions: readonly Uint8Array[]): PartitionSet | undefined {
-    const { ring, readiness } = this.parts;
+    const { ring, readiness } = this.deps;
     const size = Math.ceil(readiness.rebuilding / Math.min(SOURCES_MAX, this.others.length));
     const open = this.openAt(peer).filter((each) => isReadyIn(readyPartitions, ...each));
     const names = new Set(open.slice(0, size).map((each) => each.join()));

@@ -12,12 +12,12 @@ import type { Replica } from "../replica/replica.js";
 import { bucketOfRow } from "../replica/rows.js";
 import { canDecode } from "../replica/stored-buckets.js";
 import type { Ring } from "../ring/ring.js";
-import { FIRST_STEP } from "../ring/topology.js";
+import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
 import type { MergeResult } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Shelf } from "./shelf.js";
 
-interface HintDeliveryParts {
+interface HintDeliveryDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly meter: Meter;
@@ -27,13 +27,13 @@ interface HintDeliveryParts {
   readonly entryAges: Pick<EntryAges, "isClockOff" | "isAcceptable">;
   readonly isAlive: (node: NodeId) => boolean;
   readonly throttle: Throttle;
-  readonly ring: Pick<Ring, "step">;
+  readonly ring: Pick<Ring, "topologyVersion">;
   readonly replica: Pick<Replica, "isStray" | "isForgotten">;
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly shelf: Pick<Shelf, "keep">;
 }
 
-/** The hints kept for one owner. */
+/** The hints kept for one replica. */
 export interface HintStatus extends Omit<HintCounts, "hasExpired"> {
   /**
    * `waiting`: the target is down. `delivering`: the target is up. `expired`: the target has been down for so long that
@@ -47,14 +47,14 @@ const SPREAD = 0.5;
 const SWEEPS = 64;
 
 /**
- * Sends one message at a time to each owner, the oldest hints first, and not faster than `hintSecondBytes`, so that an
- * owner that has just come back has time for its clients.
+ * Sends one message at a time to each replica, the oldest hints first, and not faster than `hintSecondBytes`, so that a
+ * replica that has just come back has time for its clients.
  *
- * A hint is removed when its owner has it on disk, or refuses it for good. After any other reply, or none, it is sent
+ * A hint is removed when its replica has it on disk, or refuses it for good. After any other reply, or none, it is sent
  * again later. Delivery is the same idempotent merge as a write, and never creates hints.
  */
 export class HintDelivery {
-  /** Owners whose next message is due, or on its way. */
+  /** Replicas whose next message is due, or on its way. */
   private readonly underWay = new Map<NodeId, Cancel>();
   /**
    * How many of the oldest hints each target did not take in this round. They are skipped, so as not to block others.
@@ -65,19 +65,19 @@ export class HintDelivery {
   /** The next message may leave at this time, given the bytes sent so far. */
   private freeAtMs = 0;
 
-  constructor(private readonly parts: HintDeliveryParts) {}
+  constructor(private readonly deps: HintDeliveryDeps) {}
 
   /** Begins delivery to a target that is up again, after a random delay, so that not all keepers begin at once. */
   onUp(target: NodeId): void {
-    this.parts.hints.onUp(target);
+    this.deps.hints.onUp(target);
     this.skipped.delete(target);
-    this.schedule(target, this.parts.limits.hintRetryMs / 4);
+    this.schedule(target, this.deps.limits.hintRetryMs / 4);
   }
 
   /** Schedules the delivery of a new hint. The target may well be up: it was slow, or a message was lost. */
   onKept(target: NodeId): void {
-    this.cancelSweep ??= this.sweepIn(this.parts.limits.hintAgeMsMax / SWEEPS);
-    if (this.parts.isAlive(target)) this.schedule(target, this.parts.limits.hintRetryMs);
+    this.cancelSweep ??= this.sweepIn(this.deps.limits.hintAgeMsMax / SWEEPS);
+    if (this.deps.isAlive(target)) this.schedule(target, this.deps.limits.hintRetryMs);
   }
 
   stop(): void {
@@ -87,24 +87,24 @@ export class HintDelivery {
   }
 
   describe(): HintStatus[] {
-    return this.parts.hints.counts().map((counts) => {
+    return this.deps.hints.counts().map((counts) => {
       const { hasExpired: _hasExpired, ...status } = counts;
       return { ...status, state: this.stateOf(counts) };
     });
   }
 
   private stateOf({ node, hasExpired }: HintCounts): HintStatus["state"] {
-    if (this.parts.isAlive(node)) return "delivering";
+    if (this.deps.isAlive(node)) return "delivering";
     return hasExpired ? "expired" : "waiting";
   }
 
   private schedule(target: NodeId, delayMs: number): void {
     if (this.isStopped || this.underWay.has(target)) return;
-    this.next(target, jitter(this.parts.random, delayMs, SPREAD));
+    this.next(target, jitter(this.deps.random, delayMs, SPREAD));
   }
 
   private next(target: NodeId, delayMs: number): void {
-    const { clock, throttle } = this.parts;
+    const { clock, throttle } = this.deps;
     const waitMs = Math.max(delayMs, this.freeAtMs - clock.nowMs());
     const cancel = clock.after(waitMs, () => {
       this.underWay.set(
@@ -116,7 +116,7 @@ export class HintDelivery {
   }
 
   private send(target: NodeId): void {
-    const { hints, rpc, limits, isAlive } = this.parts;
+    const { hints, rpc, limits, isAlive } = this.deps;
     hints.expire(target);
     const sent = isAlive(target) ? hints.oldest(target, this.skipped.get(target) ?? 0) : [];
     if (sent.length === 0) {
@@ -138,8 +138,8 @@ export class HintDelivery {
   }
 
   private spend(bytes: number): void {
-    const fromMs = Math.max(this.freeAtMs, this.parts.clock.nowMs());
-    this.freeAtMs = fromMs + (1000 * bytes) / this.parts.limits.hintSecondBytes;
+    const fromMs = Math.max(this.freeAtMs, this.deps.clock.nowMs());
+    this.freeAtMs = fromMs + (1000 * bytes) / this.deps.limits.hintSecondBytes;
   }
 
   private onAnswered(target: NodeId, sent: readonly SentHint[], results: readonly MergeResult[]): void {
@@ -156,29 +156,33 @@ export class HintDelivery {
       if (!isRefused && status !== "ok" && status !== "superseded") continue;
 
       done++;
-      if (isRefused) this.parts.meter.count("murmur_hints_dropped_total", { reason: status });
-      else this.parts.meter.count("murmur_hints_delivered_total");
-      this.parts.hints.onDelivered(target, hint);
+      if (isRefused) this.deps.meter.count("murmur_hints_dropped_total", { reason: status });
+      else this.deps.meter.count("murmur_hints_delivered_total");
+      this.deps.hints.onDelivered(target, hint);
     }
 
-    const { hintRetryMs } = this.parts.limits;
+    const { hintRetryMs } = this.deps.limits;
     if (this.isStopped) return;
     this.skipped.set(target, (this.skipped.get(target) ?? 0) + results.length - done);
-    this.next(target, done > 0 ? 0 : jitter(this.parts.random, hintRetryMs, SPREAD));
+    this.next(target, done > 0 ? 0 : jitter(this.deps.random, hintRetryMs, SPREAD));
   }
 
   private isUndeliverable({ entry: { row, state } }: SentHint, status: MergeResult["status"]): boolean {
-    const { replica, ring, latticeOf } = this.parts;
+    const { replica, ring, latticeOf } = this.deps;
     // A replica acknowledges the rows of a generation that is over without storing them.
     if (status === "ok") return replica.isForgotten(row) && replica.isStray(row, state);
     if (status !== "refused") return false;
-    // Once layouts change, a refused hint may be for an owner that comes or goes (hint-rerouting.ts).
-    return ring.step === FIRST_STEP || replica.isStray(row, state) || !canDecode(latticeOf(bucketOfRow(row)), state);
+    // Once layouts change, a refused hint may be for a replica that comes or goes (hint-rerouting.ts).
+    return (
+      ring.topologyVersion === FIRST_TOPOLOGY_VERSION ||
+      replica.isStray(row, state) ||
+      !canDecode(latticeOf(bucketOfRow(row)), state)
+    );
   }
 
   /** The hint may be the only copy of a write at ANY, so it is removed only when the shelf has it. */
   private shelve(target: NodeId, hint: SentHint): void {
-    const { shelf, hints, meter } = this.parts;
+    const { shelf, hints, meter } = this.deps;
     shelf.keep(hint.entry.row, hint.entry.state, (error) => {
       if (error !== undefined || this.isStopped) return;
       meter.count("murmur_hints_dropped_total", { reason: "refused" });
@@ -187,13 +191,13 @@ export class HintDelivery {
   }
 
   private isStale({ entry }: SentHint): boolean {
-    const { entryAges } = this.parts;
+    const { entryAges } = this.deps;
     return !entryAges.isClockOff && !entryAges.isAcceptable(entry.createdAtUs);
   }
 
   private sweepIn(delayMs: number): Cancel {
-    return this.parts.clock.after(delayMs, () => {
-      const { hints, limits } = this.parts;
+    return this.deps.clock.after(delayMs, () => {
+      const { hints, limits } = this.deps;
       const areAllChecked = hints.counts().every(({ node }) => hints.expire(node));
       const hasHints = hints.progress.hints > 0;
       this.cancelSweep = hasHints ? this.sweepIn(areAllChecked ? limits.hintAgeMsMax / SWEEPS : 0) : undefined;
@@ -208,7 +212,7 @@ export interface FlushOutcome {
   readonly left: number;
 }
 
-interface FlushParts {
+interface FlushDeps {
   readonly clock: Clock;
   readonly limits: Pick<Limits, "hintFlushesPendingMax">;
   readonly hints: HintStore;
@@ -228,7 +232,7 @@ export class Flushes {
   /** Flushes that were requested before the hints on disk were loaded; undefined once they are loaded. */
   private early: Array<() => void> | undefined = [];
 
-  constructor(private readonly parts: FlushParts) {}
+  constructor(private readonly deps: FlushDeps) {}
 
   /** Begins the flushes that were requested while the stored hints were being loaded. */
   onHintsLoaded(): void {
@@ -242,7 +246,7 @@ export class Flushes {
    * is not called.
    */
   begin(timeoutMs: number, done: (outcome: FlushOutcome) => void): boolean {
-    if (this.waiters.size + (this.early?.length ?? 0) >= this.parts.limits.hintFlushesPendingMax) return false;
+    if (this.waiters.size + (this.early?.length ?? 0) >= this.deps.limits.hintFlushesPendingMax) return false;
     if (this.early === undefined) this.wait(timeoutMs, done);
     else this.early.push(() => this.wait(timeoutMs, done));
     return true;
@@ -263,8 +267,8 @@ export class Flushes {
   }
 
   private wait(timeoutMs: number, done: (outcome: FlushOutcome) => void): void {
-    const { hints, lastWrite } = this.parts.hints.progress;
-    const cancel = this.parts.clock.after(timeoutMs, () => this.end(waiter));
+    const { hints, lastWrite } = this.deps.hints.progress;
+    const cancel = this.deps.clock.after(timeoutMs, () => this.end(waiter));
     const waiter = { lastWrite, hints, left: hints, cancel, done };
     this.waiters.add(waiter);
     if (hints === 0) this.end(waiter);

@@ -24,9 +24,9 @@ import {
   stateOfRecord,
 } from "../replica/rows.js";
 import { readSlice, SCAN_COST_ROWS, type SliceSize } from "../replica/slice.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 
-type PurgeParts = Pick<SyncParts, "storage" | "limits" | "meter" | "merkle" | "latticeOf" | "jobs"> & {
+type PurgeDeps = Pick<SyncDeps, "storage" | "limits" | "meter" | "merkle" | "latticeOf" | "jobs"> & {
   readonly marks: Marks;
   /** Called for each damaged row; see row-repair.ts. */
   readonly onDamaged: (row: Uint8Array) => void;
@@ -53,9 +53,9 @@ export class Purge implements Job {
   /** By how much the next steps may exceed their usual size. It is undefined while the purge rests. */
   private credit: { rows: number; bytes: number } | undefined;
 
-  constructor(private readonly parts: PurgeParts) {
-    this.job = parts.jobs.add(this);
-    parts.merkle.watch({ onChange: (row, _, record) => this.onStored(row, record), onInvalid: () => {} });
+  constructor(private readonly deps: PurgeDeps) {
+    this.job = deps.jobs.add(this);
+    deps.merkle.watch({ onChange: (row, _, record) => this.onStored(row, record), onInvalid: () => {} });
   }
 
   start(): void {
@@ -72,14 +72,14 @@ export class Purge implements Job {
   }
 
   nextReads(): Read[] {
-    const rowsMax = this.parts.limits.scanRowsMax + (this.credit?.rows ?? 0);
-    const bytesMax = this.parts.limits.scanBytesMax + (this.credit?.bytes ?? 0);
+    const rowsMax = this.deps.limits.scanRowsMax + (this.credit?.rows ?? 0);
+    const bytesMax = this.deps.limits.scanBytesMax + (this.credit?.bytes ?? 0);
     const from = this.lastCell;
     return from === undefined ? [] : [{ from, to: rowWithSort(from, Uint8Array.of(0xff)), rowsMax, bytesMax }];
   }
 
   step(step: JobStep): void {
-    const { storage, limits } = this.parts;
+    const { storage, limits } = this.deps;
     const credit = this.credit ?? { rows: 0, bytes: 0 };
     const usualRows = Math.ceil(limits.scanRowsMax * SHARE_OF_SCAN);
     const from = this.cursor;
@@ -109,7 +109,7 @@ export class Purge implements Job {
 
   private onStored(row: Uint8Array, record: Uint8Array | undefined): void {
     const { credit } = this;
-    const { limits, latticeOf } = this.parts;
+    const { limits, latticeOf } = this.deps;
     if (credit === undefined || record === undefined || latticeOf(bucketOfRow(row)).hasMarks !== true) return;
     credit.rows = Math.min(credit.rows + CREDIT_PER_WRITE, CREDIT_SCANS_MAX * limits.scanRowsMax);
     credit.bytes = Math.min(credit.bytes + CREDIT_PER_WRITE * record.length, CREDIT_SCANS_MAX * limits.scanBytesMax);
@@ -121,12 +121,12 @@ export class Purge implements Job {
     this.hasAdvanced = false;
     if (!hasFound || !hasAdvanced) this.credit = undefined;
     if (!hasFound) return done();
-    return hasAdvanced ? busy() : blocked(UNTIL_REPAIRED, this.parts.limits.healRetryMs);
+    return hasAdvanced ? busy() : blocked(UNTIL_REPAIRED, this.deps.limits.healRetryMs);
   }
 
   /** Purges the next slice of the key with this note, and notes what is left. Returns the rows that it has read. */
   private purgeSome(noteKey: Uint8Array, size: SliceSize): readonly Row[] {
-    const { storage, marks, merkle } = this.parts;
+    const { storage, marks, merkle } = this.deps;
     const markRow = noteKey.subarray(PURGE_NOTES.from.length);
     const left = marks.leftToPurge(markRow);
     // A flipped bit may have changed the key of the note.
@@ -154,7 +154,7 @@ export class Purge implements Job {
 
   private advance(markRow: Uint8Array, left: PurgeNote | undefined): void {
     this.hasAdvanced = true;
-    this.parts.storage.commit([putPurgeNote(markRow, left)], () => {});
+    this.deps.storage.commit([putPurgeNote(markRow, left)], () => {});
   }
 
   /**
@@ -162,7 +162,7 @@ export class Purge implements Job {
    * may have outdated its scanned record, because that read costs about as much as the delete.
    */
   private purgeCell({ key: row, value: record }: Row, mark: ClearMark, mayBeOutdated: boolean): boolean {
-    const { storage, merkle, meter, latticeOf } = this.parts;
+    const { storage, merkle, meter, latticeOf } = this.deps;
     const stamp = mark.stampAt(sortOfRow(row));
     if (stamp === undefined) return true;
     try {
@@ -177,7 +177,7 @@ export class Purge implements Job {
       return true;
     } catch (error) {
       if (!isUnusable(error)) throw error;
-      this.parts.onDamaged(row);
+      this.deps.onDamaged(row);
       return false;
     }
   }

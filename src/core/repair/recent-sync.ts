@@ -10,7 +10,15 @@
 
 import type { NodeId } from "../ports.js";
 import { isLargeLeaf, RECENT_PER_LEAF_MAX } from "../replica/merkle/recent-keys.js";
-import type { BlockAnswer, BlockSum, MessageOf, Refused, SummedBlock, SyncScope, TokenBlock } from "../rpc/messages.js";
+import type {
+  BlockResponse,
+  BlockSum,
+  MessageOf,
+  Refused,
+  SummedBlock,
+  SyncScope,
+  TokenBlock,
+} from "../rpc/messages.js";
 import {
   type BlockListing,
   Blocks,
@@ -20,7 +28,7 @@ import {
   isSame,
   type Listing,
   PARTS,
-  type SyncParts,
+  type SyncDeps,
 } from "./blocks.js";
 import { partitionsIn } from "./sync-scope.js";
 import type { Transfer, TransferHost } from "./transfer.js";
@@ -39,7 +47,7 @@ export interface RecentSyncHost {
   readonly call: TransferHost["call"];
   /** Queues the rows that differ between two listings. */
   compareRows(block: SummedBlock, ours: BlockListing, theirs: Listing): void;
-  /** The peer's answer makes no sense, so the session ends. */
+  /** The peer's response makes no sense, so the session ends. */
   onBroken(): void;
   /** Called at the end with the blocks whose sums agree. */
   onEnd(equal: ReadonlySet<SummedBlock>): void;
@@ -61,25 +69,25 @@ interface Guess {
 }
 
 /** Whether a block has many rows, which would have to be read because its parts have no sums in memory. */
-export function isWorthGuessing({ merkle, limits }: SyncParts, placement: number, block: SummedBlock): boolean {
+export function isWorthGuessing({ merkle, limits }: SyncDeps, placement: number, block: SummedBlock): boolean {
   const stretch = merkle.leaves.stretchOf(placement, block);
   if (stretch === undefined || stretch.end - stretch.first >= PARTS) return false;
   return block.rest === undefined && isLargeLeaf(block.count / (stretch.end - stretch.first), limits);
 }
 
-export function answerRecent(parts: SyncParts, from: NodeId, request: MessageOf<"sync-recent">): RecentReply | Refused {
+export function answerRecent(deps: SyncDeps, from: NodeId, request: MessageOf<"sync-recent">): RecentReply | Refused {
   const { placement, blocks, depth, scope } = request;
-  const isValid = placement < parts.ring.placements && blocks.every((block) => isBlock(placement, block));
-  if (!isValid || blocks.length > parts.limits.syncBlocksMax) return { kind: "refused", reason: "malformed" };
-  const own = new Blocks(parts, partitionsIn(parts.ring, from, scope));
-  const answers = blocks.map((block) => ({
+  const isValid = placement < deps.ring.placements && blocks.every((block) => isBlock(placement, block));
+  if (!isValid || blocks.length > deps.limits.syncBlocksMax) return { kind: "refused", reason: "malformed" };
+  const own = new Blocks(deps, partitionsIn(deps.ring, from, scope));
+  const responses = blocks.map((block) => ({
     sum: own.sumOf(placement, block),
-    words: lastWordsIn(parts, placement, block, depth),
+    words: lastWordsIn(deps, placement, block, depth),
   }));
-  return { kind: "sync-recent-reply", answers };
+  return { kind: "sync-recent-reply", answers: responses };
 }
 
-function lastWordsIn({ merkle }: SyncParts, placement: number, block: TokenBlock, depth: number): number[] {
+function lastWordsIn({ merkle }: SyncDeps, placement: number, block: TokenBlock, depth: number): number[] {
   const stretch = merkle.leaves.stretchOf(placement, block);
   return stretch === undefined || stretch.end - stretch.first > PARTS ? [] : merkle.recentKeys.lastIn(stretch, depth);
 }
@@ -91,7 +99,7 @@ export class RecentSync {
   private depth = 1;
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     private readonly placement: number,
     blocks: readonly SummedBlock[],
     private readonly host: RecentSyncHost,
@@ -104,9 +112,9 @@ export class RecentSync {
     const { placement, depth, host } = this;
     if (this.open.length === 0) return host.onEnd(this.equal);
     const blocks = this.open.map(({ block }) => block);
-    host.call({ kind: "sync-recent", placement, blocks, depth, scope: host.scope }, ({ answers }) => {
-      if (answers.length !== blocks.length) return host.onBroken();
-      this.open = this.open.filter((open, index) => this.guess(open, answers[index] as (typeof answers)[number]));
+    host.call({ kind: "sync-recent", placement, blocks, depth, scope: host.scope }, ({ answers: responses }) => {
+      if (responses.length !== blocks.length) return host.onBroken();
+      this.open = this.open.filter((open, index) => this.guess(open, responses[index] as (typeof responses)[number]));
       this.depth *= 2;
       this.compareGuesses();
     });
@@ -114,7 +122,7 @@ export class RecentSync {
 
   /** Queues the keys of a block that have not been tried. Returns false if the block is equal, or is given up. */
   private guess(open: OpenBlock, { sum: theirs, words }: RecentReply["answers"][number]): boolean {
-    const { parts, placement, depth } = this;
+    const { deps, placement, depth } = this;
     const { block, tried } = open;
     if (theirs === undefined) return false;
     const ours = this.host.blocks.sumOf(placement, block) as BlockSum;
@@ -124,7 +132,7 @@ export class RecentSync {
     }
     const keysNeeded = tried.size + Math.abs(ours.count - theirs.count);
     if (open.hasYoung || depth > RECENT_PER_LEAF_MAX || keysNeeded * KEY_COST_ROWS > ours.count) return false;
-    const all = [...words, ...lastWordsIn(parts, placement, block, depth)];
+    const all = [...words, ...lastWordsIn(deps, placement, block, depth)];
     for (const word of all) {
       if (tried.has(word)) continue;
       tried.add(word);
@@ -136,27 +144,27 @@ export class RecentSync {
 
   private compareGuesses(): void {
     const { placement, host, guesses } = this;
-    const { syncBatchRowsMax, syncBlocksMax } = this.parts.limits;
+    const { syncBatchRowsMax, syncBlocksMax } = this.deps.limits;
     if (guesses.length === 0) return host.transfer.run(() => this.ask());
     if (host.transfer.waiting >= syncBatchRowsMax) return host.transfer.run(() => this.compareGuesses());
     const blocks = guesses.slice(0, syncBlocksMax).map(({ block }) => block);
-    host.call({ kind: "sync-blocks", placement, blocks, scope: host.scope }, ({ answers }) => {
-      if (answers.length === 0 || answers.length > blocks.length) host.onBroken();
-      else this.takeAnswers(answers, 0);
+    host.call({ kind: "sync-blocks", placement, blocks, scope: host.scope }, ({ answers: responses }) => {
+      if (responses.length === 0 || responses.length > blocks.length) host.onBroken();
+      else this.takeResponses(responses, 0);
     });
   }
 
-  /** Compares the answers from `index` on with this node's rows. */
-  private takeAnswers(answers: readonly BlockAnswer[], index: number): void {
-    const theirs = answers[index];
+  /** Compares the responses from `index` on with this node's rows. */
+  private takeResponses(responses: readonly BlockResponse[], index: number): void {
+    const theirs = responses[index];
     if (theirs === undefined) return this.compareGuesses();
     const { within, block } = this.guesses.shift() as Guess;
-    if (theirs.kind !== "rows") return this.takeAnswers(answers, index + 1);
+    if (theirs.kind !== "rows") return this.takeResponses(responses, index + 1);
     this.host.blocks.list(boundsOf(this.placement, block), (ours) => {
       const difference = differenceOf(ours, theirs);
       within.hasYoung ||= [...difference.ours, ...difference.theirs].some(({ young }) => young);
       this.host.compareRows(block, ours, theirs);
-      this.takeAnswers(answers, index + 1);
+      this.takeResponses(responses, index + 1);
     });
   }
 }

@@ -10,12 +10,12 @@
 import { jitter, shuffled } from "../../util/seeded-random.js";
 import type { NodeId } from "../ports.js";
 import type { AntiEntropy } from "./anti-entropy.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import type { SessionReport } from "./exchange.js";
 import type { RowRepair } from "./row-repair.js";
 import type { Scrub, ScrubFound, ScrubReport } from "./scrub.js";
 
-type RepairParts = Pick<SyncParts, "clock" | "random" | "limits" | "merkle"> & {
+type RepairDeps = Pick<SyncDeps, "clock" | "random" | "limits" | "merkle"> & {
   readonly antiEntropy: AntiEntropy;
   readonly scrub: Scrub;
   readonly rowRepair: RowRepair;
@@ -69,14 +69,14 @@ export class Repair {
   private isStopped = false;
 
   constructor(
-    private readonly parts: RepairParts,
+    private readonly deps: RepairDeps,
     private readonly others: readonly NodeId[],
   ) {}
 
   /** Begins a repair, or returns false if one is running already. */
   begin(order: RepairOrder): boolean {
     if (this.current?.state === "running") return false;
-    const { random, scrub, rowRepair } = this.parts;
+    const { random, scrub, rowRepair } = this.deps;
     const pairs = shuffled(random, this.others).map((node): PairStatus => {
       return { node, state: "waiting", partitions: 0, differing: 0, pulled: 0, pushed: 0 };
     });
@@ -88,7 +88,7 @@ export class Repair {
         current.wrongEntries = wrong;
         if (!this.isStopped) this.nextPair(current, 0);
       };
-      this.awaitRowRepairs(() => this.parts.checkIndexes(order, onChecked));
+      this.awaitRowRepairs(() => this.deps.checkIndexes(order, onChecked));
     });
     return true;
   }
@@ -100,8 +100,8 @@ export class Repair {
   status(): RepairStatus {
     const { current } = this;
     const isReading = current?.state === "running" && current.scrub === NO_SCRUB;
-    const scrub = isReading ? this.parts.scrub.report() : (current?.scrub ?? NO_SCRUB);
-    const healedRows = current === undefined ? 0 : this.parts.rowRepair.repaired - current.repairedBefore;
+    const scrub = isReading ? this.deps.scrub.report() : (current?.scrub ?? NO_SCRUB);
+    const healedRows = current === undefined ? 0 : this.deps.rowRepair.repaired - current.repairedBefore;
     return {
       state: current?.state ?? "idle",
       check: current?.isCheck ?? false,
@@ -110,20 +110,20 @@ export class Repair {
       scrubbed: scrub.progress,
       found: current?.wrongEntries ? { ...scrub.found, entry: current.wrongEntries } : scrub.found,
       healedRows,
-      damagedRows: Math.max(0, scrub.found.row - healedRows) + this.parts.merkle.unreadableLeaves,
+      damagedRows: Math.max(0, scrub.found.row - healedRows) + this.deps.merkle.unreadableLeaves,
       peers: (current?.pairs ?? []).map((pair) => this.pairNow(pair)).sort((a, b) => (a.node < b.node ? -1 : 1)),
     };
   }
 
   private pairNow(pair: PairStatus): PairStatus {
-    const report = pair.state === "running" ? this.parts.antiEntropy.report(pair.node) : undefined;
+    const report = pair.state === "running" ? this.deps.antiEntropy.report(pair.node) : undefined;
     if (report === undefined) return pair;
     return { ...pair, ...report, pulled: pair.pulled + report.pulled, pushed: pair.pushed + report.pushed };
   }
 
   /** Waits for damaged rows to be repaired: until then they differ from every peer. */
   private awaitRowRepairs(then: () => void, untilMs = this.patienceEndsMs()): void {
-    if (this.parts.rowRepair.pending === 0 || this.parts.clock.nowMs() > untilMs) return then();
+    if (this.deps.rowRepair.pending === 0 || this.deps.clock.nowMs() > untilMs) return then();
     this.later(() => this.awaitRowRepairs(then, untilMs));
   }
 
@@ -138,9 +138,9 @@ export class Repair {
     const pair = current.pairs[index] as PairStatus;
     const { isCheck, bucket, pairs } = current;
     pairs[index] = { ...pair, state: "running" };
-    this.parts.antiEntropy.run({ peer: pair.node, isCheck, bucket }, (end, report) => {
+    this.deps.antiEntropy.run({ peer: pair.node, isCheck, bucket }, (end, report) => {
       const moved = { pulled: pair.pulled + report.pulled, pushed: pair.pushed + report.pushed };
-      const isLate = this.parts.clock.nowMs() > untilMs;
+      const isLate = this.deps.clock.nowMs() > untilMs;
       if (end === "busy" && !isLate) {
         pairs[index] = { ...pair, ...moved };
         return this.later(() => this.runPair(current, index, untilMs));
@@ -150,14 +150,14 @@ export class Repair {
     });
   }
 
-  private later(step: () => void): void {
-    const { clock, random, limits } = this.parts;
+  private later(callback: () => void): void {
+    const { clock, random, limits } = this.deps;
     clock.after(jitter(random, limits.syncRetryMs, RETRY_SPREAD), () => {
-      if (!this.isStopped) step();
+      if (!this.isStopped) callback();
     });
   }
 
   private patienceEndsMs(): number {
-    return this.parts.clock.nowMs() + this.parts.limits.repairPatienceMs;
+    return this.deps.clock.nowMs() + this.deps.limits.repairPatienceMs;
   }
 }

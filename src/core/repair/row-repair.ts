@@ -1,50 +1,50 @@
 /**
- * Row repair: single rows that need the state of the other owners. `readOthers` reads it, and `RowRepair` replaces damaged
- * rows with it.
+ * Row repair: single rows that need the state of the other replicas. `readOthers` reads it, and `RowRepair` replaces
+ * damaged rows with it.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import { AnswerAges } from "../replica/entry-age.js";
+import { ResponseAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { RowRepairResult } from "../replica/replica.js";
 import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
-import type { RowAnswer } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { RowResponse } from "../rpc/messages.js";
+import type { SyncDeps } from "./blocks.js";
 import { DamageLog } from "./damage-log.js";
 
 /**
- * Reads a row at all its other owners. `onAnswers` comes once, when all of them have answered or `timeoutMs` is over.
- * `ready` are the owners that answered as ready ones.
+ * Reads a row at all its other replicas. `onResponses` comes once, when all of them have answered or `timeoutMs` is
+ * over. `ready` are the replicas that answered as ready ones.
  */
 export function readOthers(
-  { rpc, ring }: Pick<SyncParts, "rpc" | "ring">,
+  { rpc, ring }: Pick<SyncDeps, "rpc" | "ring">,
   row: Uint8Array,
   timeoutMs: number,
-  onAnswers: (answers: ReadonlyMap<NodeId, RowAnswer>, ready: Set<NodeId>) => void,
+  onResponses: (responses: ReadonlyMap<NodeId, RowResponse>, ready: Set<NodeId>) => void,
 ): void {
-  const owners = ring.readOwnersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  const others = owners.filter((owner) => owner !== ring.self);
-  const answers = new Map<NodeId, RowAnswer>();
+  const replicas = ring.readReplicasOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  const others = replicas.filter((replica) => replica !== ring.self);
+  const responses = new Map<NodeId, RowResponse>();
   const ready = new Set<NodeId>();
   let left = others.length;
-  if (left === 0) return onAnswers(answers, ready);
-  for (const owner of others) {
-    rpc.call(owner, { kind: "read", rows: [row] }, timeoutMs, (reply) => {
-      const answer = reply?.kind === "read-reply" ? reply.answers[0] : undefined;
-      if (answer !== undefined && answer.status !== "damaged") {
-        answers.set(owner, answer);
-        if (answer.isReady) ready.add(owner);
+  if (left === 0) return onResponses(responses, ready);
+  for (const replica of others) {
+    rpc.call(replica, { kind: "read", rows: [row] }, timeoutMs, (reply) => {
+      const response = reply?.kind === "read-reply" ? reply.answers[0] : undefined;
+      if (response !== undefined && response.status !== "damaged") {
+        responses.set(replica, response);
+        if (response.isReady) ready.add(replica);
       }
       left--;
-      if (left === 0) onAnswers(answers, ready);
+      if (left === 0) onResponses(responses, ready);
     });
   }
 }
 
-type RowRepairParts = Pick<
-  SyncParts,
+type RowRepairDeps = Pick<
+  SyncDeps,
   | "clock"
   | "rpc"
   | "ring"
@@ -80,12 +80,12 @@ interface FailedWrite {
 const FAILED_WRITES_MAX = 5;
 
 /**
- * Replaces damaged rows with the state of the other owners, one row at a time.
+ * Replaces damaged rows with the state of the other replicas, one row at a time.
  *
  * Until then reads and writes of the row fail; it is never reported as absent, and never overwritten. It is replaced
- * only when N-W+1 owners have answered, as for a node with an empty disk (core/replica/readiness.ts): then no acknowledged
- * write can be missing. A row that cannot be repaired now is tried again when it is next read. A row that can be read
- * after all is left as it is, because writes acknowledged since may be unknown to the others.
+ * only when N-W+1 replicas have answered, as for a node with an empty disk (core/replica/readiness.ts): then no
+ * acknowledged write can be missing. A row that cannot be repaired now is tried again when it is next read. A row that
+ * can be read after all is left as it is, because writes acknowledged since may be unknown to the others.
  *
  * A change that this node has stamped in the lost row, but not acknowledged, may still be on its way and come back. A
  * new change by the same actor would seem to include it. So the node first renews its incarnation, and stays ready.
@@ -103,8 +103,8 @@ export class RowRepair {
   private isRunning = false;
   private readonly damageLog: DamageLog;
 
-  constructor(private readonly parts: RowRepairParts) {
-    this.damageLog = new DamageLog(parts);
+  constructor(private readonly deps: RowRepairDeps) {
+    this.damageLog = new DamageLog(deps);
   }
 
   /** The number of damaged rows that wait. */
@@ -119,8 +119,8 @@ export class RowRepair {
   /** A row could not be read. */
   onDamaged(row: Uint8Array): void {
     const mapKey = bytesToMapKey(row);
-    const { limits, clock, hybridClock } = this.parts;
-    if (this.waiting.size >= limits.healRowsPendingMax || this.parts.replica.isForgotten(row)) return;
+    const { limits, clock, hybridClock } = this.deps;
+    if (this.waiting.size >= limits.healRowsPendingMax || this.deps.replica.isForgotten(row)) return;
     const failure = this.failed.get(mapKey);
     if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
     if (!this.waiting.has(mapKey)) {
@@ -144,37 +144,39 @@ export class RowRepair {
     if (first === undefined) return;
     this.isRunning = true;
     const [, damaged] = first;
-    const { entryAges, latticeOf, limits, readiness, ring } = this.parts;
-    const answerAges = new AnswerAges(entryAges, latticeOf(bucketOfRow(damaged.row)));
+    const { entryAges, latticeOf, limits, readiness, ring } = this.deps;
+    const responseAges = new ResponseAges(entryAges, latticeOf(bucketOfRow(damaged.row)));
     const placement = placementOfRow(damaged.row);
     const partition = partitionOfRow(damaged.row, ring.partitions);
-    readOthers(this.parts, damaged.row, limits.syncDeadlineMs, (answers, ready) => {
+    readOthers(this.deps, damaged.row, limits.syncDeadlineMs, (responses, ready) => {
       // The operator has given up what only the dead members had, and their removal waits for this row.
       const givenUp = ready.size > 0 ? (ring.topology.dead ?? []) : [];
-      const synced = new Set([...answers.keys(), ...givenUp]);
+      const synced = new Set([...responses.keys(), ...givenUp]);
       const isCovered = readiness.isCovered(placement, partition, { synced, ready });
-      // If there is no other owner, the row stays an error: "absent" would be wrong.
-      if (answers.size > 0 && isCovered && this.isWaiting(damaged)) this.replace(damaged, answers, answerAges);
+      // If there is no other replica, the row stays an error: "absent" would be wrong.
+      if (responses.size > 0 && isCovered && this.isWaiting(damaged)) this.replace(damaged, responses, responseAges);
       else this.done(damaged);
     });
   }
 
-  private replace(damaged: Damaged, answers: ReadonlyMap<NodeId, RowAnswer>, answerAges: AnswerAges): void {
-    const { replica, latticeOf, hybridClock } = this.parts;
+  private replace(damaged: Damaged, responses: ReadonlyMap<NodeId, RowResponse>, responseAges: ResponseAges): void {
+    const { replica, latticeOf, hybridClock } = this.deps;
     const { row, actor } = damaged;
     const lattice = latticeOf(bucketOfRow(row));
     let merged = lattice.bottom;
-    for (const { state: bytes, isReady } of answers.values()) {
+    for (const { state: bytes, isReady } of responses.values()) {
       const state = bytes === undefined ? lattice.bottom : lattice.decode(bytes);
       // An old row of a replica that is not ready: all others may have deleted it, or it is the only copy. That is
       // clear when the replica is ready.
-      if (!answerAges.admits(state, isReady)) return this.done(damaged);
+      if (!responseAges.admits(state, isReady)) return this.done(damaged);
       merged = lattice.merge(merged, state);
     }
     if (!lattice.blind && actor === hybridClock.actor)
       hybridClock.renewKeepingReadiness("a damaged row was fetched from the other replicas");
     const entry =
-      merged === lattice.bottom ? undefined : { row, state: lattice.encode(merged), createdAtUs: answerAges.oldestUs };
+      merged === lattice.bottom
+        ? undefined
+        : { row, state: lattice.encode(merged), createdAtUs: responseAges.oldestUs };
     replica.replaceDamaged(row, entry, (outcome) => {
       this.onReplaced(damaged, outcome);
       this.done(damaged);
@@ -187,23 +189,23 @@ export class RowRepair {
   }
 
   private onReplaced(damaged: Damaged, outcome: RowRepairResult): void {
-    if (outcome === "lost") return this.parts.onBroken();
+    if (outcome === "lost") return this.deps.onBroken();
     if (outcome === "failed") return this.onFailedWrite(damaged);
     this.failed.delete(bytesToMapKey(damaged.row));
     this.repaired++;
     this.damageLog.onReplaced();
-    this.parts.meter.count("murmur_repaired_rows_total");
+    this.deps.meter.count("murmur_repaired_rows_total");
   }
 
   private onFailedWrite({ row, actor }: Damaged): void {
-    const { clock, limits } = this.parts;
+    const { clock, limits } = this.deps;
     const mapKey = bytesToMapKey(row);
     const times = (this.failed.get(mapKey)?.times ?? 0) + 1;
     const waitMs = Math.min(limits.healRetryMsMax, limits.healRetryMs * 2 ** (times - 1));
     this.failed.delete(mapKey);
     if (this.failed.size >= limits.healRowsPendingMax) this.dropOldestFailure();
     this.failed.set(mapKey, { actor, times, retryAtMs: clock.nowMs() + waitMs });
-    if (times === FAILED_WRITES_MAX) this.parts.onBroken();
+    if (times === FAILED_WRITES_MAX) this.deps.onBroken();
   }
 
   private dropOldestFailure(): void {

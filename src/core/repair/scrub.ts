@@ -8,12 +8,12 @@
  * that the building of the hash trees has just read and found sound, so that the store is read only once.
  *
  * It finds:
- * - a damaged row: row-repair.ts fetches it from the other owners;
+ * - a damaged row: row-repair.ts fetches it from the other replicas;
  * - a stray, a row whose key has a flipped bit, so that no request can find it: it is deleted, and the original row
  *   comes back by sync;
  * - a leaf of the hash tree whose sum differs from the stored rows, because the disk has lost some: it is summed up
  *   again, so that the next sync finds the difference. The rows that come back may lack the last changes, if these are
- *   only on an owner that is down. So this node first gets a new incarnation, as in row repair;
+ *   only on a replica that is down. So this node first gets a new incarnation, as in row repair;
  * - keys out of order, or not found by a search: then no search can be trusted, and the whole store is rebuilt
  *   (store-rebuild.ts).
  */
@@ -37,10 +37,10 @@ import {
 } from "../replica/rows.js";
 import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
 import { isForgotten } from "../ring/generations.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 
-type ScrubParts = Pick<
-  SyncParts,
+type ScrubDeps = Pick<
+  SyncDeps,
   "clock" | "meter" | "storage" | "limits" | "ring" | "merkle" | "jobs" | "onDisorder"
 > & {
   readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked" | "isCopyOfRunning">;
@@ -118,10 +118,10 @@ export class Scrub implements Job {
   private hasBegun = false;
   private hasDoubtedTrees = false;
 
-  constructor(private readonly parts: ScrubParts) {
-    this.leaves = new LeafCheck(parts.ring, parts.merkle);
+  constructor(private readonly deps: ScrubDeps) {
+    this.leaves = new LeafCheck(deps.ring, deps.merkle);
     this.pass = newPass(WHOLE, undefined);
-    this.job = parts.jobs.add(this);
+    this.job = deps.jobs.add(this);
   }
 
   /** Begins the slow walk, unless another one is running. */
@@ -136,7 +136,7 @@ export class Scrub implements Job {
    * saved trees may count rows that it lacks.
    */
   onDoubted(): void {
-    const { hybridClock } = this.parts;
+    const { hybridClock } = this.deps;
     if (!hybridClock.isCopyOfRunning || this.hasDoubtedTrees) return;
     this.hasDoubtedTrees = true;
     this.leaves.recheck(0, this.leaves.total);
@@ -147,10 +147,10 @@ export class Scrub implements Job {
   /**
    * Whether to wait for a peer to confirm that this store is no old copy. If a row is missed before that, the store
    * loses its readiness in all partitions. That is not worth the first moments after a start. And while the layout
-   * changes, the owners that it would need to become ready again may have been given up as dead.
+   * changes, the replicas that it would need to become ready again may have been given up as dead.
    */
   private awaitsPeer(): boolean {
-    const { ring, isConfirmed, isClockCompared } = this.parts;
+    const { ring, isConfirmed, isClockCompared } = this.deps;
     return !isConfirmed() && (!isClockCompared() || ring.topology.new !== undefined);
   }
 
@@ -160,7 +160,7 @@ export class Scrub implements Job {
    */
   onReadAtStart(from: Uint8Array, { rows, gapFrom, hasDisorder }: Slice): void {
     const last = rows.at(-1);
-    if (!this.parts.hybridClock.isUnchecked || last === undefined || gapFrom !== undefined || hasDisorder) return;
+    if (!this.deps.hybridClock.isUnchecked || last === undefined || gapFrom !== undefined || hasDisorder) return;
     if (!rows.every(({ key, value }) => isSoundRecord(key, value))) return;
     const range = this.sound.at(-1);
     const to = positionAfter(last.key);
@@ -186,7 +186,7 @@ export class Scrub implements Job {
 
   /** Resumes the slow walk where it should be at this time; an unchecked store first gets a walk without pauses. */
   private resume(): void {
-    const { clock, limits, hybridClock } = this.parts;
+    const { clock, limits, hybridClock } = this.deps;
     const share = (clock.wallMs() % limits.scrubIntervalMs) / limits.scrubIntervalMs;
     const [onEnd, leaf] = hybridClock.isUnchecked ? [() => {}, 0] : [undefined, Math.floor(share * this.leaves.total)];
     this.begin(newPass(WHOLE, onEnd), leaf);
@@ -202,11 +202,11 @@ export class Scrub implements Job {
 
   /** The pause after a step that has checked so many leaves. Only the slow walk pauses. */
   private pauseMs(leaves: number): number {
-    return this.pass.onEnd === undefined ? (this.parts.limits.scrubIntervalMs * leaves) / this.leaves.total : 0;
+    return this.pass.onEnd === undefined ? (this.deps.limits.scrubIntervalMs * leaves) / this.leaves.total : 0;
   }
 
   private get sliceSize(): SliceSize {
-    return { rowsMax: this.parts.limits.scanRowsMax, bytesMax: this.parts.limits.scrubBytesMax };
+    return { rowsMax: this.deps.limits.scanRowsMax, bytesMax: this.deps.limits.scrubBytesMax };
   }
 
   shareDone(): number {
@@ -222,11 +222,11 @@ export class Scrub implements Job {
     if (!this.awaitsPeer()) {
       this.resume();
       step.end(busy(this.pauseMs(1)));
-    } else step.end(blocked("a peer has answered", this.parts.limits.syncRetryMs));
+    } else step.end(blocked("a peer has answered", this.deps.limits.syncRetryMs));
   }
 
   private checkNext(step: JobStep): void {
-    const { storage, meter } = this.parts;
+    const { storage, meter } = this.deps;
     if (this.pass.onEnd === undefined) this.hasRenewed = false;
     const first = this.leaves.numberOf(this.position);
     const slice = readSlice(storage, this.position, ALL_ROWS.to, this.sliceSize);
@@ -234,7 +234,7 @@ export class Scrub implements Job {
     this.pass.rows += rows.length;
     meter.count("murmur_scrubbed_rows_total", {}, rows.length);
     this.checkRows(rows);
-    if (!this.pass.isCheck) this.parts.onScrubbed(rows);
+    if (!this.pass.isCheck) this.deps.onScrubbed(rows);
     this.skipSound();
     step.count(rows.length);
     const isAtEnd = slice.next === undefined;
@@ -259,7 +259,7 @@ export class Scrub implements Job {
     const { onEnd, isCheck, bucket } = this.pass;
     const report = { ...this.report(), progress: 1 };
     const isComplete = !isCheck && bucket === undefined;
-    if (isComplete) this.parts.hybridClock.isUnchecked = false;
+    if (isComplete) this.deps.hybridClock.isUnchecked = false;
     this.resume();
     step.end(isComplete ? done(this.pauseMs(1)) : idle(this.pauseMs(1)));
     onEnd?.(report);
@@ -322,7 +322,7 @@ export class Scrub implements Job {
     if (this.pass.isCheck) return;
     this.onLost();
     this.leaves.recheck(first, end);
-    this.parts.onMissing();
+    this.deps.onMissing();
   }
 
   private checkRows(rows: readonly Row[]): void {
@@ -333,7 +333,7 @@ export class Scrub implements Job {
   private checkRow({ key, value }: Row): void {
     let found: Uint8Array | undefined;
     try {
-      found = this.parts.storage.durable(key);
+      found = this.deps.storage.durable(key);
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       return this.onDamagedRow(key);
@@ -341,18 +341,18 @@ export class Scrub implements Job {
     if (found === undefined || !equalBytes(found, value)) return this.onDisorder();
     if (isSoundRecord(key, value)) return;
     // A flipped name may look like that of a dropped generation. No repair takes such a row, and no purge finds it.
-    const { ring } = this.parts;
+    const { ring } = this.deps;
     if (isPossibleRow(ring, key) && !isForgotten(ring.topology, bucketOfRow(key))) this.onDamagedRow(key);
     else this.onStray(key);
   }
 
   private onDamagedRow(row: Uint8Array): void {
     this.note("row");
-    if (!this.pass.isCheck) this.parts.onDamaged(row);
+    if (!this.pass.isCheck) this.deps.onDamaged(row);
   }
 
   private onStray(row: Uint8Array): void {
-    const { merkle, storage, ring } = this.parts;
+    const { merkle, storage, ring } = this.deps;
     this.note("stray");
     if (this.pass.isCheck) return;
     if (!this.undeletable.has(bytesToMapKey(row))) this.onLost();
@@ -363,7 +363,7 @@ export class Scrub implements Job {
   }
 
   private onRemoved(row: Uint8Array, error: StorageError | undefined): void {
-    const { limits, onMissing } = this.parts;
+    const { limits, onMissing } = this.deps;
     const mapKey = bytesToMapKey(row);
     this.undeletable.delete(mapKey);
     if (error !== undefined && this.undeletable.size < limits.healRowsPendingMax) this.undeletable.add(mapKey);
@@ -374,22 +374,22 @@ export class Scrub implements Job {
   private onLost(): void {
     if (this.hasRenewed) return;
     this.hasRenewed = true;
-    this.parts.hybridClock.renewKeepingReadiness("rows are missing");
+    this.deps.hybridClock.renewKeepingReadiness("rows are missing");
   }
 
   private onDisorder(): void {
     this.note("order");
-    if (!this.pass.isCheck) this.parts.onDisorder();
+    if (!this.pass.isCheck) this.deps.onDisorder();
   }
 
   private note(kind: keyof ScrubFound): void {
     this.pass.found[kind]++;
-    this.parts.meter.count("murmur_scrub_found_total", { kind });
+    this.deps.meter.count("murmur_scrub_found_total", { kind });
   }
 }
 
 /** Whether a row can have been written here under this key. */
-export function isPossibleRow(ring: ScrubParts["ring"], row: Uint8Array): boolean {
+export function isPossibleRow(ring: ScrubDeps["ring"], row: Uint8Array): boolean {
   return isRow(row) && hasLeaf(ring, row) && tokenOfRow(row) === orderedToken(tokenOf(keyOfRow(row)));
 }
 

@@ -21,7 +21,7 @@ import { shelfWrite, shelvedRecordIn, WHOLE_SHELF } from "../replica/shelf-recor
 import { latticeOfStoredType, type StoredBuckets, typeOfState } from "../replica/stored-buckets.js";
 import type { Span } from "../rpc/messages.js";
 
-interface ShelfParts {
+interface ShelfDeps {
   readonly clock: Clock;
   readonly meter: Meter;
   readonly log: Log;
@@ -61,12 +61,12 @@ export class Shelf implements Job {
   /** Whether the shelf has changed since the last pass began. */
   private hasChanged = false;
 
-  constructor(private readonly parts: ShelfParts) {
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: ShelfDeps) {
+    this.job = deps.jobs.add(this);
   }
 
   start(): void {
-    const { storage, meter } = this.parts;
+    const { storage, meter } = this.deps;
     const isEmpty = unlessDamaged(() => storage.scan(WHOLE_SHELF.from, WHOLE_SHELF.to, 1).length === 0, false);
     if (isEmpty) meter.gauge("murmur_shelved_records", 0);
     this.job.start(isEmpty ? UNTIL_WOKEN : 0);
@@ -79,7 +79,7 @@ export class Shelf implements Job {
 
   /** Moves the latest record of a row or of an agreement to the shelf, in one commit. A row's record must be sound. */
   move({ key, value }: Row, onDone: OnCommitted): void {
-    const { storage, merkle } = this.parts;
+    const { storage, merkle } = this.deps;
     const isAgreement = key[0] === SPACE.agreements;
     const state = unlessUnusable(() => stateInRecord(key, value), undefined);
     const writes = state === undefined ? [] : this.writesFor(isAgreement ? rowOfAgreementKey(key) : key, state);
@@ -92,23 +92,23 @@ export class Shelf implements Job {
   /** Shelves a copy of a state that no replica accepts. Its hint or row may be deleted once this commit has succeeded. */
   keep(row: Uint8Array, state: Uint8Array, onDone: OnCommitted): void {
     const writes = this.writesFor(row, state);
-    this.parts.storage.commit(writes, this.countingAfter(writes, onDone));
+    this.deps.storage.commit(writes, this.countingAfter(writes, onDone));
   }
 
   /** The first records of a span, as many as one turn may read. Throws StorageDamage. */
   read({ from, to }: Span): Row[] {
-    const { storage, limits } = this.parts;
+    const { storage, limits } = this.deps;
     return storage.scan(from, to, limits.scanRowsMax, limits.scanBytesMax);
   }
 
   /** Deletes records that `read` has returned. */
   discard(records: readonly Row[], onDone: OnCommitted): void {
     const deletes = records.map(({ key }) => ({ key, value: undefined }));
-    this.parts.storage.commit(deletes, this.countingAfter(deletes, onDone));
+    this.deps.storage.commit(deletes, this.countingAfter(deletes, onDone));
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax, scanBytesMax } = this.parts.limits;
+    const { scanRowsMax, scanBytesMax } = this.deps.limits;
     return [{ ...this.rest, rowsMax: scanRowsMax, bytesMax: scanBytesMax }];
   }
 
@@ -135,7 +135,7 @@ export class Shelf implements Job {
     if (deletes.length === 0) return step.end(busy());
     step.tryCommit(deletes, (isDurable) => {
       this.hasChanged ||= !isDurable;
-      return isDurable ? busy() : blocked(UNTIL_WRITABLE, this.parts.limits.healRetryMs);
+      return isDurable ? busy() : blocked(UNTIL_WRITABLE, this.deps.limits.healRetryMs);
     });
   }
 
@@ -144,7 +144,7 @@ export class Shelf implements Job {
   }
 
   private beginPass(): Pass {
-    const begunMs = this.parts.clock.nowMs();
+    const begunMs = this.deps.clock.nowMs();
     this.hasChanged = false;
     this.pass = { begunMs, counts: new Map(), position: WHOLE_SHELF.from, nextExpiryMs: Number.POSITIVE_INFINITY };
     return this.pass;
@@ -152,7 +152,7 @@ export class Shelf implements Job {
 
   /** Publishes the counts, and returns the pause before the next pass. */
   private endPass({ begunMs, counts, nextExpiryMs }: Pass): number {
-    const { clock, meter, log, entryAges } = this.parts;
+    const { clock, meter, log, entryAges } = this.deps;
     let total = 0;
     for (const [bucket, records] of counts) {
       total += records;
@@ -181,13 +181,13 @@ export class Shelf implements Job {
   /** Tombstones, expired values and pages of ids have nothing that an export could show, so they are not kept. */
   private writesFor(row: Uint8Array, state: Uint8Array): Write[] {
     if (isPageRow(row)) return [];
-    const type = typeOfState(row, state, this.parts.notes.all.get(bucketOfRow(row))?.type) ?? "unknown";
+    const type = typeOfState(row, state, this.deps.notes.all.get(bucketOfRow(row))?.type) ?? "unknown";
     return this.expiryMsOf(type, state) === undefined ? [] : [shelfWrite(row, type, state)];
   }
 
   /** When the last value of a state expires, which may be never; undefined if it has no value left. */
   private expiryMsOf(type: string, state: Uint8Array): number | undefined {
-    const { entryAges } = this.parts;
+    const { entryAges } = this.deps;
     const lattice = latticeOfStoredType(type);
     if (lattice === undefined) return Number.POSITIVE_INFINITY;
 

@@ -21,7 +21,7 @@ import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { Merkle } from "../replica/merkle/tree.js";
 import type { Readiness } from "../replica/readiness.js";
 
-interface StoreRebuildParts extends Pick<World, "clock" | "storage" | "meter" | "log"> {
+interface StoreRebuildDeps extends Pick<World, "clock" | "storage" | "meter" | "log"> {
   readonly limits: Pick<Limits, "salvageIntervalMs">;
   readonly hybridClock: HybridClock;
   readonly readiness: Readiness;
@@ -39,11 +39,11 @@ export class StoreRebuild {
   private isStopped = false;
   private hasWarned = false;
 
-  constructor(private readonly parts: StoreRebuildParts) {}
+  constructor(private readonly deps: StoreRebuildDeps) {}
 
   /** Begins a rebuild. `damage` says for the log what was found. */
   begin(damage = "its keys are out of order"): void {
-    const { clock, limits, log, hybridClock, readiness } = this.parts;
+    const { clock, limits, log, hybridClock, readiness } = this.deps;
     const nowMs = clock.nowMs();
     if (this.isStopped) return;
     if (nowMs < this.notBeforeMs) return this.warnOfBrokenDisk(damage);
@@ -56,7 +56,7 @@ export class StoreRebuild {
   }
 
   stop(): void {
-    const { hybridClock, readiness } = this.parts;
+    const { hybridClock, readiness } = this.deps;
     this.isStopped = true;
     this.cancel?.();
     // So that the next start checks the store, and finds the keys out of order again.
@@ -65,7 +65,7 @@ export class StoreRebuild {
 
   /** A file with missing rows must never lie on disk together with an incarnation that was ready. */
   private copyAfterRenewal(damage: string, triesLeft: number): void {
-    const { storage, hybridClock } = this.parts;
+    const { storage, hybridClock } = this.deps;
     storage.commit([], (error) => {
       if (error === undefined) return storage.rebuild((rows) => this.onRebuilt(damage, rows));
       if (!error.isDamage || triesLeft === 1 || this.isStopped) return this.onRebuilt(damage, undefined);
@@ -76,13 +76,13 @@ export class StoreRebuild {
   }
 
   private warnOfBrokenDisk(damage: string): void {
-    if (this.hasWarned || this.parts.readiness.isBlocked) return;
+    if (this.hasWarned || this.deps.readiness.isBlocked) return;
     this.hasWarned = true;
-    this.parts.log.warn(`the store is damaged again soon after its rebuild (${damage}): replace this node's disk`);
+    this.deps.log.warn(`the store is damaged again soon after its rebuild (${damage}): replace this node's disk`);
   }
 
   private onRebuilt(damage: string, rows: number | undefined): void {
-    const { clock, limits, log, merkle, meter, hybridClock, readiness, onRebuilt } = this.parts;
+    const { clock, limits, log, merkle, meter, hybridClock, readiness, onRebuilt } = this.deps;
     meter.count("murmur_store_rebuilds_total", { end: rows === undefined ? "failed" : "complete" });
     if (rows === undefined) {
       log.warn(

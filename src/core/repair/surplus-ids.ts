@@ -1,11 +1,12 @@
 /**
  * Lets a busy key forget the ids beyond `keptIdsMax` at once. Tombstone collection would come hours later.
  *
- * One vote of all owners is enough here. A tombstone needs two because it leaves nothing behind that could stop a late
- * state, whereas forgotten ids leave their floor (core/crdt/idempotency.ts). For the same reason the layout may be
+ * One vote of all replicas is enough here. A tombstone needs two because it leaves nothing behind that could stop a
+ * late state, whereas forgotten ids leave their floor (core/crdt/idempotency.ts). For the same reason the layout may be
  * changing. test/core/crdt/forgetting-model.long.ts checks this.
  *
- * Nothing is searched or stored: an owner notices such a key when it reads or writes it. Several owners may lead at once.
+ * Nothing is searched or stored: a replica notices such a key when it reads or writes it. Several replicas may lead at
+ * once.
  */
 
 import { bytesToMapKey, copyOf } from "../../util/bytes.js";
@@ -18,25 +19,25 @@ import type { Replica } from "../replica/replica.js";
 import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import { digestOfIds, isAtRest } from "../replica/tombstones.js";
 import type { Ring } from "../ring/ring.js";
-import type { SyncParts } from "./blocks.js";
-import { type Candidate, collectAtOwners, type PollParts, pollVotes } from "./tombstone-poll.js";
+import type { SyncDeps } from "./blocks.js";
+import { type Candidate, collectAtReplicas, type PollDeps, pollVotes } from "./tombstone-poll.js";
 
-type SurplusIdsParts = PollParts &
-  Pick<SyncParts, "clock" | "isAlive"> & {
-    readonly ring: Pick<Ring, "writeOwnerSetsOf">;
+type SurplusIdsDeps = PollDeps &
+  Pick<SyncDeps, "clock" | "isAlive"> & {
+    readonly ring: Pick<Ring, "writeReplicaSetsOf">;
     readonly others: readonly NodeId[];
     readonly replica: Pick<Replica, "latestRow">;
     readonly entryAges: Pick<EntryAges, "passedMs">;
     readonly latticeOf: (bucket: string) => AnyLattice;
     /** Whether all members have the ability `folded-sums`. Each of them merges states, as a coordinator at least. */
     readonly doAllKeepSums: () => boolean;
-    /** Reads a row from all its owners, and repairs those that are behind. */
+    /** Reads a row from all its replicas, and repairs those that are behind. */
     readonly repairRow: (row: Uint8Array, onDone: () => void) => void;
   };
 
-/** The first owner leads a vote at this multiple of `keptIdsMax`, so that many writes share the cost of one. */
+/** The first replica leads a vote at this multiple of `keptIdsMax`, so that many writes share the cost of one. */
 const FIRST_LEADS_AT = 1.0625;
-/** The others lead later. They are needed if the first owner runs an earlier release, or its clock is ahead. */
+/** The others lead later. They are needed if the first replica runs an earlier release, or its clock is ahead. */
 const OTHERS_LEAD_AT = 1.25;
 /** The pause between two attempts for one row. */
 const PAUSE_MS = 1000;
@@ -49,18 +50,18 @@ export class SurplusIds {
   private isStopped = false;
 
   /** A vote waits behind the large writes of its own key, so it gets more time than a silent peer would. */
-  private readonly patientParts: PollParts;
+  private readonly patientDeps: PollDeps;
 
-  constructor(private readonly parts: SurplusIdsParts) {
-    const { rpc, ring, limits } = parts;
-    this.patientParts = { rpc, ring, limits: { ...limits, peerSilenceMsMax: limits.syncDeadlineMs } };
+  constructor(private readonly deps: SurplusIdsDeps) {
+    const { rpc, ring, limits } = deps;
+    this.patientDeps = { rpc, ring, limits: { ...limits, peerSilenceMsMax: limits.syncDeadlineMs } };
   }
 
   /** The replica has read or committed this state. Reads count too, because a key that refuses writes has no commits. */
   consider(row: Uint8Array, state: Uint8Array): void {
-    const { limits, ring } = this.parts;
+    const { limits, ring } = this.deps;
     const share = countIds(state) / limits.keptIdsMax;
-    if (share < FIRST_LEADS_AT || (share < OTHERS_LEAD_AT && this.ownersOf(row)[0] !== ring.self)) return;
+    if (share < FIRST_LEADS_AT || (share < OTHERS_LEAD_AT && this.replicasOf(row)[0] !== ring.self)) return;
     const key = bytesToMapKey(row);
     if (this.timers.has(key) || this.timers.size >= ROWS_MAX) return;
     // The row may be a view of a large frame.
@@ -74,50 +75,51 @@ export class SurplusIds {
     for (const cancel of this.timers.values()) cancel();
   }
 
-  private after(key: string, delayMs: number, step: () => void): void {
-    if (!this.isStopped) this.timers.set(key, this.parts.clock.after(delayMs, step));
+  private after(key: string, delayMs: number, callback: () => void): void {
+    if (!this.isStopped) this.timers.set(key, this.deps.clock.after(delayMs, callback));
   }
 
   private forget(row: Uint8Array, onDone: () => void): void {
     const candidate = this.candidateOf(row);
     if (candidate === undefined) return onDone();
-    pollVotes(this.patientParts, [candidate], (unanimous) => {
+    pollVotes(this.patientDeps, [candidate], (unanimous) => {
       if (this.isStopped) return;
-      // One owner alone may have an old change. Quorums need not ask it, and anti-entropy skips rows that keep changing.
-      if (unanimous.length === 0) this.parts.repairRow(row, onDone);
-      else collectAtOwners(this.parts, unanimous, onDone);
+      // One replica alone may have an old change. Quorums need not ask it, and anti-entropy skips rows that keep
+      // changing.
+      if (unanimous.length === 0) this.deps.repairRow(row, onDone);
+      else collectAtReplicas(this.deps, unanimous, onDone);
     });
   }
 
   private candidateOf(row: Uint8Array): Candidate | undefined {
-    const { replica, latticeOf, limits, entryAges, isAlive } = this.parts;
-    const owners = this.ownersOf(row);
-    const encoded = owners.every(isAlive) ? replica.latestRow(row)?.state : undefined;
+    const { replica, latticeOf, limits, entryAges, isAlive } = this.deps;
+    const replicas = this.replicasOf(row);
+    const encoded = replicas.every(isAlive) ? replica.latestRow(row)?.state : undefined;
     if (encoded === undefined) return undefined;
     const lattice = latticeOf(bucketOfRow(row));
     const state = lattice.decode(encoded);
-    // Each owner votes only for a time that has passed by its own clock.
+    // Each replica votes only for a time that has passed by its own clock.
     const passedUs = (entryAges.passedMs - CLOCKS_DIFFER_MS) * 1000;
     const surplusUs = lattice.forgettableUs(state, 0, limits.keptIdsMax);
     const upToUs = surplusUs <= passedUs ? surplusUs : lattice.forgettableUs(state, passedUs, Number.POSITIVE_INFINITY);
     if (upToUs === 0 || !this.isOneVoteEnough(lattice, state, upToUs)) return undefined;
-    return { row, upToUs, owners, digest: digestOfIds(lattice, row, state, upToUs) };
+    return { row, upToUs, replicas, digest: digestOfIds(lattice, row, state, upToUs) };
   }
 
   /**
-   * An earlier release miscounts if a late state has a larger sum, or an increment that no owner had at the vote. A former
-   * owner may have such an increment, and so may a node that is down, among its hints.
+   * An earlier release miscounts if a late state has a larger sum, or an increment that no replica had at the vote. A
+   * former replica may have such an increment, and so may a node that is down, among its hints.
    */
   private isOneVoteEnough(lattice: AnyLattice, state: unknown, upToUs: number): boolean {
-    const { doAllKeepSums, ring, others, isAlive } = this.parts;
+    const { doAllKeepSums, ring, others, isAlive } = this.deps;
     return (
       doAllKeepSums() || (isAtRest(ring.topology) && others.every(isAlive) && lattice.haveSumsOnlyGrown(state, upToUs))
     );
   }
 
-  /** All nodes that get the writes of a row: while it moves, its owners in both layouts. */
-  private ownersOf(row: Uint8Array): NodeId[] {
-    const { ring } = this.parts;
-    return [...new Set(ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions)).flat())];
+  /** All nodes that get the writes of a row: while it moves, its replicas in both layouts. */
+  private replicasOf(row: Uint8Array): NodeId[] {
+    const { ring } = this.deps;
+    return [...new Set(ring.writeReplicaSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions)).flat())];
   }
 }

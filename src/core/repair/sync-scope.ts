@@ -2,7 +2,7 @@
  * The scope of a sync: which partitions two nodes compare.
  *
  * In a stable layout these are all that both own, and both know them. Otherwise the node that leads the sync names
- * them. Two nodes sync only at the same step of the topology: what a peer has and whether it is ready means something
+ * them. Two nodes sync only at the same topology version: what a peer has and whether it is ready means something
  * else in each.
  */
 
@@ -11,7 +11,7 @@ import type { NodeId } from "../ports.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import { mustBeReady } from "../replica/readiness.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
-import { FIRST_STEP } from "../ring/topology.js";
+import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
 import type { SyncScope } from "../rpc/messages.js";
 
 export function partitionsWhere(ring: Ring, isWanted: (placement: number, partition: number) => boolean): PartitionSet {
@@ -29,7 +29,7 @@ export function usualPartitions(ring: Ring, peer: NodeId): PartitionSet {
   return partitionsWhere(
     ring,
     (placement, partition) =>
-      ring.readOwnersOf(placement, partition).includes(peer) && mustBeReady(ring, placement, partition),
+      ring.readReplicasOf(placement, partition).includes(peer) && mustBeReady(ring, placement, partition),
   );
 }
 
@@ -38,18 +38,19 @@ export function usualPartitions(ring: Ring, peer: NodeId): PartitionSet {
  * release that knows no scope.
  */
 export function scopeOf(ring: Ring, peer: NodeId, compared: PartitionSet): SyncScope | undefined {
-  const { step } = ring;
-  if (compared === ring.sharedWith(peer)) return step === FIRST_STEP ? undefined : { step, partitions: [] };
+  const { topologyVersion } = ring;
+  if (compared === ring.sharedWith(peer))
+    return topologyVersion === FIRST_TOPOLOGY_VERSION ? undefined : { step: topologyVersion, partitions: [] };
   const partitions = compared.byPlacement.map((numbers) => {
     const bits = new Uint8Array(Math.ceil(ring.partitions / 8));
     for (const partition of numbers) setBit(bits, partition);
     return bits;
   });
-  return { step, partitions };
+  return { step: topologyVersion, partitions };
 }
 
-export function isAtSameStep(ring: Ring, scope: SyncScope | undefined): boolean {
-  return (scope?.step ?? FIRST_STEP) === ring.step;
+export function isAtSameVersion(ring: Ring, scope: SyncScope | undefined): boolean {
+  return (scope?.step ?? FIRST_TOPOLOGY_VERSION) === ring.topologyVersion;
 }
 
 /** The partitions that a peer compares. */

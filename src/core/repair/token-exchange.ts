@@ -22,7 +22,7 @@ const INTERVAL_SPREAD = 0.2;
  */
 const NEWS_MS_MAX = 10_000;
 
-interface TokenExchangeParts {
+interface TokenExchangeDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly transport: Transport;
@@ -42,15 +42,15 @@ export class TokenExchange {
   private cancelTick: Cancel | undefined;
 
   constructor(
-    private readonly parts: TokenExchangeParts,
+    private readonly deps: TokenExchangeDeps,
     private readonly others: readonly NodeId[],
   ) {
-    this.startedMs = parts.clock.nowMs();
+    this.startedMs = deps.clock.nowMs();
   }
 
   /** Whether a peer may have tokens that this node has not heard of since its start. */
   get isBehind(): boolean {
-    const isNew = this.parts.clock.nowMs() < this.startedMs + NEWS_MS_MAX;
+    const isNew = this.deps.clock.nowMs() < this.startedMs + NEWS_MS_MAX;
     return isNew && !this.others.every((node) => this.compared.has(node));
   }
 
@@ -60,7 +60,7 @@ export class TokenExchange {
   }
 
   private tick(): void {
-    const { clock, random, limits } = this.parts;
+    const { clock, random, limits } = this.deps;
     const due = this.rotation.next(this.others, PEERS_PER_INTERVAL);
     for (const node of this.others) if (due.includes(node) || !this.compared.has(node)) this.compare(node);
     this.cancelTick = clock.after(jitter(random, limits.syncIntervalMs, INTERVAL_SPREAD), () => this.tick());
@@ -72,7 +72,7 @@ export class TokenExchange {
 
   /** Compares the tables, and sends this node's table only if they differ. */
   compare(node: NodeId): void {
-    const { tokens, isNeeded, isAlive } = this.parts;
+    const { tokens, isNeeded, isAlive } = this.deps;
     if (isAlive(node) && (isNeeded || tokens.encoded.length > 0)) this.send(node, NO_BYTES, () => {});
   }
 
@@ -83,7 +83,7 @@ export class TokenExchange {
     const finish = () => onDone([...missing]);
     if (pending === 0) return finish();
     for (const node of this.others) {
-      this.send(node, this.parts.tokens.encoded, (hasTable) => {
+      this.send(node, this.deps.tokens.encoded, (hasTable) => {
         if (hasTable) missing.delete(node);
         if (--pending === 0) finish();
       });
@@ -91,7 +91,7 @@ export class TokenExchange {
   }
 
   onRequest({ digest, table }: SyncTokens, reply: (reply: SyncTokensReply) => void): void {
-    const { tokens } = this.parts;
+    const { tokens } = this.deps;
     tokens.merge(table, () => {
       const isSame = equalBytes(digest, digestOf(tokens.encoded));
       reply({ kind: "sync-tokens-reply", same: isSame, table: isSame ? NO_BYTES : tokens.encoded });
@@ -99,7 +99,7 @@ export class TokenExchange {
   }
 
   private send(node: NodeId, table: Uint8Array, onDone: (hasTable: boolean) => void): void {
-    const { transport, rpc, limits, tokens, isAlive } = this.parts;
+    const { transport, rpc, limits, tokens, isAlive } = this.deps;
     if (!isAlive(node) || transport.can?.(node, "tokens") !== true) return onDone(false);
     const digest = digestOf(tokens.encoded);
     rpc.call(node, { kind: "sync-tokens", digest, table }, limits.peerSilenceMsMax, (reply) => {

@@ -1,79 +1,80 @@
 /**
- * The round trips of tombstone collection: the leader of some rows asks all their owners to vote, or to collect.
+ * The round trips of tombstone collection: the leader of some rows asks all their replicas to vote, or to collect.
  */
 
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 
-export type PollParts = Pick<SyncParts, "rpc" | "ring" | "limits">;
+export type PollDeps = Pick<SyncDeps, "rpc" | "ring" | "limits">;
 
-/** Every owner of a row, and the incarnation of its store that voted. */
+/** Every replica of a row, and the incarnation of its store that voted. */
 export type Voters = ReadonlyMap<NodeId, Actor>;
 
 export interface Candidate extends Collectable {
-  readonly owners: readonly NodeId[];
+  readonly replicas: readonly NodeId[];
 }
 
-/** A candidate on which all owners agreed. */
+/** A candidate on which all replicas agreed. */
 export interface Unanimous<C extends Candidate = Candidate> {
   readonly candidate: C;
   readonly voters: Voters;
 }
 
-/** Asks all owners whether they have exactly these states. */
+/** Asks all replicas whether they have exactly these states. */
 export function pollVotes<C extends Candidate>(
-  parts: PollParts,
+  deps: PollDeps,
   candidates: readonly C[],
   onDone: (unanimous: Unanimous<C>[]) => void,
 ): void {
   const requestFor = (_node: NodeId, rows: readonly Collectable[]): TombstoneVote => ({ kind: "tombstone-vote", rows });
-  poll(parts, candidates, { requestFor, isAsked: () => true }, onDone);
+  poll(deps, candidates, { requestFor, isAsked: () => true }, onDone);
 }
 
 /**
- * Collects the rows of one vote at the other owners first, and here last. If another owner still has a row, this node
- * must find its own copy later, to lead the votes again. `onDone` gets the candidates that all owners have collected.
+ * Collects the rows of one vote at the other replicas first, and here last. If another replica still has a row, this
+ * node must find its own copy later, to lead the votes again. `onDone` gets the candidates that all replicas have
+ * collected.
  */
-export function collectAtOwners<C extends Candidate>(
-  parts: PollParts,
+export function collectAtReplicas<C extends Candidate>(
+  deps: PollDeps,
   confirmed: readonly Unanimous<C>[],
   onDone: (collected: C[]) => void,
 ): void {
-  const { self } = parts.ring;
+  const { self } = deps.ring;
   const requestFor = (node: NodeId, rows: readonly Collectable[]): CollectTombstones => {
     const actor = confirmed.find(({ voters }) => voters.has(node))?.voters.get(node) as Actor;
     return { kind: "collect-tombstones", actor, rows };
   };
   const candidatesOf = (agreed: readonly Unanimous<C>[]) => agreed.map(({ candidate }) => candidate);
-  poll(parts, candidatesOf(confirmed), { requestFor, isAsked: (node) => node !== self }, (elsewhere) => {
-    poll(parts, candidatesOf(elsewhere), { requestFor, isAsked: (node) => node === self }, (everywhere) =>
+  poll(deps, candidatesOf(confirmed), { requestFor, isAsked: (node) => node !== self }, (elsewhere) => {
+    poll(deps, candidatesOf(elsewhere), { requestFor, isAsked: (node) => node === self }, (everywhere) =>
       onDone(candidatesOf(everywhere)),
     );
   });
 }
 
 interface Question {
-  isAsked(owner: NodeId): boolean;
-  requestFor(owner: NodeId, rows: readonly Collectable[]): TombstoneVote | CollectTombstones;
+  isAsked(replica: NodeId): boolean;
+  requestFor(replica: NodeId, rows: readonly Collectable[]): TombstoneVote | CollectTombstones;
 }
 
-/** Sends each asked owner its rows; `onDone` gets those on which all of them agreed. */
+/** Sends each asked replica its rows; `onDone` gets those on which all of them agreed. */
 function poll<C extends Candidate>(
-  { rpc, limits }: PollParts,
+  { rpc, limits }: PollDeps,
   candidates: readonly C[],
   { isAsked, requestFor }: Question,
   onDone: (agreed: Unanimous<C>[]) => void,
 ): void {
   const polled = candidates.map((candidate) => ({ candidate, voters: new Map<NodeId, Actor>() }));
   const isUnanimous = ({ candidate, voters }: Unanimous) =>
-    candidate.owners.every((owner) => voters.has(owner) || !isAsked(owner));
-  const nodes = [...new Set(candidates.flatMap(({ owners }) => owners))].filter(isAsked);
+    candidate.replicas.every((replica) => voters.has(replica) || !isAsked(replica));
+  const nodes = [...new Set(candidates.flatMap(({ replicas }) => replicas))].filter(isAsked);
   let left = nodes.length;
   if (left === 0) return onDone(polled);
   for (const node of nodes) {
-    const owned = polled.filter(({ candidate }) => candidate.owners.includes(node));
+    const owned = polled.filter(({ candidate }) => candidate.replicas.includes(node));
     const rows = owned.map(({ candidate: { row, upToUs, digest } }) => ({ row, upToUs, digest }));
     const request = requestFor(node, rows);
     // The timeout of a vote is short, because a vote takes no time: a missing reply must not delay the others.

@@ -21,11 +21,11 @@ import {
   type ReplyTo,
   type Request,
   type RequestOf,
-  type RowAnswer,
+  type RowResponse,
   type SyncScope,
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import { CoveredCells } from "./covered-cells.js";
 import type { Move } from "./exchange.js";
 
@@ -50,7 +50,7 @@ export class Transfer {
   readonly moved = { pulled: 0, pushed: 0 };
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     private readonly host: TransferHost,
   ) {}
 
@@ -69,7 +69,7 @@ export class Transfer {
 
   /** Moves all waiting rows, then calls `onMoved`. */
   run(onMoved: () => void): void {
-    const { storage, limits, throttle } = this.parts;
+    const { storage, limits, throttle } = this.deps;
     const rows = (this.toPull.length > 0 ? this.toPull : this.toPush).slice(0, limits.syncBatchRowsMax);
     const onCached = () => void throttle.soon(() => this.moveSome(onMoved));
     if (storage.readAhead?.(rows, onCached) !== true) this.moveSome(onMoved);
@@ -96,7 +96,7 @@ export class Transfer {
       isAsking = true;
       this.fetchPage({ kind: "sync-fetch", from: position, to, scope }, (entries, next) => {
         pending++;
-        this.parts.replica.merge("sync", entries, () => {
+        this.deps.replica.merge("sync", entries, () => {
           pending--;
           goOn();
         });
@@ -115,7 +115,7 @@ export class Transfer {
    * rest of the cleared range out.
    */
   private pushMissedMarks(fetched: readonly Entry[], onPushed: () => void): void {
-    const covered = new CoveredCells(this.parts);
+    const covered = new CoveredCells(this.deps);
     let last: Uint8Array | undefined;
     for (const { row, state } of fetched) {
       if (!covered.isCovered(row, state)) continue;
@@ -135,20 +135,20 @@ export class Transfer {
     request: RequestOf<"sync-fetch">,
     onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
   ): void {
-    const requestedUs = this.parts.entryAges.nowUs();
+    const requestedUs = this.deps.entryAges.nowUs();
     const isAsked = (row: Uint8Array) => compareBytes(request.from, row) <= 0 && compareBytes(row, request.to) < 0;
     this.host.call(request, (page) => {
-      const answers = page.rows.filter(({ row }) => isRow(row) && isAsked(row));
+      const responses = page.rows.filter(({ row }) => isRow(row) && isAsked(row));
       const entries = this.entriesOf(
-        answers.map(({ row }) => row),
-        answers,
+        responses.map(({ row }) => row),
+        responses,
         requestedUs,
       );
       this.onPulled(entries);
       const { next } = page;
       const goesOn = next !== undefined && isAsked(next) && !equalBytes(next, request.from);
       const store = () => onPage(entries, goesOn ? next : undefined);
-      if (this.host.isExtra()) this.parts.throttle.soon(store);
+      if (this.host.isExtra()) this.deps.throttle.soon(store);
       else store();
     });
   }
@@ -159,26 +159,26 @@ export class Transfer {
   }
 
   private pullSome(onMoved: () => void): void {
-    const rows = this.toPull.slice(0, this.parts.limits.syncBatchRowsMax);
-    const requestedUs = this.parts.entryAges.nowUs();
-    this.host.call({ kind: "read", rows }, ({ answers }) => {
-      // No answers at all: the next sync tries these rows again.
-      for (const row of answers.length === 0 ? rows : []) this.host.onNotSynced(row);
-      this.toPull.splice(0, Math.max(1, answers.length));
-      for (const [index, { status }] of answers.entries()) {
+    const rows = this.toPull.slice(0, this.deps.limits.syncBatchRowsMax);
+    const requestedUs = this.deps.entryAges.nowUs();
+    this.host.call({ kind: "read", rows }, ({ answers: responses }) => {
+      // No responses at all: the next sync tries these rows again.
+      for (const row of responses.length === 0 ? rows : []) this.host.onNotSynced(row);
+      this.toPull.splice(0, Math.max(1, responses.length));
+      for (const [index, { status }] of responses.entries()) {
         if (status === "damaged") this.host.onNotSynced(rows[index] as Uint8Array);
       }
-      const entries = this.entriesOf(rows, answers, requestedUs);
+      const entries = this.entriesOf(rows, responses, requestedUs);
       this.onPulled(entries);
-      this.parts.replica.merge("sync", entries, (results) => {
+      this.deps.replica.merge("sync", entries, (results) => {
         this.onMerged(entries, results);
-        this.parts.throttle.soon(() => this.run(onMoved));
+        this.deps.throttle.soon(() => this.run(onMoved));
       });
     });
   }
 
   private onMerged(entries: readonly Entry[], results: readonly MergeResult[]): void {
-    const stored = this.parts.replica.read(entries.map(({ row }) => row));
+    const stored = this.deps.replica.read(entries.map(({ row }) => row));
     for (const [index, { row, state }] of entries.entries()) {
       if (results[index]?.status !== "ok") this.host.onNotSynced(row);
       const merged = stored[index]?.state;
@@ -189,15 +189,15 @@ export class Transfer {
   }
 
   private pushSome(onMoved: () => void): void {
-    const rows = this.toPush.slice(0, this.parts.limits.syncBatchRowsMax);
+    const rows = this.toPush.slice(0, this.deps.limits.syncBatchRowsMax);
     // Before the rows are read, so that no entry seems younger than it is.
-    const nowUs = this.parts.entryAges.nowUs();
-    const answers = this.parts.replica.read(rows);
-    assert(answers.length > 0, "a read of rows answers at least the first");
-    this.toPush.splice(0, answers.length);
-    const entries = this.entriesOf(rows, answers, nowUs);
+    const nowUs = this.deps.entryAges.nowUs();
+    const responses = this.deps.replica.read(rows);
+    assert(responses.length > 0, "a read of rows answers at least the first");
+    this.toPush.splice(0, responses.length);
+    const entries = this.entriesOf(rows, responses, nowUs);
     this.count("pushed", entries.length);
-    const onPushed = (): void => void this.parts.throttle.soon(() => this.run(onMoved));
+    const onPushed = (): void => void this.deps.throttle.soon(() => this.run(onMoved));
     if (entries.length === 0) return onPushed();
     this.host.call({ kind: "merge", cause: "sync", entries }, ({ results }) => {
       this.decideRefused(
@@ -212,12 +212,12 @@ export class Transfer {
    * forgotten since. Otherwise they carry their own age, and the peer refuses those that may have been deleted.
    */
   private handOverSome(onMoved: () => void): void {
-    const { replica, entryAges, latticeOf, ring, limits, throttle } = this.parts;
+    const { replica, entryAges, latticeOf, ring, limits, throttle } = this.deps;
     const nowUs = entryAges.nowUs();
-    const answers = replica.read(this.toPush.slice(0, limits.syncBatchRowsMax), true);
-    const rows = this.toPush.splice(0, answers.length);
+    const responses = replica.read(this.toPush.slice(0, limits.syncBatchRowsMax), true);
+    const rows = this.toPush.splice(0, responses.length);
     const isAwaited = ring.topology.leaving.includes(ring.self);
-    const entries = answers.flatMap(({ state, isReady }, index): Entry[] => {
+    const entries = responses.flatMap(({ state, isReady }, index): Entry[] => {
       const row = rows[index] as Uint8Array;
       // A stray row goes to the shelf when its partition is deleted.
       if (!state || replica.isStray(row, state)) return [];
@@ -236,7 +236,7 @@ export class Transfer {
       }
       // Such a row may have been deleted since, but it may also be the only copy of a write.
       const shelve = ({ row, state }: Entry, onDone: (result: undefined) => void) =>
-        this.parts.shelf.keep(row, state, (error) => {
+        this.deps.shelf.keep(row, state, (error) => {
           if (error !== undefined) this.host.onNotSynced(row);
           onDone(undefined);
         });
@@ -246,11 +246,11 @@ export class Transfer {
 
   /** Decides about entries that the peer has refused as too old: this node's disk may be a restored one. */
   private decideRefused(entries: readonly Entry[], onDone: () => void): void {
-    const { restoredRows } = this.parts;
+    const { restoredRows } = this.deps;
     let undecided = entries.length;
     if (undecided === 0) return onDone();
     for (const entry of entries) {
-      restoredRows.decide(this.parts, entry, (isDecided) => {
+      restoredRows.decide(this.deps, entry, (isDecided) => {
         if (!isDecided) this.host.onNotSynced(entry.row);
         undecided--;
         if (undecided === 0) onDone();
@@ -260,19 +260,19 @@ export class Transfer {
 
   private entriesOf(
     rows: readonly Uint8Array[],
-    answers: readonly Omit<RowAnswer, "status">[],
+    responses: readonly Omit<RowResponse, "status">[],
     readUs: number,
   ): Entry[] {
-    return answers.flatMap(({ state, isReady }, index) => {
+    return responses.flatMap(({ state, isReady }, index) => {
       const row = rows[index] as Uint8Array;
       if (state === undefined) return [];
-      const createdAtUs = isReady ? readUs : this.parts.restoredRows.createdAtUs(row, state, readUs);
+      const createdAtUs = isReady ? readUs : this.deps.restoredRows.createdAtUs(row, state, readUs);
       return [{ row, state, createdAtUs }];
     });
   }
 
   private count(direction: keyof Transfer["moved"], rows: number): void {
     this.moved[direction] += rows;
-    this.parts.meter.count("murmur_sync_rows_total", { direction }, rows);
+    this.deps.meter.count("murmur_sync_rows_total", { direction }, rows);
   }
 }

@@ -6,10 +6,10 @@
  *
  *   the row         only decided states. Merges, hints, read repair and syncs move them, as in any bucket
  *   the agreement   the promised ballot, and the accepted state. Only `prepare` and `accept` change it, and it is never
- *                   sent to other owners, apart from `agreement-records`
+ *                   sent to other replicas, apart from `agreement-records`
  *
- * An accepted state is current if a majority has accepted it, and no single owner knows that. So it must not get into the
- * row before it is decided: there a sync would spread it.
+ * An accepted state is current if a majority has accepted it, and no single replica knows that. So it must not get into
+ * the row before it is decided: there a sync would spread it.
  *
  * Promises are not deleted one by one. The *floor* of the store rises with time, and ballots below it are never taken. So
  * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
@@ -28,8 +28,8 @@ import { compareStamps, readStamp, type Stamp, writeStamp } from "../crdt/stamp.
 import { type Row, type Storage, StorageDamage, type StorageError, type World, type Write } from "../ports.js";
 import type {
   Accept,
-  AgreementAnswer,
   AgreementRecord,
+  AgreementResponse,
   AgreementStatus,
   Prepare,
   PreparedRow,
@@ -57,20 +57,20 @@ const REPLY_BYTES_MAX = 256 * 1024;
 /** The storage keys of all agreements; `to` is the first key behind them. */
 export const ALL_AGREEMENTS = { from: Uint8Array.of(SPACE.agreements), to: Uint8Array.of(SPACE.agreements + 1) };
 
-/** What an owner has promised and accepted for one cell. */
+/** What a replica has promised and accepted for one cell. */
 interface Agreement {
   readonly promised: Stamp;
   /** The bytes of `accepted`. */
   readonly state: Uint8Array | undefined;
   readonly accepted: Agreed | undefined;
-  /** Another owner has accepted the state, and this one has only copied it. So it is no vote for that ballot. */
+  /** Another replica has accepted the state, and this one has only copied it. So it is no vote for that ballot. */
   readonly isCopy?: boolean | undefined;
 }
 
 const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted: undefined };
 
-export interface AcceptorParts {
+export interface AcceptorDeps {
   readonly world: Pick<World, "storage" | "meter">;
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly replica: Pick<
@@ -88,10 +88,10 @@ export interface AcceptorParts {
   readonly isAdmitted: () => boolean;
 }
 
-/** What a replica must be for a row. A new owner accepts before it has copied, but promises only afterwards. */
+/** What a replica must be for a row. A new replica accepts before it has copied, but promises only afterwards. */
 type Role = "isOwnAndReady" | "countsForWrites";
 
-type OnAnswer = (answer: AgreementAnswer) => void;
+type OnResponse = (response: AgreementResponse) => void;
 
 export class Acceptor {
   readonly directory: AgreementDirectory = new AgreementDirectory();
@@ -99,8 +99,8 @@ export class Acceptor {
   /** The highest ballot or version that this process has taken, or has scanned in a record. */
   private promisedUs = 0;
 
-  constructor(private readonly parts: AcceptorParts) {
-    this.floor = new Floor(parts.world.storage, parts.hybridClock);
+  constructor(private readonly deps: AcceptorDeps) {
+    this.floor = new Floor(deps.world.storage, deps.hybridClock);
   }
 
   /** Ballots up to this time are refused, in microseconds since 1970. */
@@ -119,41 +119,41 @@ export class Acceptor {
   }
 
   /** Answers for the first row, and for as many further ones as fit into the reply. For the others it promises nothing. */
-  prepare({ rows }: Prepare, onDone: (answers: AgreementAnswer[]) => void): void {
+  prepare({ rows }: Prepare, onDone: (responses: AgreementResponse[]) => void): void {
     let bytes = 0;
-    const prepareOne = (asked: PreparedRow, onAnswer: (answer: AgreementAnswer | undefined) => void) => {
-      if (bytes > REPLY_BYTES_MAX) return onAnswer(undefined);
-      this.answer(asked.row, onAnswer, () => {
+    const prepareOne = (asked: PreparedRow, onResponse: (response: AgreementResponse | undefined) => void) => {
+      if (bytes > REPLY_BYTES_MAX) return onResponse(undefined);
+      this.respond(asked.row, onResponse, () => {
         const present = this.present(asked.row, asked.ballot === undefined ? "durable" : "latest");
         bytes += present.state?.length ?? 0;
-        if (bytes > REPLY_BYTES_MAX && asked !== rows[0]) onAnswer(undefined);
-        else this.prepareRow(asked, present, onAnswer);
+        if (bytes > REPLY_BYTES_MAX && asked !== rows[0]) onResponse(undefined);
+        else this.prepareRow(asked, present, onResponse);
       });
     };
-    each(rows, prepareOne, (answers) => onDone(answers.filter((answer) => answer !== undefined)));
+    each(rows, prepareOne, (responses) => onDone(responses.filter((response) => response !== undefined)));
   }
 
-  accept({ proposals }: Accept, onDone: (answers: AgreementAnswer[]) => void): void {
+  accept({ proposals }: Accept, onDone: (responses: AgreementResponse[]) => void): void {
     each(
       proposals,
-      (proposal, onAnswer) =>
-        this.answer(proposal.row, onAnswer, () => this.acceptState(proposal, onAnswer), "countsForWrites"),
+      (proposal, onResponse) =>
+        this.respond(proposal.row, onResponse, () => this.acceptState(proposal, onResponse), "countsForWrites"),
       onDone,
     );
   }
 
   /** Raises the floor. `onDone` comes when that is durable, and with it all that was accepted before. */
   raiseFloor(timeUs: number, onDone: (error?: StorageError) => void): void {
-    this.parts.world.storage.commit(this.floor.raise(timeUs), onDone);
+    this.deps.world.storage.commit(this.floor.raise(timeUs), onDone);
   }
 
-  /** The record of a row, for an owner that has lost its own; undefined if there is none. Throws StorageDamage. */
+  /** The record of a row, for a replica that has lost its own; undefined if there is none. Throws StorageDamage. */
   recordOf(row: Uint8Array, view: "latest" | "durable" = "durable"): AgreementRecord | undefined {
     const { promised, state } = this.read(row, view);
     return promised === NO_STAMP ? undefined : { row, promised, accepted: state };
   }
 
-  /** Takes over what another owner has promised and accepted. This is done only while this store is not admitted. */
+  /** Takes over what another replica has promised and accepted. This is done only while this store is not admitted. */
   takeOver(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
     const writes = records.map(({ row, promised, accepted: state }) => {
       const ours = this.readOrNothing(row);
@@ -163,10 +163,10 @@ export class Acceptor {
       const isCopy = !isLater && ours.isCopy;
       return this.write(row, { promised: later(ours.promised, promised), state: kept, accepted, isCopy });
     });
-    this.parts.world.storage.commit(writes, onDone);
+    this.deps.world.storage.commit(writes, onDone);
   }
 
-  /** Copies what an old owner has accepted, so that the new owners find every state that may be decided. */
+  /** Copies what an old replica has accepted, so that the new replicas find every state that may be decided. */
   copy(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
     const writes = records.flatMap(({ row, accepted: state }) => {
       try {
@@ -175,12 +175,12 @@ export class Acceptor {
         if (compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0) return [];
         return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
       } catch (error) {
-        // A damaged record stays, and keeps this owner silent about the cell.
+        // A damaged record stays, and keeps this replica silent about the cell.
         if (isUnusable(error)) return [];
         throw error;
       }
     });
-    this.parts.world.storage.commit(writes, onDone);
+    this.deps.world.storage.commit(writes, onDone);
   }
 
   /**
@@ -200,13 +200,13 @@ export class Acceptor {
       if (fate === "settle") undecided.push(row);
     }
     // The floor is written first: without it, these would be forgotten promises.
-    if (deleted.length > 0) this.parts.world.storage.commit([...this.floor.record(), ...deleted], () => {});
+    if (deleted.length > 0) this.deps.world.storage.commit([...this.floor.record(), ...deleted], () => {});
     return undecided;
   }
 
   private fateOf(row: Uint8Array): "keep" | "delete" | "settle" {
     // The purge moves the accepted states of an orphaned generation to the shelf.
-    if (this.parts.replica.isForgotten(row)) return this.parts.isOrphaned?.(bucketOfRow(row)) ? "keep" : "delete";
+    if (this.deps.replica.isForgotten(row)) return this.deps.isOrphaned?.(bucketOfRow(row)) ? "keep" : "delete";
     try {
       const { promised, accepted } = this.read(row, "latest");
       if (promised.timeUs > this.floorUs) return "keep";
@@ -227,25 +227,25 @@ export class Acceptor {
     return stamp.timeUs <= this.floorUs && this.recordOf(row, "latest") === undefined;
   }
 
-  private prepareRow({ row, ballot }: PreparedRow, present: AgreementAnswer, onAnswer: OnAnswer): void {
-    if (ballot === undefined) return onAnswer(present);
+  private prepareRow({ row, ballot }: PreparedRow, present: AgreementResponse, onResponse: OnResponse): void {
+    if (ballot === undefined) return onResponse(present);
     const before = this.read(row, "latest");
     const limit = later(later(this.promisedFor(row, before), stampIn(present)), this.floor.stamp);
-    if (compareStamps(ballot, limit) <= 0) return onAnswer(behind(limit));
-    if (this.isTooFarAhead(ballot, limit)) return onAnswer(failed("clock-skew"));
+    if (compareStamps(ballot, limit) <= 0) return onResponse(behind(limit));
+    if (this.isTooFarAhead(ballot, limit)) return onResponse(failed("clock-skew"));
     if (!this.floor.keepsPromise(row, ballot))
-      return this.commit([this.write(row, { ...before, promised: ballot })], () => present, onAnswer);
+      return this.commit([this.write(row, { ...before, promised: ballot })], () => present, onResponse);
     this.notePromise(ballot);
-    // A state that is only accepted counts as this owner's vote, so it must be durable.
-    if (present.isDecided) onAnswer(present);
-    else this.commit([], () => present, onAnswer);
+    // A state that is only accepted counts as this replica's vote, so it must be durable.
+    if (present.isDecided) onResponse(present);
+    else this.commit([], () => present, onResponse);
   }
 
   private promisedFor(row: Uint8Array, { promised }: Agreement): Stamp {
     return later(promised, this.floor.promiseFor(row) ?? NO_STAMP);
   }
 
-  private acceptState({ row, state, next }: Proposal, onAnswer: OnAnswer): void {
+  private acceptState({ row, state, next }: Proposal, onResponse: OnResponse): void {
     const accepted = decoded(state);
     const ballot = accepted.stamp;
     const before = this.read(row, "latest");
@@ -254,24 +254,24 @@ export class Acceptor {
     const voted = before.isCopy ? NO_STAMP : stampOf(before.accepted);
     const isRepeated = compareStamps(voted, ballot) === 0 || compareStamps(decided, ballot) === 0;
     // Nothing is new, but the first copy may not be durable yet.
-    if (isRepeated) return this.commit([], () => OK, onAnswer);
+    if (isRepeated) return this.commit([], () => OK, onResponse);
     const limit = later(later(this.promisedFor(row, before), stampOf(before.accepted)), decided);
-    if (compareStamps(ballot, limit) < 0) return onAnswer(behind(limit));
-    if (ballot.timeUs <= this.floorUs) return onAnswer(behind(this.floor.stamp));
-    if (this.isTooFarAhead(next ?? ballot, later(limit, this.floor.stamp))) return onAnswer(failed("clock-skew"));
-    const { world, replica } = this.parts;
-    if (!replica.hasRoomFor(state.length)) return onAnswer(failed("overloaded"));
+    if (compareStamps(ballot, limit) < 0) return onResponse(behind(limit));
+    if (ballot.timeUs <= this.floorUs) return onResponse(behind(this.floor.stamp));
+    if (this.isTooFarAhead(next ?? ballot, later(limit, this.floor.stamp))) return onResponse(failed("clock-skew"));
+    const { world, replica } = this.deps;
+    if (!replica.hasRoomFor(state.length)) return onResponse(failed("overloaded"));
     const needsRoom =
       !accepted.tombstone && !finishesAttempt(accepted, before.accepted) && !finishesAttempt(accepted, inRow.accepted);
-    if (needsRoom && !world.storage.claimRoom(state.length)) return onAnswer(failed("disk-full"));
+    if (needsRoom && !world.storage.claimRoom(state.length)) return onResponse(failed("disk-full"));
     const promised = later(later(before.promised, ballot), next ?? NO_STAMP);
-    this.parts.hybridClock.observe(ballot);
+    this.deps.hybridClock.observe(ballot);
     const inMemory = this.floor.promiseFor(row);
     const onDurable = () => {
       if (inMemory !== undefined) this.floor.onReplaced(row, inMemory);
       return OK;
     };
-    this.commit([this.write(row, { promised, state, accepted })], onDurable, onAnswer);
+    this.commit([this.write(row, { promised, state, accepted })], onDurable, onResponse);
   }
 
   /**
@@ -282,28 +282,28 @@ export class Acceptor {
    * without one the cell could not be changed until that time.
    */
   private isTooFarAhead(ballot: Stamp, limit: Stamp): boolean {
-    const latestUs = this.parts.hybridClock.latestSaneUs();
+    const latestUs = this.deps.hybridClock.latestSaneUs();
     return ballot.timeUs > latestUs && limit.timeUs <= latestUs;
   }
 
-  /** Checks whether this store may take part, and turns damage into an answer. */
-  private answer(row: Uint8Array, onAnswer: OnAnswer, take: () => void, role: Role = "isOwnAndReady"): void {
+  /** Checks whether this store may take part, and turns damage into a response. */
+  private respond(row: Uint8Array, onResponse: OnResponse, take: () => void, role: Role = "isOwnAndReady"): void {
     const refusal = this.refusalFor(row, role);
-    if (refusal !== undefined) return onAnswer(failed(refusal));
+    if (refusal !== undefined) return onResponse(failed(refusal));
     this.floor.recover();
     try {
       take();
     } catch (error) {
-      if (error instanceof MalformedBytes) return onAnswer(failed("malformed"));
+      if (error instanceof MalformedBytes) return onResponse(failed("malformed"));
       if (!(error instanceof StorageDamage)) throw error;
-      // This owner stays silent about the cell: it may have promised something. The others go on without it.
-      this.parts.world.meter.count("murmur_damaged_rows_total");
-      onAnswer(failed("damaged"));
+      // This replica stays silent about the cell: it may have promised something. The others go on without it.
+      this.deps.world.meter.count("murmur_damaged_rows_total");
+      onResponse(failed("damaged"));
     }
   }
 
   private refusalFor(row: Uint8Array, role: Role): AgreementStatus | undefined {
-    const { replica, isAdmitted, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.parts;
+    const { replica, isAdmitted, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.deps;
     if (!replica[role](row) || !isAdmitted()) return "not-member";
     if (!isConfirmed()) return "unconfirmed";
     if (entryAges.isClockOff) return "clock-skew";
@@ -313,7 +313,7 @@ export class Acceptor {
   }
 
   /** The state with the highest ballot, in the row or only accepted. */
-  private present(row: Uint8Array, view: "latest" | "durable"): AgreementAnswer {
+  private present(row: Uint8Array, view: "latest" | "durable"): AgreementResponse {
     const agreement = this.read(row, view);
     const decided = this.rowState(row, view);
     const isDecided = compareStamps(stampOf(decided.accepted), stampOf(agreement.accepted)) >= 0;
@@ -324,7 +324,7 @@ export class Acceptor {
   /** Throws StorageDamage. */
   private read(row: Uint8Array, view: "latest" | "durable"): Agreement {
     const key = agreementKeyOf(row);
-    const record = this.parts.world.storage[view](key);
+    const record = this.deps.world.storage[view](key);
     return record === undefined ? NO_AGREEMENT : agreementIn(stateOfRecord(key, record));
   }
 
@@ -338,14 +338,14 @@ export class Acceptor {
 
   /** The decided state, as if it were accepted. Throws StorageDamage. */
   private rowState(row: Uint8Array, view: "latest" | "durable"): Pick<Agreement, "state" | "accepted"> {
-    const { world, replica } = this.parts;
+    const { world, replica } = this.deps;
     try {
       const record = world.storage[view](row);
       if (record === undefined) return NO_AGREEMENT;
       const state = stateOfRecord(row, record);
       return { state, accepted: decoded(state) };
     } catch (error) {
-      // It is fetched from the other owners.
+      // It is fetched from the other replicas.
       if (error instanceof StorageDamage) replica.onDamaged(row);
       throw error;
     }
@@ -354,8 +354,8 @@ export class Acceptor {
   private write(row: Uint8Array, agreement: Agreement): Write {
     this.noteRecord(agreement);
     this.directory.add(row);
-    // Another owner may hand over a record that it has not purged yet.
-    return this.parts.replica.isForgotten(row)
+    // Another replica may hand over a record that it has not purged yet.
+    return this.deps.replica.isForgotten(row)
       ? { key: agreementKeyOf(row), value: undefined }
       : writeOf(row, agreement);
   }
@@ -370,11 +370,11 @@ export class Acceptor {
     this.promisedUs = Math.max(this.promisedUs, timeUs);
   }
 
-  private commit(writes: readonly Write[], answer: () => AgreementAnswer, onAnswer: OnAnswer): void {
-    this.parts.world.storage.commit(writes, (error) => {
-      if (error !== undefined) return onAnswer(failed(error.kind === "full" ? "disk-full" : "damaged"));
+  private commit(writes: readonly Write[], answer: () => AgreementResponse, onResponse: OnResponse): void {
+    this.deps.world.storage.commit(writes, (error) => {
+      if (error !== undefined) return onResponse(failed(error.kind === "full" ? "disk-full" : "damaged"));
       // This incarnation may have ended meanwhile, because the store may have lost something.
-      onAnswer(this.parts.isAdmitted() ? answer() : failed("not-member"));
+      onResponse(this.deps.isAdmitted() ? answer() : failed("not-member"));
     });
   }
 }
@@ -391,13 +391,13 @@ function finishesAttempt(next: Agreed, before: Agreed | undefined): boolean {
   return !isNewValue && (next.slot === undefined || next.slot.kind === before.slot?.kind);
 }
 
-const OK: AgreementAnswer = { status: "ok", above: undefined, state: undefined, isDecided: false };
+const OK: AgreementResponse = { status: "ok", above: undefined, state: undefined, isDecided: false };
 
-function failed(status: AgreementStatus): AgreementAnswer {
+function failed(status: AgreementStatus): AgreementResponse {
   return { ...OK, status };
 }
 
-function behind(above: Stamp): AgreementAnswer {
+function behind(above: Stamp): AgreementResponse {
   return { ...OK, status: "behind", above };
 }
 
@@ -456,7 +456,7 @@ function decoded(state: Uint8Array): Agreed {
   return agreed.decode(state) as Agreed;
 }
 
-function stampIn({ state }: AgreementAnswer): Stamp {
+function stampIn({ state }: AgreementResponse): Stamp {
   return state === undefined ? NO_STAMP : decoded(state).stamp;
 }
 

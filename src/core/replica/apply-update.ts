@@ -35,17 +35,17 @@ import type { CollectionCache } from "./collection-cache.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { LargeKeyWarnings, WARNED_SHARE } from "./large-keys.js";
-import type { Owners } from "./readiness.js";
+import type { Ownership } from "./readiness.js";
 import type { Replica, StoredRow } from "./replica.js";
 import { bucketOfRow, keyOfRow, partitionOfRow, placementOfRow } from "./rows.js";
 
-export interface UpdateApplierParts {
+export interface UpdateApplierDeps {
   readonly world: Pick<World, "meter" | "log" | "clock">;
   readonly limits: Limits;
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
-  readonly owners: Owners;
+  readonly ownership: Ownership;
   readonly isAlive: (node: NodeId) => boolean;
   readonly hybridClock: HybridClock;
   readonly entryAges: EntryAges;
@@ -62,8 +62,8 @@ type OnResult = (result: UpdateResult) => void;
 export class UpdateApplier {
   private readonly largeKeys: LargeKeyWarnings;
 
-  constructor(private readonly parts: UpdateApplierParts) {
-    this.largeKeys = new LargeKeyWarnings(parts.world);
+  constructor(private readonly deps: UpdateApplierDeps) {
+    this.largeKeys = new LargeKeyWarnings(deps.world);
   }
 
   /**
@@ -77,7 +77,7 @@ export class UpdateApplier {
   ): void {
     const applyOne = (change: RowChange, onResult: OnResult) =>
       this.begin(change, further, (result) => {
-        this.parts.world.meter.count("murmur_updates_total", {
+        this.deps.world.meter.count("murmur_updates_total", {
           status: result.status === "answered" ? "updated" : result.status,
         });
         onResult(result);
@@ -90,7 +90,7 @@ export class UpdateApplier {
    */
   private fitting(changes: readonly RowChange[]): readonly RowChange[] {
     if (changes.length === 1) return changes;
-    const { replica, limits } = this.parts;
+    const { replica, limits } = this.deps;
     let bytes = 0;
     const end = changes.findIndex((request) => {
       if (bytes >= limits.syncBatchBytesMax) return true;
@@ -102,7 +102,7 @@ export class UpdateApplier {
   }
 
   private begin(request: RowChange, further: readonly FurtherChange[], onResult: OnResult): void {
-    const { replica, entryAges, latticeOf, bucketRefusal, stampRefusal, isConfirmed } = this.parts;
+    const { replica, entryAges, latticeOf, bucketRefusal, stampRefusal, isConfirmed } = this.deps;
     if (!replica.isOwnAndReady(request.row)) return onResult({ status: "rebuilding" });
     if (stampRefusal() !== undefined) return onResult({ status: "clock-skew" });
     // A restored disk lacks updates that others have from the same actor, and would use their stamps again.
@@ -116,7 +116,7 @@ export class UpdateApplier {
       const detail = "the bucket has been created anew since the request was checked, with or without sort keys";
       return onResult({ status: "refused", kind: "type-mismatch", detail });
     }
-    new RowUpdate(this.parts, this.largeKeys, latticeOf(bucket), request, further, onResult).stamp();
+    new RowUpdate(this.deps, this.largeKeys, latticeOf(bucket), request, further, onResult).stamp();
   }
 }
 
@@ -138,7 +138,7 @@ class RowUpdate {
   private base: Base | undefined;
 
   constructor(
-    private readonly parts: UpdateApplierParts,
+    private readonly deps: UpdateApplierDeps,
     private readonly largeKeys: LargeKeyWarnings,
     private readonly lattice: AnyLattice,
     private readonly request: RowChange,
@@ -150,7 +150,7 @@ class RowUpdate {
   stamp(): void {
     const base = this.readBase();
     if (typeof base === "string") return this.end(base);
-    this.parts.hybridClock.tick(Math.max(base.lastUs, highestTimeUs(this.request.context)), (stamp) => {
+    this.deps.hybridClock.tick(Math.max(base.lastUs, highestTimeUs(this.request.context)), (stamp) => {
       if (stamp === undefined) this.end("disk-full");
       else this.stampFurther(stamp, []);
     });
@@ -160,7 +160,7 @@ class RowUpdate {
   private stampFurther(first: Stamp, stamped: readonly StampedFurther[]): void {
     const next = this.further[stamped.length];
     if (next === undefined) return this.change(first, stamped);
-    this.parts.hybridClock.tick((stamped.at(-1)?.stamp ?? first).timeUs, (stamp) => {
+    this.deps.hybridClock.tick((stamped.at(-1)?.stamp ?? first).timeUs, (stamp) => {
       if (stamp === undefined) this.end("disk-full");
       else this.stampFurther(first, [...stamped, { ...next, stamp }]);
     });
@@ -168,7 +168,7 @@ class RowUpdate {
 
   private change(stamp: Stamp, further: readonly StampedFurther[]): void {
     const { lattice, request } = this;
-    const { replica, entryAges } = this.parts;
+    const { replica, entryAges } = this.deps;
     // The stamp may have had to wait: this incarnation may have ended, and the row may have changed.
     if (!replica.isOwnAndReady(request.row)) return this.end("rebuilding");
     const base = this.readBase();
@@ -186,10 +186,10 @@ class RowUpdate {
     // Not bottom: it contains the stamp of this update.
     const state = after.bytes;
     // The next read or update of a large collection then finds its index ready.
-    this.parts.collections.prepare(request.row, lattice, state);
+    this.deps.collections.prepare(request.row, lattice, state);
     this.checkSize(after, state.length);
-    const answered = lattice.answersTo?.(base.state.state, change);
-    if (answered?.hasLost) this.parts.world.meter.count("murmur_lost_updates_total", { kind: "type" });
+    const answered = lattice.responsesTo?.(base.state.state, change);
+    if (answered?.hasLost) this.deps.world.meter.count("murmur_lost_updates_total", { kind: "type" });
     this.commit(base, after === base.storedState ? undefined : state, (isReady) => {
       const { createdAtUs } = base;
       if (answered === undefined) this.onResult({ status: "updated", isReady, state, createdAtUs, seen });
@@ -198,15 +198,17 @@ class RowUpdate {
   }
 
   private growthLimits(): GrowthLimits {
-    const { limits, owners, isAlive } = this.parts;
+    const { limits, ownership, isAlive } = this.deps;
     const { row, id } = this.request;
     if (id === undefined) return limits;
-    const areAllUp = owners.ownersOf(placementOfRow(row), partitionOfRow(row, owners.partitions)).every(isAlive);
+    const areAllUp = ownership
+      .replicasOf(placementOfRow(row), partitionOfRow(row, ownership.partitions))
+      .every(isAlive);
     return areAllUp ? withSpareIds(limits) : limits;
   }
 
   private checkSize(after: StateInBytes<unknown>, encodedBytes: number): void {
-    const { stateBytesMax: bytesMax } = this.parts.limits;
+    const { stateBytesMax: bytesMax } = this.deps.limits;
     if (encodedBytes * COUNTED_PER_ENCODED_MAX < WARNED_SHARE * bytesMax) return;
     const { row } = this.request;
     const bytes = this.lattice.entriesSize?.(after.state) ?? 0;
@@ -218,12 +220,12 @@ class RowUpdate {
   private readBase(): Base | NotUpdated["status"] {
     const { base: former, request } = this;
     // The time is taken before the row is read, so that the state never looks younger than it is.
-    const nowUs = this.parts.entryAges.nowUs();
-    const stored = this.parts.replica.latestRow(request.row);
+    const nowUs = this.deps.entryAges.nowUs();
+    const stored = this.deps.replica.latestRow(request.row);
     if (stored === undefined) return "damaged";
     if (stored.record === undefined && !request.hasRead) return "absent";
     if (former !== undefined && isSame(former.stored.record, stored.record)) return former;
-    const storedState = this.parts.collections.stateOf(request.row, this.lattice, stored.state);
+    const storedState = this.deps.collections.stateOf(request.row, this.lattice, stored.state);
     const state = this.withKnown(storedState);
     if (state === undefined) return "malformed";
     const createdAtUs = Math.min(nowUs, request.known?.createdAtUs ?? nowUs);
@@ -237,7 +239,7 @@ class RowUpdate {
     if (known === undefined) return storedState;
     try {
       const { both, theirLast } = storedState.merge(StateInBytes.of(this.lattice, known.state));
-      this.parts.hybridClock.observe(theirLast);
+      this.deps.hybridClock.observe(theirLast);
       return both;
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
@@ -247,7 +249,7 @@ class RowUpdate {
 
   /** Commits the new state. If that is undefined, the update changes nothing, and only waits for pending commits. */
   private commit({ stored }: Base, state: Uint8Array | undefined, onDurable: (isReady: boolean) => void): void {
-    const { replica } = this.parts;
+    const { replica } = this.deps;
     const { row } = this.request;
     const onCommitted = (error?: StorageError) => {
       if (error !== undefined) this.end(error.kind === "full" ? "disk-full" : "damaged");

@@ -15,7 +15,7 @@ import type { HybridClock } from "./hybrid-clock.js";
 import type { Readiness } from "./readiness.js";
 import { holdsRows } from "./rows.js";
 
-interface BootstrapParts {
+interface BootstrapDeps {
   readonly world: Pick<World, "storage" | "clock" | "log">;
   readonly limits: Limits;
   readonly hybridClock: Pick<HybridClock, "actor" | "renew">;
@@ -32,11 +32,11 @@ export class Bootstrap {
   private isGranted = false;
   private cancelGrant: Cancel | undefined;
 
-  constructor(private readonly parts: BootstrapParts) {}
+  constructor(private readonly deps: BootstrapDeps) {}
 
   /** The node was started with `--new-cluster`. */
   begin(): void {
-    const { world, hybridClock, emptyDisk } = this.parts;
+    const { world, hybridClock, emptyDisk } = this.deps;
     if (emptyDisk.isReplaced || holdsRows(world.storage)) {
       const cause = emptyDisk.isReplaced ? "its peers remember an earlier store of it" : "it has stored data";
       world.log.info(`--new-cluster is ignored, because this node is not new: ${cause}`);
@@ -48,13 +48,13 @@ export class Bootstrap {
 
   /** A peer knows this node by this incarnation. */
   onKnownAs(actor: Actor): void {
-    const present = this.parts.hybridClock.actor;
+    const present = this.deps.hybridClock.actor;
     if (actor !== present && this.believedAs === present) this.onObjected();
   }
 
   /** A peer remembers an earlier store of this node. An earlier process may have accepted the flag. */
   onObjected(): void {
-    const { hybridClock, emptyDisk } = this.parts;
+    const { hybridClock, emptyDisk } = this.deps;
     const isGranted = this.isGranted && this.believedAs === hybridClock.actor;
     this.believedAs = undefined;
     this.cancelGrant?.();
@@ -67,10 +67,10 @@ export class Bootstrap {
   }
 
   private grantLater(): void {
-    const { world, limits, hybridClock, readiness } = this.parts;
+    const { world, limits, hybridClock, readiness } = this.deps;
     this.cancelGrant = world.clock.after(limits.startSettleMs, () => {
       if (this.believedAs !== hybridClock.actor) return;
-      if (!this.parts.haveAllAnswered()) return this.grantLater();
+      if (!this.deps.haveAllAnswered()) return this.grantLater();
       this.isGranted = true;
       readiness.makeAllReady();
     });

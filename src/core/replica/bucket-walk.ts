@@ -13,7 +13,7 @@ import { isPageRow } from "./page-rows.js";
 import { bucketOfRow, isSoundRecord, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX } from "./rows.js";
 import { readSlice, type SliceSize, shareOfWalk } from "./slice.js";
 
-export interface BucketWalkParts {
+export interface BucketWalkDeps {
   readonly storage: Pick<Storage, "scan">;
   readonly limits: Limits;
   readonly directory: Pick<KeyDirectory, "spans">;
@@ -34,11 +34,11 @@ export class BucketWalk {
   private readonly end: Uint8Array;
 
   constructor(
-    private readonly parts: BucketWalkParts,
+    private readonly deps: BucketWalkDeps,
     readonly bucket: string,
     readonly placement: number,
     position?: Uint8Array,
-    private readonly size: SliceSize = usualSize(parts.limits),
+    private readonly size: SliceSize = usualSize(deps.limits),
   ) {
     const { from, to } = rowBounds(placement, 0n, TOKEN_MAX);
     this.position = position ?? agreementKeyOf(from);
@@ -71,7 +71,7 @@ export class BucketWalk {
     // The first span may be the empty rest of the last slice's.
     const spansMax = this.size.rowsMax + 1;
     const spans: Span[] = [];
-    for (const span of this.parts.directory.spans(this.bucket, position, end, spansMax)) {
+    for (const span of this.deps.directory.spans(this.bucket, position, end, spansMax)) {
       if (spans.push(span) === spansMax) break;
     }
     return spans;
@@ -80,7 +80,7 @@ export class BucketWalk {
   private nextAgreements(): Row[] {
     const [{ from, to }] = this.nextSpans() as [Span];
     const { rowsMax, bytesMax } = this.size;
-    const records = unlessDamaged(() => this.parts.storage.scan(from, to, rowsMax, bytesMax), undefined);
+    const records = unlessDamaged(() => this.deps.storage.scan(from, to, rowsMax, bytesMax), undefined);
     const last = records?.at(-1);
     this.hasGaps ||= records === undefined;
     this.position = last === undefined ? positionAt(this.placement, 0n, this.bucket) : positionAfter(last.key);
@@ -94,7 +94,7 @@ export class BucketWalk {
     const isLast = spans.length <= left.rowsMax;
     const read: Row[] = [];
     for (const { from, to } of spans) {
-      const { rows, next, gapFrom } = readSlice(this.parts.storage, from, to, left);
+      const { rows, next, gapFrom } = readSlice(this.deps.storage, from, to, left);
       this.hasGaps ||= gapFrom !== undefined;
       this.position = next ?? (to === this.end ? undefined : to);
       read.push(...rows);
@@ -112,8 +112,8 @@ const SEARCH_SLICES_MAX = 8;
 const SEARCH_SLICE: SliceSize = { rowsMax: 16, bytesMax: 256 * 1024 };
 
 /** Looks for a sound row of a bucket. Where the key directory is complete, the first slice tells. */
-export function findRow(parts: BucketWalkParts, bucket: string, placement: number): Row | "none" | "unknown" {
-  const walk = new BucketWalk(parts, bucket, placement, positionAt(placement, 0n, bucket), SEARCH_SLICE);
+export function findRow(deps: BucketWalkDeps, bucket: string, placement: number): Row | "none" | "unknown" {
+  const walk = new BucketWalk(deps, bucket, placement, positionAt(placement, 0n, bucket), SEARCH_SLICE);
   let hasSkipped = false;
   for (let slice = 0; slice < SEARCH_SLICES_MAX && !walk.isOver; slice++) {
     const rows = walk.next();

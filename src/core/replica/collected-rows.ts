@@ -1,7 +1,7 @@
 /**
  * Rows that were collected a moment ago, so that a sync does not bring them back.
  *
- * Owners delete a dead row one after the other, some milliseconds apart. A sync in between would restore it, and all
+ * Replicas delete a dead row one after the other, some milliseconds apart. A sync in between would restore it, and all
  * would have to vote again; between datacenters that went on for minutes. So exactly the collected state is ignored for
  * a while, and any other state is accepted.
  */
@@ -36,7 +36,7 @@ export class CollectedRows {
     if (nowMs >= this.nextPruneMs || this.states.size >= this.limits.reapRowsMax) this.prune(nowMs);
     const mapKey = bytesToMapKey(row);
     this.states.delete(mapKey);
-    // An owner that does not answer for longer counts as down, and nothing is collected without it.
+    // A replica that does not answer for longer counts as down, and nothing is collected without it.
     this.states.set(mapKey, { digest, untilMs: nowMs + this.limits.peerSilenceMsMax });
   }
 

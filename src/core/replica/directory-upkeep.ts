@@ -28,7 +28,7 @@ import {
 import type { HybridClock } from "./hybrid-clock.js";
 import { countOf } from "./merkle/leaves.js";
 import type { Merkle } from "./merkle/tree.js";
-import type { Owners } from "./readiness.js";
+import type { Ownership } from "./readiness.js";
 import {
   ALL_ROWS,
   bucketOfRow,
@@ -41,10 +41,10 @@ import {
 } from "./rows.js";
 import { shareOfWalk } from "./slice.js";
 
-export interface DirectoryParts {
+export interface DirectoryDeps {
   readonly world: World;
   readonly limits: Limits;
-  readonly owners: Owners;
+  readonly ownership: Ownership;
   readonly merkle: Merkle;
   readonly hybridClock: HybridClock;
   readonly jobs: JobRunner;
@@ -79,10 +79,10 @@ export class DirectoryUpkeep implements Job {
   /** Whether damage was found for which no build is stored yet. */
   private isDamaged = false;
 
-  constructor(private readonly parts: DirectoryParts) {
-    this.coverage = readCoverage(parts.world.storage);
+  constructor(private readonly deps: DirectoryDeps) {
+    this.coverage = readCoverage(deps.world.storage);
     this.undropped = [...this.coverage.large];
-    this.job = parts.jobs.add(this);
+    this.job = deps.jobs.add(this);
   }
 
   start(): void {
@@ -117,7 +117,7 @@ export class DirectoryUpkeep implements Job {
     this.listed.set(bucket, counts);
     counts.read += rows.length;
     for (const { key } of rows) if (bucketOfRow(key) === bucket) counts.own++;
-    if (counts.read < LARGE_SCANS * this.parts.limits.scanRowsMax) return;
+    if (counts.read < LARGE_SCANS * this.deps.limits.scanRowsMax) return;
     this.listed.delete(bucket);
     if (counts.own * SPARSE_RATIO >= counts.read) return;
     this.sparse.add(bucket);
@@ -133,19 +133,19 @@ export class DirectoryUpkeep implements Job {
 
   /** An entry is damaged or missing. A damaged key may have been that of any bucket, and may hide its neighbours. */
   onDamaged(): void {
-    this.parts.world.log.warn("the key directory is damaged: listings read all records until it is built again");
+    this.deps.world.log.warn("the key directory is damaged: listings read all records until it is built again");
     this.isDamaged = true;
-    this.parts.onIncomplete();
+    this.deps.onIncomplete();
     this.job.wake();
   }
 
   shareDone(): number {
     const { build } = this.coverage;
-    return build?.position[0] === SPACE.rows ? shareOfWalk(build.position, this.parts.owners.placements) : 0;
+    return build?.position[0] === SPACE.rows ? shareOfWalk(build.position, this.deps.ownership.placements) : 0;
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.deps.limits;
     const [dropped] = this.undropped;
     const { build } = this.coverage;
     if (dropped !== undefined) return [{ ...entriesOfBucket(dropped), rowsMax, bytesMax }];
@@ -173,7 +173,7 @@ export class DirectoryUpkeep implements Job {
 
   /** A copy or a rebuild of the store may have lost entries, and releases up to 0.3.0 write none. */
   private get origin(): string {
-    return `${this.parts.hybridClock.upgradedAtUs} ${this.parts.world.storage.identity()}`;
+    return `${this.deps.hybridClock.upgradedAtUs} ${this.deps.world.storage.identity()}`;
   }
 
   private get isTrusted(): boolean {
@@ -181,7 +181,7 @@ export class DirectoryUpkeep implements Job {
   }
 
   private get sampleSize(): number {
-    return Math.min(SAMPLE_ENTRIES_MAX, this.parts.limits.scanRowsMax);
+    return Math.min(SAMPLE_ENTRIES_MAX, this.deps.limits.scanRowsMax);
   }
 
   private buildAll(step: JobStep): void {
@@ -196,15 +196,15 @@ export class DirectoryUpkeep implements Job {
 
   private clearNext(step: JobStep, from: Uint8Array): void {
     const deletes = this.deletesIn({ from, to: ALL_ENTRIES.to });
-    const last = deletes[this.parts.limits.scanRowsMax - 1];
+    const last = deletes[this.deps.limits.scanRowsMax - 1];
     step.count(deletes.length);
     this.advance(step, deletes, { buckets: "all", position: last ? positionAfter(last.key) : ALL_ROWS.from });
   }
 
   /** A row that cannot be read blocks the build, because its bucket is unknown. */
   private buildNext(step: JobStep, { buckets, position }: Build): void {
-    const { storage } = this.parts.world;
-    const { scanRowsMax, scanBytesMax, healRetryMs } = this.parts.limits;
+    const { storage } = this.deps.world;
+    const { scanRowsMax, scanBytesMax, healRetryMs } = this.deps.limits;
     const rows = storage.scan(position, ALL_ROWS.to, scanRowsMax, scanBytesMax);
     // A damaged key could lead the walk past other rows, or end a scan before them.
     const last = rows.findLast(({ key, value }) => isSoundRecord(key, value));
@@ -236,7 +236,7 @@ export class DirectoryUpkeep implements Job {
       const entry = entryOf(row);
       if (previous !== undefined && equalBytes(previous, entry)) return false;
       previous = entry;
-      const record = unlessDamaged(() => this.parts.world.storage.latest(entry), undefined);
+      const record = unlessDamaged(() => this.deps.world.storage.latest(entry), undefined);
       return record === undefined || !isSoundRecord(entry, record);
     });
   }
@@ -246,17 +246,17 @@ export class DirectoryUpkeep implements Job {
    * recognizes a large bucket after a few steps.
    */
   private seemsLarge(bucket: string): boolean {
-    const { world, limits, owners, merkle } = this.parts;
+    const { world, limits, ownership, merkle } = this.deps;
     const { from, to } = entriesOfBucket(bucket);
     const last = unlessDamaged(() => world.storage.scan(from, to, this.sampleSize), [])[this.sampleSize - 1];
     if (last === undefined || !isSoundRecord(last.key, last.value) || !merkle.isBuilt) return false;
     const position = rowsOfEntry(last.key).from;
-    if (placementOfRow(position) >= owners.placements) return false;
-    const reached = (wordAt(position, TOKEN_OFFSET) / 2 ** 32) * owners.partitions;
+    if (placementOfRow(position) >= ownership.placements) return false;
+    const reached = (wordAt(position, TOKEN_OFFSET) / 2 ** 32) * ownership.partitions;
     let rows = 0;
     let partitions = 0;
     let sampled = 0;
-    for (let partition = 0; partition < owners.partitions; partition++) {
+    for (let partition = 0; partition < ownership.partitions; partition++) {
       const count = countOf(merkle.leaves.root(placementOfRow(position), partition));
       if (count === 0) continue;
       rows += count;
@@ -279,7 +279,7 @@ export class DirectoryUpkeep implements Job {
   /** Not all of a long list of buckets can still be large, so its oldest ones return even if nobody lists them. */
   private includeSparse(step: JobStep): void {
     const { large } = this.coverage;
-    const surplus = large.length - SPARSE_RATIO * this.parts.owners.placements;
+    const surplus = large.length - SPARSE_RATIO * this.deps.ownership.placements;
     const buckets = large.filter((bucket, index) => index < surplus || this.sparse.has(bucket));
     if (buckets.length === 0) return step.end(idle());
     const others = large.filter((bucket) => !buckets.includes(bucket));
@@ -302,14 +302,14 @@ export class DirectoryUpkeep implements Job {
     const deletes = this.deletesIn(entriesOfBucket(bucket));
     step.count(deletes.length);
     step.commit(deletes, () => {
-      if (deletes.length < this.parts.limits.scanRowsMax) this.undropped.shift();
+      if (deletes.length < this.deps.limits.scanRowsMax) this.undropped.shift();
       return busy();
     });
   }
 
   /** The deletes of the first entries of a span. Entries that cannot be read stay, until a build writes over them. */
   private deletesIn({ from, to }: Span): Write[] {
-    const { world, limits, onDisorder } = this.parts;
+    const { world, limits, onDisorder } = this.deps;
     try {
       return world.storage.scan(from, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
     } catch (error) {

@@ -3,7 +3,7 @@
  *
  * The store cannot tell, but a peer can, if it remembers an earlier incarnation of this node
  * (core/membership/peer-incarnations.ts). Until all peers have said what they remember, the store keeps a note of the
- * partitions that became ready while too many other owners were empty as well. In a new cluster the note is then
+ * partitions that became ready while too many other replicas were empty as well. In a new cluster the note is then
  * deleted. Otherwise it says in which partitions writes may be lost (lost-data.ts).
  *
  * A store that existed before never has such a note, even if its folder was copied or a power failure took its last
@@ -108,15 +108,15 @@ export class EmptyDisk {
   }
 
   /** This node became ready in a partition. `empty` of its `owners`, this node included, had an empty disk. */
-  onReady(placement: number, partition: number, owners: number, empty: number): void {
+  onReady(placement: number, partition: number, replicas: number, empty: number): void {
     const { note } = this;
-    if (note === undefined || empty <= owners / 2) return;
+    if (note === undefined || empty <= replicas / 2) return;
     // The cluster may have got more placements since this store began.
     for (const bitmaps of [note.majority, note.all]) {
       while (bitmaps.length <= placement) bitmaps.push(new Uint8Array(Math.ceil(this.options.partitions / 8)));
     }
     setBit(note.majority[placement] as Uint8Array, partition);
-    if (empty === owners) setBit(note.all[placement] as Uint8Array, partition);
+    if (empty === replicas) setBit(note.all[placement] as Uint8Array, partition);
     this.hasUnreported = true;
   }
 

@@ -61,8 +61,8 @@ export class EntryAges {
   }
 }
 
-/** The answers of several replicas to one read: which are accepted, and the creation time of the oldest one. */
-export class AnswerAges {
+/** The responses of several replicas to one read: which are accepted, and the creation time of the oldest one. */
+export class ResponseAges {
   oldestUs: number;
 
   constructor(

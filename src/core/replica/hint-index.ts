@@ -8,7 +8,7 @@ import { bytesToMapKey, Reader, utf8, Writer } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import { type NodeId, type Row, StorageDamage, type World } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
-import type { Owners } from "./readiness.js";
+import type { Ownership } from "./readiness.js";
 import { encodeRecord, isRow, placementOfRow, positionAfter, SPACE, stateOfRecord } from "./rows.js";
 
 export interface Hint {
@@ -22,7 +22,7 @@ export interface Hint {
   readonly last: number;
 }
 
-/** A hint on its way to its owner. */
+/** A hint on its way to its replica. */
 export interface SentHint {
   readonly hint: Hint;
   readonly entry: Entry;
@@ -37,7 +37,7 @@ export interface HintCounts {
   readonly bytes: number;
   /** The age of the oldest hint, or undefined if there is no hint. */
   readonly oldestAgeMs: number | undefined;
-  /** The owner was down for so long that no more hints are kept for it. */
+  /** The replica was down for so long that no more hints are kept for it. */
   readonly hasExpired: boolean;
 }
 
@@ -49,7 +49,7 @@ export function rowOfHint({ mapKey }: Pick<Hint, "mapKey">): Uint8Array {
 export type Bounds = Pick<Limits, "hintRowsMax" | "hintBytesMax">;
 
 /**
- * The hints for one owner: their rows, sizes and ages. The states are on disk.
+ * The hints for one replica: their rows, sizes and ages. The states are on disk.
  *
  * The map keeps the order in which rows were added, so the first hint is the oldest. Each hint has the number of its
  * first undelivered write. So it is known when all hints from before some moment have been delivered.
@@ -59,7 +59,7 @@ export class HintIndex {
   private bytesKept = 0;
   /** Hints whose deletion is not durable yet. They still need room, because they come back if the disk fails. */
   private readonly leaving = { count: 0, bytes: 0 };
-  /** A hint has become too old: no more are kept until the owner is back. */
+  /** A hint has become too old: no more are kept until the replica is back. */
   hasExpired = false;
 
   get count(): number {
@@ -145,7 +145,7 @@ export const ALL_HINTS = { from: Uint8Array.of(SPACE.hints), to: Uint8Array.of(S
 
 const FORMAT = 1;
 
-/** A hint as it is stored, under its owner and row, with a checksum like a row. */
+/** A hint as it is stored, under its replica and row, with a checksum like a row. */
 export interface KeptHint {
   /** When the oldest part of the state was written, in microseconds since 1970. */
   readonly createdAtUs: number;
@@ -158,7 +158,7 @@ export function hintKey(target: NodeId, row: Uint8Array): Uint8Array {
   return new Writer(2 + name.length + row.length).u8(SPACE.hints).short(name).raw(row).finish();
 }
 
-/** The owner and the row of a hint. Only for keys that `hintKey` has made. */
+/** The replica and the row of a hint. Only for keys that `hintKey` has made. */
 export function partsOfHintKey(key: Uint8Array): { target: NodeId; row: Uint8Array } {
   const reader = new Reader(key.subarray(1));
   return { target: Buffer.from(reader.short()).toString("utf8"), row: reader.rest() };
@@ -177,30 +177,30 @@ export function hintOfRecord(key: Uint8Array, record: Uint8Array): KeptHint {
   return { createdAtUs: reader.u53(), state: reader.rest() };
 }
 
-export interface SearchParts {
+export interface SearchDeps {
   readonly world: World;
   readonly limits: Limits;
-  readonly owners: Owners;
+  readonly ownership: Ownership;
 }
 
 /**
  * Scans the disk for the hints of earlier processes, a slice per turn, so that the node serves meanwhile. A damaged
- * hint is deleted: its owner gets that write by sync.
+ * hint is deleted: its replica gets that write by sync.
  */
-export function findHints(parts: SearchParts, onFound: (found: ReadonlyMap<NodeId, Hint[]>) => void): void {
+export function findHints(deps: SearchDeps, onFound: (found: ReadonlyMap<NodeId, Hint[]>) => void): void {
   const found = new Map<NodeId, Hint[]>();
-  searchFrom(parts, ALL_HINTS.from, found, () => onFound(found));
+  searchFrom(deps, ALL_HINTS.from, found, () => onFound(found));
 }
 
-function searchFrom(parts: SearchParts, from: Uint8Array, found: Map<NodeId, Hint[]>, onEnd: () => void): void {
-  const { world, limits } = parts;
+function searchFrom(deps: SearchDeps, from: Uint8Array, found: Map<NodeId, Hint[]>, onEnd: () => void): void {
+  const { world, limits } = deps;
   try {
     const rows = world.storage.scan(from, ALL_HINTS.to, limits.scanRowsMax, limits.scanBytesMax);
-    const damaged = rows.filter((row) => !isAdded(parts, row, found));
+    const damaged = rows.filter((row) => !isAdded(deps, row, found));
     if (damaged.length > 0) drop(world, damaged);
     const last = rows.at(-1);
     if (last === undefined) onEnd();
-    else world.clock.after(0, () => searchFrom(parts, positionAfter(last.key), found, onEnd));
+    else world.clock.after(0, () => searchFrom(deps, positionAfter(last.key), found, onEnd));
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     world.log.warn("some hints cannot be read: the replicas get those writes by anti-entropy", {
@@ -211,11 +211,11 @@ function searchFrom(parts: SearchParts, from: Uint8Array, found: Map<NodeId, Hin
 }
 
 /** Adds a stored hint to `found`. Returns false if the hint is damaged. */
-function isAdded({ owners }: SearchParts, { key, value }: Row, found: Map<NodeId, Hint[]>): boolean {
+function isAdded({ ownership }: SearchDeps, { key, value }: Row, found: Map<NodeId, Hint[]>): boolean {
   try {
     const { createdAtUs } = hintOfRecord(key, value);
     const { target, row } = partsOfHintKey(key);
-    if (!isRow(row) || placementOfRow(row) >= owners.placements) return false;
+    if (!isRow(row) || placementOfRow(row) >= ownership.placements) return false;
     const hints = found.get(target) ?? [];
     hints.push({ mapKey: bytesToMapKey(row), createdAtUs, bytes: value.length, first: 0, last: 0 });
     found.set(target, hints);

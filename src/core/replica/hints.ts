@@ -27,7 +27,7 @@ import {
   hintOfRecord,
   type KeptHint,
   rowOfHint,
-  type SearchParts,
+  type SearchDeps,
   type SentHint,
 } from "./hint-index.js";
 import type { HybridClock } from "./hybrid-clock.js";
@@ -35,7 +35,7 @@ import { ownsAt } from "./readiness.js";
 import type { RequiredAbilities } from "./required-abilities.js";
 import { bucketOfRow, isRow } from "./rows.js";
 
-export interface HintParts extends SearchParts {
+export interface HintDeps extends SearchDeps {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
@@ -53,13 +53,13 @@ type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed";
 /** How many hints may expire in one turn. */
 const EXPIRED_PER_TURN = 1024;
 /** All hints together may take this many times the limit for one target. */
-const FULL_OWNERS_MAX = 4;
+const FULL_REPLICAS_MAX = 4;
 
 /** What the hint store tells hint delivery and flushes. */
 export interface HintListener {
   /** Called when the hints of earlier processes were found. */
   onLoaded(): void;
-  /** Called when there is a durable hint for this owner. */
+  /** Called when there is a durable hint for this replica. */
   onKept(target: NodeId): void;
   /** Called when a hint is back because the disk has failed to delete it. */
   onRestored(): void;
@@ -75,13 +75,13 @@ export class HintStore {
   private removedWhileLoading: Set<string> | undefined = new Set();
 
   constructor(
-    private readonly parts: HintParts,
+    private readonly deps: HintDeps,
     private readonly listener: HintListener,
   ) {}
 
   /** Finds the hints that were stored before this node started. */
   load(): void {
-    findHints(this.parts, (found) => {
+    findHints(this.deps, (found) => {
       for (const [target, hints] of found) {
         this.indexOf(target).addFound(
           hints.filter(({ mapKey }) => !this.removedWhileLoading?.has(`${target} ${mapKey}`)),
@@ -101,7 +101,7 @@ export class HintStore {
     return { hints, lastWrite: this.writes };
   }
 
-  /** The owners that have hints, or whose hints have expired. */
+  /** The replicas that have hints, or whose hints have expired. */
   counts(): HintCounts[] {
     const counts: HintCounts[] = [];
     for (const [node, { count, bytes, oldest, hasExpired }] of this.indexes) {
@@ -111,9 +111,9 @@ export class HintStore {
     return counts;
   }
 
-  /** Keeps each state for an owner. `onDone` says which of them are durable. */
+  /** Keeps each state for a replica. `onDone` says which of them are durable. */
   keep(target: NodeId, entries: readonly Entry[], onDone: (kept: boolean[]) => void): void {
-    const { meter } = this.parts.world;
+    const { meter } = this.deps.world;
     const keepOne = (entry: Entry, onKept: (isKept: boolean) => void) =>
       this.keepEntry(target, entry, (refusal) => {
         if (refusal === undefined) meter.count("murmur_hints_kept_total");
@@ -123,9 +123,9 @@ export class HintStore {
     each(entries, keepOne, onDone);
   }
 
-  /** The oldest durable hints for an owner, as many as fit into one message, without the first `passed`. */
+  /** The oldest durable hints for a replica, as many as fit into one message, without the first `passed`. */
   oldest(target: NodeId, passed = 0): SentHint[] {
-    const { hintBatchRows, hintBatchBytes } = this.parts.limits;
+    const { hintBatchRows, hintBatchBytes } = this.deps.limits;
     const sent: SentHint[] = [];
     let bytes = 0;
     for (const hint of this.indexOf(target).first(hintBatchRows, passed)) {
@@ -169,7 +169,7 @@ export class HintStore {
 
   /** Removes hints that are too old or above a limit. Returns false if there are more to remove. */
   expire(target: NodeId): boolean {
-    const { limits, isAlive, world, entryAges } = this.parts;
+    const { limits, isAlive, world, entryAges } = this.deps;
     const index = this.indexOf(target);
     for (let left = EXPIRED_PER_TURN; left > 0; left--) {
       const { oldest } = index;
@@ -193,12 +193,12 @@ export class HintStore {
   }
 
   private keepEntry(target: NodeId, entry: Entry, onDone: (refusal?: Refusal) => void): void {
-    const { latticeOf, bucketRefusal, entryAges, hybridClock, owners } = this.parts;
+    const { latticeOf, bucketRefusal, entryAges, hybridClock, ownership } = this.deps;
     const { row, state, createdAtUs } = entry;
-    if (target === owners.self || !isRow(row) || !ownsAt(owners, row, target)) return onDone("malformed");
+    if (target === ownership.self || !isRow(row) || !ownsAt(ownership, row, target)) return onDone("malformed");
     if (entryAges.refuses(createdAtUs)) return onDone("age");
     const bucket = bucketOfRow(row);
-    if (this.parts.isForgotten?.(row)) return onDone();
+    if (this.deps.isForgotten?.(row)) return onDone();
     if (bucketRefusal(bucket) !== undefined) return onDone("busy");
 
     const lattice = latticeOf(bucket);
@@ -215,13 +215,13 @@ export class HintStore {
     const present = this.stored(hintKey(target, row));
     if (present === undefined) return this.commit(target, row, added, onDone);
 
-    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    const lattice = this.deps.latticeOf(bucketOfRow(row));
     const before = lattice.decode(present.state);
     const incoming = lattice.decode(added.state);
     const merged = lattice.merge(before, incoming);
     if (merged === before) {
       // Nothing is new, but the commit of the hint that already contains this state may still be pending.
-      this.parts.world.storage.commit([], (error) => onDone(error === undefined ? undefined : "disk"));
+      this.deps.world.storage.commit([], (error) => onDone(error === undefined ? undefined : "disk"));
       return;
     }
 
@@ -240,15 +240,15 @@ export class HintStore {
 
     const refusal = this.hintRefusal(target, before, record.length);
     if (refusal !== undefined) return onDone(refusal);
-    if (!this.parts.world.storage.claimRoom(record.length - (before?.bytes ?? -key.length))) return onDone("disk");
+    if (!this.deps.world.storage.claimRoom(record.length - (before?.bytes ?? -key.length))) return onDone("disk");
 
     const last = ++this.writes;
     index.set({ mapKey, createdAtUs: hint.createdAtUs, bytes: record.length, first: before?.first ?? last, last });
     this.gauge(target);
 
     this.pendingBytes += record.length;
-    const required = isMarkState(hint.state) ? this.parts.requiredAbilities.writesFor("clear") : [];
-    this.parts.world.storage.commit([...required, { key, value: record }], (error) => {
+    const required = isMarkState(hint.state) ? this.deps.requiredAbilities.writesFor("clear") : [];
+    this.deps.world.storage.commit([...required, { key, value: record }], (error) => {
       this.pendingBytes -= record.length;
       if (error === undefined) this.listener.onKept(target);
       else this.restore(target, mapKey);
@@ -257,7 +257,7 @@ export class HintStore {
   }
 
   private hintRefusal(target: NodeId, before: Hint | undefined, bytes: number): Refusal | undefined {
-    const { limits } = this.parts;
+    const { limits } = this.deps;
     const index = this.indexOf(target);
     if (index.hasExpired) return "age";
     const bound = index.boundAt(before, bytes, this.boundsFor(index));
@@ -265,11 +265,11 @@ export class HintStore {
     return this.pendingBytes + bytes > limits.hintBytesPendingMax ? "busy" : undefined;
   }
 
-  /** The limits for one owner, as far as the hints for the others leave room. */
+  /** The limits for one replica, as far as the hints for the others leave room. */
   private boundsFor(own: HintIndex): Bounds {
-    const { hintRowsMax, hintBytesMax } = this.parts.limits;
-    let rows = FULL_OWNERS_MAX * hintRowsMax;
-    let bytes = FULL_OWNERS_MAX * hintBytesMax;
+    const { hintRowsMax, hintBytesMax } = this.deps.limits;
+    let rows = FULL_REPLICAS_MAX * hintRowsMax;
+    let bytes = FULL_REPLICAS_MAX * hintBytesMax;
     for (const index of this.indexes.values()) {
       if (index === own) continue;
       rows -= index.count;
@@ -283,7 +283,7 @@ export class HintStore {
     this.removedWhileLoading?.add(`${target} ${hint.mapKey}`);
     this.gauge(target);
     this.listener.onRemoved(hint.first, this.writes + 1);
-    this.parts.world.storage.commit([{ key: hintKey(target, rowOfHint(hint)), value: undefined }], (error) => {
+    this.deps.world.storage.commit([{ key: hintKey(target, rowOfHint(hint)), value: undefined }], (error) => {
       onLeft();
       if (error !== undefined) this.restore(target, hint.mapKey);
     });
@@ -312,7 +312,7 @@ export class HintStore {
     const row = rowOfHint(hint);
     const key = hintKey(target, row);
     try {
-      const record = this.parts.world.storage.durable(key);
+      const record = this.deps.world.storage.durable(key);
       // The hint's first commit is still pending.
       if (record === undefined) return undefined;
 
@@ -341,7 +341,7 @@ export class HintStore {
 
   private latest(key: Uint8Array): Uint8Array | undefined {
     try {
-      return this.parts.world.storage.latest(key);
+      return this.deps.world.storage.latest(key);
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       this.countDamaged();
@@ -350,7 +350,7 @@ export class HintStore {
   }
 
   private ageMs({ createdAtUs }: Hint): number {
-    return Math.max(0, (this.parts.entryAges.nowUs() - createdAtUs) / 1000);
+    return Math.max(0, (this.deps.entryAges.nowUs() - createdAtUs) / 1000);
   }
 
   private indexOf(target: NodeId): HintIndex {
@@ -362,10 +362,10 @@ export class HintStore {
   }
 
   private gauge(target: NodeId): void {
-    this.parts.world.meter.gauge("murmur_hints_pending", this.indexOf(target).count, { target });
+    this.deps.world.meter.gauge("murmur_hints_pending", this.indexOf(target).count, { target });
   }
 
   private countDamaged(): void {
-    this.parts.world.meter.count("murmur_hints_dropped_total", { reason: "damaged" });
+    this.deps.world.meter.count("murmur_hints_dropped_total", { reason: "damaged" });
   }
 }

@@ -4,8 +4,8 @@
  * A new disk or member journals the rows that it copies, so a reader that has lost its place can still learn of every
  * change from the new journal. That fails for a change that has left no row behind, and the horizon says when there may
  * have been one:
- * - A tombstone was collected. It was on all its owners `carrierAgeMaxMs` before.
- * - A replica became ready without enough ready owners, as after a restore, so rows may have gone back.
+ * - A tombstone was collected. It was on all its replicas `carrierAgeMaxMs` before.
+ * - A replica became ready without enough ready replicas, as after a restore, so rows may have gone back.
  * - A store wrote rows without entries, because it had not heard of the feed.
  *
  * The horizon is stored, and is passed on with every sync. So it outlives the disks on which it was raised.

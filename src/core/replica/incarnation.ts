@@ -11,7 +11,7 @@ import type { ClusterConfig } from "../config/cluster.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, World } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
-import { FIRST_STEP } from "../ring/topology.js";
+import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
 import { AcceptorStatus } from "./acceptor-status.js";
 import { Bootstrap } from "./bootstrap.js";
 import { EmptyDisk } from "./empty-disk.js";
@@ -20,7 +20,7 @@ import { HybridClock } from "./hybrid-clock.js";
 import { LostData } from "./lost-data.js";
 import { Readiness } from "./readiness.js";
 
-interface IncarnationParts {
+interface IncarnationDeps {
   readonly world: World;
   readonly config: Pick<ClusterConfig, "limits" | "durability">;
   readonly ring: Ring;
@@ -63,10 +63,10 @@ export class Incarnation {
   private mayBeFirstStore: boolean;
 
   constructor(
-    private readonly parts: IncarnationParts,
+    private readonly deps: IncarnationDeps,
     private readonly host: IncarnationHost,
   ) {
-    const { world, config, ring, others } = parts;
+    const { world, config, ring, others } = deps;
     const { limits, durability } = config;
     const { self, placements, partitions } = ring;
     const hybridClock = new HybridClock(world, limits, durability, {
@@ -108,7 +108,7 @@ export class Incarnation {
 
   /** The node was started with `--new-cluster`. A cluster whose layout has changed is not new, whatever the flag says. */
   onNewClusterFlag(): void {
-    if (this.parts.ring.step === FIRST_STEP) this.bootstrap.begin();
+    if (this.deps.ring.topologyVersion === FIRST_TOPOLOGY_VERSION) this.bootstrap.begin();
   }
 
   /** The fields of the report are copied one by one, because spreading an object with getters is slow. */
@@ -143,13 +143,13 @@ export class Incarnation {
 
   private onReadinessChanged(isRebuilding: boolean): void {
     if (isRebuilding) this.logRebuilding();
-    else this.parts.world.log.info("all partitions of this node are complete", { rows: this.host.storedRows() });
+    else this.deps.world.log.info("all partitions of this node are complete", { rows: this.host.storedRows() });
     this.host.onReadinessChanged(isRebuilding);
   }
 
   private logRebuilding(): void {
     const { rebuilding } = this.readiness;
-    this.parts.world.log.info(
+    this.deps.world.log.info(
       `${rebuilding} partitions are not complete yet: this node gets their records from the others`,
     );
   }

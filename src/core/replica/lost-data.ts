@@ -1,10 +1,10 @@
 /**
  * Lost data: in which partitions writes may be lost, because too many disks were replaced at the same time.
  *
- * A write at QUORUM is on a majority of its key's owners. If all of these start with empty disks at the same time, the
- * write is gone, and no replica can tell that it ever existed. So a table says which node began on an empty disk, when,
- * and in which partitions too many were empty (empty-disk.ts finds out). All nodes store the table and pass it on with
- * every sync, because the next replaced disk may be the last one that has it.
+ * A write at QUORUM is on a majority of its key's replicas. If all of these start with empty disks at the same time,
+ * the write is gone, and no replica can tell that it ever existed. So a table says which node began on an empty disk,
+ * when, and in which partitions too many were empty (empty-disk.ts finds out). All nodes store the table and pass it on
+ * with every sync, because the next replaced disk may be the last one that has it.
  *
  * The table grows until an operator accepts the loss. That is stored as a time, and covers all disks that began before
  * it.
@@ -22,9 +22,9 @@ export interface Loss {
   readonly node: NodeId;
   /** When the node's store began on an empty disk, in microseconds since 1970. */
   readonly beganUs: number;
-  /** Partitions where a majority of the owners was empty. */
+  /** Partitions where a majority of the replicas was empty. */
   readonly majority: Bitmaps;
-  /** Partitions where all owners were empty: a part of `majority`. */
+  /** Partitions where all replicas were empty: a part of `majority`. */
   readonly all: Bitmaps;
 }
 
@@ -33,7 +33,7 @@ export interface LossSummary {
   readonly nodes: readonly NodeId[];
   /** The number of partitions in which writes may be lost. */
   readonly partitions: number;
-  /** The number of these partitions in which all owners were empty. */
+  /** The number of these partitions in which all replicas were empty. */
   readonly empty: number;
 }
 
@@ -43,7 +43,7 @@ const RECORD_FORMAT = 1;
 const LOG_AFTER_MS = 1000;
 const NOTHING: LossSummary = { nodes: [], partitions: 0, empty: 0 };
 
-interface LostDataParts {
+interface LostDataDeps {
   readonly clock: { after(delayMs: number, fn: () => void): unknown };
   readonly storage: Storage;
   readonly meter: Meter;
@@ -60,15 +60,15 @@ export class LostData {
   private isLogDue = false;
 
   constructor(
-    private readonly parts: LostDataParts,
+    private readonly deps: LostDataDeps,
     private readonly partitions: number,
   ) {
-    const record = readOwnRecord(parts.storage, RECORD_KEY);
+    const record = readOwnRecord(deps.storage, RECORD_KEY);
     if (record !== undefined) this.take(record);
     this.refresh();
   }
 
-  /** Whether all owners of a row were empty, so that "not found" may be wrong. `rowOf` is called only if needed. */
+  /** Whether all replicas of a row were empty, so that "not found" may be wrong. `rowOf` is called only if needed. */
   covers(rowOf: () => Uint8Array): boolean {
     if (this.summary.empty === 0) return false;
     const row = rowOf();
@@ -140,15 +140,15 @@ export class LostData {
     const before = this.encoded;
     this.refresh();
     if (equalBytes(before, this.encoded)) return;
-    this.parts.storage.commit([ownRecord(RECORD_KEY, this.encoded)], () => {});
+    this.deps.storage.commit([ownRecord(RECORD_KEY, this.encoded)], () => {});
     if (this.summary.partitions === 0 || this.isLogDue) return;
     this.isLogDue = true;
-    this.parts.clock.after(LOG_AFTER_MS, () => this.logLoss());
+    this.deps.clock.after(LOG_AFTER_MS, () => this.logLoss());
   }
 
   private logLoss(): void {
     this.isLogDue = false;
-    const { log } = this.parts;
+    const { log } = this.deps;
     const { nodes, partitions, empty } = this.summary;
     if (partitions === 0) return;
     const sentence = `writes may be lost: too many disks were empty at the same time (${nodes.join(", ")}); see murmur status`;
@@ -171,7 +171,7 @@ export class LostData {
         .reduce((count, bits) => count + countBits(bits), 0);
     const nodes = [...new Set(losses.map(({ node }) => node))];
     this.summary = { nodes, partitions: countOf(({ majority }) => majority), empty: countOf(({ all }) => all) };
-    const { meter } = this.parts;
+    const { meter } = this.deps;
     meter.gauge("murmur_partitions_lost", this.summary.partitions, { owners: "majority" });
     meter.gauge("murmur_partitions_lost", this.summary.empty, { owners: "all" });
   }

@@ -4,7 +4,7 @@
  * A clear is safe by these rules:
  *
  * 1. Its stamp is above those of all cells at a quorum (core/coordinator/clear.ts, and cell-stamps.ts).
- * 2. A replica answers for a covered or absent cell in a cleared range with a tombstone of that stamp, so that the answer wins
+ * 2. A replica answers for a covered or absent cell in a cleared range with a tombstone of that stamp, so that the response wins
  *    over an old value at a replica without the mark. Each page of a range has the mark (scan.ts).
  * 3. A client's put below the mark is superseded, and is stamped again. Any other covered state is acknowledged, and not stored.
  * 4. Each replica *purges* its covered cells: it deletes them in the background, without any vote (core/repair/purge.ts).
@@ -63,7 +63,7 @@ function withRange(note: PurgeNote | undefined, range: SortRange): PurgeNote {
 /** The mark of a key, or undefined if it has none. While it is `damaged`, no cell may be read or written, since any may be covered. */
 export type StoredMark = ClearMark | undefined | "damaged";
 
-interface MarksParts {
+interface MarksDeps {
   readonly storage: Storage;
   readonly requiredAbilities: RequiredAbilities;
   /** Called for each mark that cannot be read; see core/repair/row-repair.ts. */
@@ -73,17 +73,17 @@ interface MarksParts {
 }
 
 export class Marks {
-  constructor(private readonly parts: MarksParts) {}
+  constructor(private readonly deps: MarksDeps) {}
 
   /** The mark of the key that this row or position belongs to, in one of the store's two views. */
   of(row: Uint8Array, view: "latest" | "durable"): StoredMark {
     const markRow = markRowOf(row);
     try {
-      const record = this.parts.storage[view](markRow);
+      const record = this.deps.storage[view](markRow);
       return record === undefined ? undefined : ClearMark.decode(stateOfRecord(markRow, record));
     } catch (error) {
       if (!isUnusable(error)) throw error;
-      this.parts.onDamaged(markRow);
+      this.deps.onDamaged(markRow);
       return "damaged";
     }
   }
@@ -91,7 +91,7 @@ export class Marks {
   /** Must be called before a mark is committed that may cover cells in this range. */
   beforeMark(markRow: Uint8Array, range: SortRange): void {
     const note = withRange(this.leftToPurge(markRow), range);
-    this.notePurge(markRow, note, this.parts.requiredAbilities.writesFor("clear"));
+    this.notePurge(markRow, note, this.deps.requiredAbilities.writesFor("clear"));
   }
 
   /** A cell is stored although it is covered. Mostly its purge is under way; if not, as after a row repair, it begins now. */
@@ -106,7 +106,7 @@ export class Marks {
   leftToPurge(markRow: Uint8Array): PurgeNote | undefined {
     const key = purgeNoteKeyOf(markRow);
     try {
-      const record = this.parts.storage.latest(key);
+      const record = this.deps.storage.latest(key);
       if (record === undefined) return undefined;
       const reader = new Reader(stateOfRecord(key, record));
       const readRange = () => ({ from: reader.long(), to: reader.long() });
@@ -119,8 +119,8 @@ export class Marks {
 
   private notePurge(markRow: Uint8Array, note: PurgeNote, others: readonly Write[]): void {
     // If this commit fails, so do the later ones that are pending, and the mark is among them.
-    this.parts.storage.commit([...others, putPurgeNote(markRow, note)], (error) => {
-      if (error === undefined) this.parts.onPurgeDue();
+    this.deps.storage.commit([...others, putPurgeNote(markRow, note)], (error) => {
+      if (error === undefined) this.deps.onPurgeDue();
     });
   }
 }

@@ -8,10 +8,10 @@
 import { NO_VERSION } from "../crdt/agreed.js";
 import { neededUntilMs, PAGE_NAME_BYTES, pageName } from "../crdt/id-page.js";
 import { unlessUnusable } from "./damage.js";
-import type { ReplicaParts } from "./replica.js";
+import type { ReplicaDeps } from "./replica.js";
 import { isRow, isSoundRecord, positionBehindKey, sortOfRow } from "./rows.js";
 
-/** So long after its time, tombstone collection has deleted a page, unless an owner is down or the layout changes. */
+/** So long after its time, tombstone collection has deleted a page, unless a replica is down or the layout changes. */
 const OVERDUE_MS = 120_000;
 /** Each new page removes several overdue ones, so that their number falls. */
 const DROPPED_MAX = 4;
@@ -31,9 +31,9 @@ export function isPageRow(row: Uint8Array): boolean {
 
 /**
  * Deletes the overdue pages of a key that has got a new one, without a vote. A busy key would otherwise fill the disk
- * while an owner is down. Only pages far older than the new one go, so replicas that exchange old pages become equal.
+ * while a replica is down. Only pages far older than the new one go, so replicas that exchange old pages become equal.
  */
-export function dropOverduePages({ world, merkle, entryAges }: ReplicaParts, newPage: Uint8Array): void {
+export function dropOverduePages({ world, merkle, entryAges }: ReplicaDeps, newPage: Uint8Array): void {
   if (entryAges.isClockOff) return;
   unlessUnusable(() => {
     const passedMs = Math.min(Math.floor(entryAges.passedMs), neededUntilMs(newPage.subarray(-PAGE_NAME_BYTES)));

@@ -8,7 +8,7 @@
 import type { Storage } from "../ports.js";
 import { countOf, placementsOf } from "./merkle/leaves.js";
 import type { Merkle } from "./merkle/tree.js";
-import type { Owners } from "./readiness.js";
+import type { Ownership } from "./readiness.js";
 import { partitionBounds } from "./rows.js";
 import { readSlice } from "./slice.js";
 
@@ -16,12 +16,14 @@ const SAMPLED_PARTITIONS = 32;
 const SAMPLE = { rowsMax: 32, bytesMax: 256 * 1024 };
 
 /** The estimated bytes of keys and records that this node stores, by placement and partition. */
-export function partitionBytes(storage: Storage, owners: Owners, merkle: Merkle): number[][] {
-  return placementsOf(owners).map((placement) => {
-    const counts = Array.from({ length: owners.partitions }, (_, each) => countOf(merkle.leaves.root(placement, each)));
+export function partitionBytes(storage: Storage, ownership: Ownership, merkle: Merkle): number[][] {
+  return placementsOf(ownership).map((placement) => {
+    const counts = Array.from({ length: ownership.partitions }, (_, each) =>
+      countOf(merkle.leaves.root(placement, each)),
+    );
     const sampled = [...counts.keys()].filter((partition) => counts[partition] !== 0).slice(0, SAMPLED_PARTITIONS);
     const rows = sampled.flatMap((partition) => {
-      const { from, to } = partitionBounds(placement, owners.partitions, partition);
+      const { from, to } = partitionBounds(placement, ownership.partitions, partition);
       return readSlice(storage, from, to, SAMPLE).rows;
     });
     const meanBytes =

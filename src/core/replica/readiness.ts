@@ -10,9 +10,9 @@
  * Readiness is stored together with the incarnation's actor before it counts, and ends with that incarnation, unless
  * nothing acknowledged can be missing.
  *
- * In a change of the layout the count applies to the owners that reads ask. Each new owner of a moving partition must
- * also have *copied* it (core/rebalance/copying.ts) before it is asked. So must one that stays: the majorities of the old and
- * the new owners need not meet. An owner that has left stays ready until it has handed its rows over
+ * In a change of the layout the count applies to the replicas that reads ask. Each new replica of a moving partition
+ * must also have *copied* it (core/rebalance/copying.ts) before it is asked. So must one that stays: the majorities of
+ * the old and the new replicas need not meet. A replica that has left stays ready until it has handed its rows over
  * (core/rebalance/hand-over.ts), which tells that they are not those of an old disk.
  *
  * bootstrap.ts makes a node ready at once when its operator says that the cluster is new.
@@ -22,7 +22,7 @@ import { clearBit, copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Wri
 import type { Limits } from "../config/limits.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, Storage, World, Write } from "../ports.js";
-import { ownersIn } from "../ring/layout.js";
+import { replicasIn } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
 import { isSameStage, layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
@@ -33,25 +33,25 @@ const RECORD_FORMAT = 1;
 const NO_BITMAPS: readonly Uint8Array[] = [];
 
 /** The partition assignment of the layout; see core/ring/ring.ts. */
-export interface Owners {
+export interface Ownership {
   readonly self: NodeId;
   readonly partitions: number;
   readonly placements: number;
-  /** The owners of a partition, in preference order. */
-  ownersOf(placement: number, partition: number): readonly NodeId[];
+  /** The replicas of a partition, in preference order. */
+  replicasOf(placement: number, partition: number): readonly NodeId[];
   /** The partitions of a placement that `node` owns, in ascending order. */
   ownedBy(node: NodeId, placement: number): readonly number[];
   datacenterOf(node: NodeId): string;
 }
 
 /** The partition assignment together with the change of the layout that may be under way. */
-export type ChangingOwners = Owners & Pick<Ring, "topology" | "readOwnersOf" | "isMoving">;
+export type ChangingOwnership = Ownership & Pick<Ring, "topology" | "readReplicasOf" | "isMoving">;
 
-/** Whether the layout makes a node an owner of a row or position. False for a placement that does not exist. */
-export function ownsAt(owners: Owners, row: Uint8Array, node = owners.self): boolean {
+/** Whether the layout makes a node a replica of a row or position. False for a placement that does not exist. */
+export function ownsAt(ownership: Ownership, row: Uint8Array, node = ownership.self): boolean {
   const placement = placementOfRow(row);
-  if (placement >= owners.placements) return false;
-  return owners.ownersOf(placement, partitionOfRow(row, owners.partitions)).includes(node);
+  if (placement >= ownership.placements) return false;
+  return ownership.replicasOf(placement, partitionOfRow(row, ownership.partitions)).includes(node);
 }
 
 /** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */
@@ -85,7 +85,7 @@ interface ReadinessHost {
   actor(): Actor;
   /** Called when this node starts to rebuild, or is ready in all its partitions again. The constructor does not call it. */
   onChanged(isRebuilding: boolean): void;
-  /** Called before a partition becomes ready although too few ready owners vouch for its rows. */
+  /** Called before a partition becomes ready although too few ready replicas vouch for its rows. */
   onUnvouched(): void;
 }
 
@@ -109,7 +109,7 @@ export class Readiness {
   constructor(
     private readonly world: World,
     private readonly limits: Limits,
-    private readonly owners: ChangingOwners,
+    private readonly ownership: ChangingOwnership,
     private readonly host: ReadinessHost,
     private readonly disk: Disk,
   ) {
@@ -119,9 +119,9 @@ export class Readiness {
     this.granted = stored?.granted ?? [];
     this.durable = copyOfAll(this.granted);
     this.change = stored?.change ?? changeTo(0);
-    this.adapt(owners.topology);
+    this.adapt(ownership.topology);
     this.missing = this.countMissing();
-    this.grantLoneOwners();
+    this.grantLoneReplicas();
   }
 
   /** Whether this node is ready in a partition. */
@@ -129,7 +129,9 @@ export class Readiness {
     return hasBit(this.durable[placement] ?? NO_BYTES, partition);
   }
 
-  /** Whether what this node stores in a partition counts for a write. That of a new owner counts before it is ready. */
+  /**
+   * Whether what this node stores in a partition counts for a write. That of a new replica counts before it is ready.
+   */
   countsForWrites(placement: number, partition: number): boolean {
     if (this.isReady(placement, partition)) return true;
     return this.change.isEmptied && !this.isBlocked && this.isNewcomer(placement, partition);
@@ -137,10 +139,12 @@ export class Readiness {
 
   /** Whether this node gains a partition in the present change, and reads do not ask it yet. */
   isNewcomer(placement: number, partition: number): boolean {
-    const { self, topology } = this.owners;
+    const { self, topology } = this.ownership;
     if (topology.new === undefined || this.areNewAsked) return false;
-    const isIn = (owners: readonly NodeId[]) => owners.includes(self);
-    return isIn(ownersIn(topology.new, placement, partition)) && !isIn(this.owners.readOwnersOf(placement, partition));
+    const isIn = (replicas: readonly NodeId[]) => replicas.includes(self);
+    return (
+      isIn(replicasIn(topology.new, placement, partition)) && !isIn(this.ownership.readReplicasOf(placement, partition))
+    );
   }
 
   /** Whether the partitions that this node gains have no rows from an earlier time. */
@@ -153,12 +157,12 @@ export class Readiness {
     this.schedulePersist(0);
   }
 
-  /** Whether this node may be asked as a new owner of a moving partition. */
+  /** Whether this node may be asked as a new replica of a moving partition. */
   hasCopied(placement: number, partition: number): boolean {
     return hasBit(this.change.durable[placement] ?? NO_BYTES, partition) && this.isReady(placement, partition);
   }
 
-  /** Notes that a partition contains everything that enough of its old owners had. */
+  /** Notes that a partition contains everything that enough of its old replicas had. */
   markCopied(placement: number, partition: number): void {
     if (this.isBlocked) return;
     setBit(this.change.copied[placement] as Uint8Array, partition);
@@ -175,10 +179,10 @@ export class Readiness {
   /** The ring has gone on from `previous` to another topology. */
   follow(previous: Topology): void {
     this.adapt(previous);
-    // Syncs count only for the owners and the phase in which they were made.
-    if (!isSameStage(previous, this.owners.topology)) for (const progress of this.progress) progress.clear();
+    // Syncs count only for the replicas and the phase in which they were made.
+    if (!isSameStage(previous, this.ownership.topology)) for (const progress of this.progress) progress.clear();
     this.recount();
-    this.grantLoneOwners();
+    this.grantLoneReplicas();
     this.schedulePersist(0);
   }
 
@@ -250,9 +254,9 @@ export class Readiness {
     for (const bits of [...this.granted, ...this.durable]) bits.fill(0);
     for (const progress of this.progress) progress.clear();
     this.change = changeTo(0);
-    this.adapt(this.owners.topology);
+    this.adapt(this.ownership.topology);
     this.recount();
-    this.grantLoneOwners();
+    this.grantLoneReplicas();
   }
 
   /** Writes nothing from now on, so that the store can be closed. */
@@ -263,35 +267,35 @@ export class Readiness {
 
   /** Whether these other replicas together have everything that this one ever acknowledged. */
   isCovered(placement: number, partition: number, progress: SyncedPeers): boolean {
-    const { self } = this.owners;
-    const owners = this.owners.readOwnersOf(placement, partition);
-    if (owners.every((owner) => owner === self || progress.synced.has(owner))) return true;
+    const { self } = this.ownership;
+    const replicas = this.ownership.readReplicasOf(placement, partition);
+    if (replicas.every((replica) => replica === self || progress.synced.has(replica))) return true;
     return this.doReadyCover(placement, partition, progress);
   }
 
   /** Whether the ready ones among these replicas are enough to have every acknowledged write. */
   private doReadyCover(placement: number, partition: number, progress: SyncedPeers): boolean {
-    const { self } = this.owners;
-    const owners = this.owners.readOwnersOf(placement, partition);
-    const home = this.owners.datacenterOf(self);
-    const homeOwners = owners.filter((owner) => this.owners.datacenterOf(owner) === home);
+    const { self } = this.ownership;
+    const replicas = this.ownership.readReplicasOf(placement, partition);
+    const home = this.ownership.datacenterOf(self);
+    const homeReplicas = replicas.filter((replica) => this.ownership.datacenterOf(replica) === home);
     const covers = (group: readonly NodeId[], unable: readonly NodeId[]) => {
       const quorum = Math.floor(group.length / 2) + 1;
-      const ready = group.filter((owner) => progress.ready.has(owner)).length;
-      const able = group.filter((owner) => progress.ready.has(owner) || !unable.includes(owner)).length;
+      const ready = group.filter((replica) => progress.ready.has(replica)).length;
+      const able = group.filter((replica) => progress.ready.has(replica) || !unable.includes(replica)).length;
       return ready >= Math.min(group.length - quorum + 1, able);
     };
     // The operator has given up what only dead members had. It may have been a majority of one datacenter.
-    return covers(owners, [self]) && covers(homeOwners, [self, ...(this.owners.topology.dead ?? [])]);
+    return covers(replicas, [self]) && covers(homeReplicas, [self, ...(this.ownership.topology.dead ?? [])]);
   }
 
   private get areNewAsked(): boolean {
-    return PHASES[this.owners.topology.phase].reads === "new";
+    return PHASES[this.ownership.topology.phase].reads === "new";
   }
 
   /** Ends readiness where it does not hold in the present topology. This node may have skipped the steps between. */
   private adapt(previous: Topology): void {
-    const { self, topology, placements, partitions } = this.owners;
+    const { self, topology, placements, partitions } = this.ownership;
     const before = this.change;
     const version = topology.new?.version ?? 0;
     if (version !== before.version) this.change = changeTo(version);
@@ -300,7 +304,7 @@ export class Readiness {
     }
     while (this.progress.length < placements) this.progress.push(new Map());
     for (let placement = 0; placement < placements; placement++) {
-      for (const partition of this.owners.ownedBy(self, placement)) {
+      for (const partition of this.ownership.ownedBy(self, placement)) {
         if (!this.staysReady(placement, partition, previous, before)) this.revoke(placement, partition);
       }
     }
@@ -308,12 +312,12 @@ export class Readiness {
 
   private staysReady(placement: number, partition: number, previous: Topology, before: LayoutProgress): boolean {
     const isCopiedIn = ({ copied }: LayoutProgress) => hasBit(copied[placement] ?? NO_BYTES, partition);
-    const asked = this.owners.readOwnersOf(placement, partition);
-    if (!asked.includes(this.owners.self)) return !this.isNewcomer(placement, partition) || isCopiedIn(this.change);
-    if (this.areNewAsked && this.owners.isMoving(placement, partition)) return isCopiedIn(this.change);
+    const asked = this.ownership.readReplicasOf(placement, partition);
+    if (!asked.includes(this.ownership.self)) return !this.isNewcomer(placement, partition) || isCopiedIn(this.change);
+    if (this.areNewAsked && this.ownership.isMoving(placement, partition)) return isCopiedIn(this.change);
     const hasAsked = (layout: Topology["new"]) => {
-      const owners = layout === undefined ? [] : ownersIn(layout, placement, partition);
-      return owners.length === asked.length && owners.every((owner) => asked.includes(owner));
+      const replicas = layout === undefined ? [] : replicasIn(layout, placement, partition);
+      return replicas.length === asked.length && replicas.every((replica) => asked.includes(replica));
     };
     return hasAsked(layoutForReads(previous)) || (hasAsked(previous.new) && isCopiedIn(before));
   }
@@ -322,17 +326,17 @@ export class Readiness {
     for (const bitmaps of [this.granted, this.durable]) clearBit(bitmaps[placement] as Uint8Array, partition);
   }
 
-  private grantLoneOwners(): void {
+  private grantLoneReplicas(): void {
     this.forEachOwned((placement, partition) => {
-      const owners = this.owners.readOwnersOf(placement, partition);
-      if (owners.length === 1 && owners[0] === this.owners.self) this.grantUnvouched(placement, partition, 0);
+      const replicas = this.ownership.readReplicasOf(placement, partition);
+      if (replicas.length === 1 && replicas[0] === this.ownership.self) this.grantUnvouched(placement, partition, 0);
     });
   }
 
   private forEachOwned(visit: (placement: number, partition: number) => void): void {
-    for (let placement = 0; placement < this.owners.placements; placement++) {
-      for (const partition of this.owners.ownedBy(this.owners.self, placement)) {
-        if (mustBeReady(this.owners, placement, partition)) visit(placement, partition);
+    for (let placement = 0; placement < this.ownership.placements; placement++) {
+      for (const partition of this.ownership.ownedBy(this.ownership.self, placement)) {
+        if (mustBeReady(this.ownership, placement, partition)) visit(placement, partition);
       }
     }
   }
@@ -343,15 +347,15 @@ export class Readiness {
   }
 
   /**
-   * Makes a partition ready. `othersEmpty` is the number of other owners that had an empty disk, or 0 if enough ready
-   * owners had every acknowledged write.
+   * Makes a partition ready. `othersEmpty` is the number of other replicas that had an empty disk, or 0 if enough ready
+   * replicas had every acknowledged write.
    */
   private grant(placement: number, partition: number, othersEmpty: number): void {
     setBit(this.granted[placement] as Uint8Array, partition);
-    // The new owners have everything once they are asked, so a sync with them is as good as a copy.
+    // The new replicas have everything once they are asked, so a sync with them is as good as a copy.
     if (this.areNewAsked) setBit(this.change.copied[placement] as Uint8Array, partition);
-    const owners = this.owners.readOwnersOf(placement, partition).length;
-    if (this.disk.isEmpty) this.disk.onReady(placement, partition, owners, 1 + othersEmpty);
+    const replicas = this.ownership.readReplicasOf(placement, partition).length;
+    if (this.disk.isEmpty) this.disk.onReady(placement, partition, replicas, 1 + othersEmpty);
     // One commit serves all partitions that become ready in this turn, because its record is made after the turn.
     this.schedulePersist(0);
   }
@@ -393,13 +397,13 @@ export class Readiness {
 }
 
 /**
- * Whether this node's answers in a partition count only if it is ready: reads ask it, or it is an old owner that writes
- * still need.
+ * Whether this node's responses in a partition count only if it is ready: reads ask it, or it is an old replica that
+ * writes still need.
  */
-export function mustBeReady(owners: ChangingOwners, placement: number, partition: number): boolean {
-  const { self, topology } = owners;
-  if (owners.readOwnersOf(placement, partition).includes(self)) return true;
-  return topology.phase !== "write-new" && ownersIn(topology.old, placement, partition).includes(self);
+export function mustBeReady(ownership: ChangingOwnership, placement: number, partition: number): boolean {
+  const { self, topology } = ownership;
+  if (ownership.readReplicasOf(placement, partition).includes(self)) return true;
+  return topology.phase !== "write-new" && replicasIn(topology.old, placement, partition).includes(self);
 }
 
 function changeTo(version: number): LayoutProgress {
@@ -453,9 +457,9 @@ function readRecord(
   return { granted, change: { version, isEmptied, copied, durable: copyOfAll(copied) } };
 }
 
-interface RebuildingParts {
+interface RebuildingDeps {
   readonly readiness: Readiness;
-  readonly owners: ChangingOwners;
+  readonly ownership: ChangingOwnership;
   readonly isAlive: (node: NodeId) => boolean;
   /** The ready partitions that a peer reported; see `isReadyIn`. */
   readonly readyPartitionsOf: (node: NodeId) => readonly Uint8Array[] | undefined;
@@ -465,16 +469,23 @@ interface RebuildingParts {
  * What a rebuilding node waits for, as its operator reads it: `412 of 615 partitions are here; start n3`. It names the
  * nodes to start if too few are up. Undefined when all partitions are ready.
  */
-export function rebuildingText({ readiness, owners, isAlive, readyPartitionsOf }: RebuildingParts): string | undefined {
+export function rebuildingText({
+  readiness,
+  ownership,
+  isAlive,
+  readyPartitionsOf,
+}: RebuildingDeps): string | undefined {
   if (readiness.rebuilding === 0) return undefined;
   const toStart = new Set<NodeId>();
   let owned = 0;
-  for (let placement = 0; placement < owners.placements; placement++) {
-    const partitions = owners.ownedBy(owners.self, placement).filter((each) => mustBeReady(owners, placement, each));
+  for (let placement = 0; placement < ownership.placements; placement++) {
+    const partitions = ownership
+      .ownedBy(ownership.self, placement)
+      .filter((each) => mustBeReady(ownership, placement, each));
     owned += partitions.length;
     for (const partition of partitions) {
       if (readiness.isReady(placement, partition)) continue;
-      const others = owners.readOwnersOf(placement, partition).filter((node) => node !== owners.self);
+      const others = ownership.readReplicasOf(placement, partition).filter((node) => node !== ownership.self);
       const synced = new Set(others.filter(isAlive));
       const ready = new Set([...synced].filter((node) => isReadyIn(readyPartitionsOf(node), placement, partition)));
       if (readiness.isCovered(placement, partition, { synced, ready })) continue;

@@ -16,7 +16,7 @@ import { isUnusable } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
 import { markRowOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
-import type { ReplicaParts } from "./replica.js";
+import type { ReplicaDeps } from "./replica.js";
 import {
   bucketOfRow,
   digestOfRecord,
@@ -59,7 +59,7 @@ const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, rowsSeen
  */
 export class KeyScanner {
   constructor(
-    private readonly parts: ReplicaParts,
+    private readonly deps: ReplicaDeps,
     private readonly directory: KeyDirectory,
     /** Called for each damaged row; see core/repair/row-repair.ts. */
     private readonly onDamaged: (row: Uint8Array) => void,
@@ -67,7 +67,7 @@ export class KeyScanner {
 
   /** One page from each position, or from as many of the first ones as one message may read. */
   scan({ bucket, keysMax, positions }: Scan): ScanPage[] {
-    const { scanRowsMax, scanBytesMax } = this.parts.limits;
+    const { scanRowsMax, scanBytesMax } = this.deps.limits;
     const allowance = { rows: scanRowsMax, bytes: scanBytesMax };
     const pages: ScanPage[] = [];
     for (const position of positions) {
@@ -81,7 +81,7 @@ export class KeyScanner {
 
   /** What a scan will read, more or less. The entries of the directory lie together, so they are not waited for. */
   readsOf({ bucket, keysMax, positions }: Scan): Read[] {
-    const { scanRowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const { scanRowsMax, scanBytesMax: bytesMax } = this.deps.limits;
     const rowsMax = Math.max(1, Math.min(keysMax, Math.ceil(scanRowsMax / positions.length)));
     return positions.flatMap((position) => {
       const reads: Read[] = [];
@@ -99,11 +99,11 @@ export class KeyScanner {
     if (!this.isReadyFor(position)) return NOT_MINE;
     try {
       const page = this.readPage(bucket, keysMax, position, allowance);
-      const isAgreed = this.parts.latticeOf(bucket).tag === agreed.tag;
+      const isAgreed = this.deps.latticeOf(bucket).tag === agreed.tag;
       return isAgreed ? this.withAcceptedStates(bucket, page, position, allowance) : page;
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
-      this.parts.world.meter.count("murmur_damaged_rows_total");
+      this.deps.world.meter.count("murmur_damaged_rows_total");
       return NOT_MINE;
     }
   }
@@ -139,7 +139,7 @@ export class KeyScanner {
     let rowsWanted = keysMax - keys.length;
     while (from !== undefined && keys.length < keysMax && allowance.rows > 0 && allowance.bytes > 0) {
       const rowsMax = Math.min(allowance.rows, Math.max(SCAN_ROWS_MIN, rowsWanted));
-      const rows = this.parts.world.storage.scan(from, span.to, rowsMax, allowance.bytes);
+      const rows = this.deps.world.storage.scan(from, span.to, rowsMax, allowance.bytes);
       const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
       const isAll = rows.length < rowsMax && bytes < allowance.bytes;
       allowance.rows -= rows.length;
@@ -157,7 +157,7 @@ export class KeyScanner {
    * acknowledged. They have no digest, so the coordinator reads them.
    */
   private withAcceptedStates(bucket: string, page: ScanPage, position: Uint8Array, allowance: Allowance): ScanPage {
-    const { world, limits } = this.parts;
+    const { world, limits } = this.deps;
     const end = page.next ?? this.endOfPartition(position);
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
     const slice = readSlice(world.storage, agreementKeyOf(position), agreementKeyOf(end), size);
@@ -191,13 +191,13 @@ export class KeyScanner {
 
   /** Returns a function that gives the mark of a row's key. It reads a mark once for all cells that follow each other. */
   private markReader(bucket: string): (row: Uint8Array) => StoredMark {
-    if (this.parts.latticeOf(bucket).hasMarks !== true) return () => undefined;
+    if (this.deps.latticeOf(bucket).hasMarks !== true) return () => undefined;
     let last: { readonly markRow: Uint8Array; readonly mark: StoredMark } | undefined;
     return (row) => {
       if (!isRow(row)) return undefined;
       const markRow = markRowOf(row);
       if (last === undefined || !equalBytes(last.markRow, markRow))
-        last = { markRow, mark: this.parts.marks.of(row, "durable") };
+        last = { markRow, mark: this.deps.marks.of(row, "durable") };
       return last.mark;
     };
   }
@@ -205,7 +205,7 @@ export class KeyScanner {
   /** The entry of a row in a page, or undefined for a row without a value. */
   private scanned(bucket: string, { key: row, value: record }: Row, mark: StoredMark): ScannedKey | undefined {
     if (mark === "damaged") return { row, digest: undefined };
-    const { latticeOf, hybridClock } = this.parts;
+    const { latticeOf, hybridClock } = this.deps;
     const lattice = latticeOf(bucket);
     try {
       const state = lattice.decode(stateOfRecord(row, record));
@@ -213,7 +213,7 @@ export class KeyScanner {
       if (lattice.tag === agreed.tag && isDue(state as Agreed, hybridClock.nowMs())) return { row, digest: undefined };
       const isAbsent =
         lattice.isAbsent(state, hybridClock.nowMs()) || mark?.covers(sortOfRow(row), lattice.lastStamp(state)) === true;
-      if (isAbsent) this.parts.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
+      if (isAbsent) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
       return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };
     } catch (error) {
       if (!isUnusable(error)) throw error;
@@ -223,13 +223,13 @@ export class KeyScanner {
   }
 
   private isReadyFor(position: Uint8Array): boolean {
-    const { owners, readiness } = this.parts;
-    if (!isPosition(position) || !ownsAt(owners, position)) return false;
-    return readiness.isReady(placementOfRow(position), partitionOfRow(position, owners.partitions));
+    const { ownership, readiness } = this.deps;
+    if (!isPosition(position) || !ownsAt(ownership, position)) return false;
+    return readiness.isReady(placementOfRow(position), partitionOfRow(position, ownership.partitions));
   }
 
   private endOfPartition(position: Uint8Array): Uint8Array {
-    const { partitions } = this.parts.owners;
+    const { partitions } = this.deps.ownership;
     const { from, to } = partitionTokens(partitions, partitionOfRow(position, partitions));
     return rowBounds(placementOfRow(position), from, to).to;
   }
@@ -257,7 +257,7 @@ interface ReadCells {
   readonly hasDamage: boolean;
 }
 
-const NO_ANSWER: RangePage = { isReady: false, state: undefined, next: undefined };
+const NO_RESPONSE: RangePage = { isReady: false, state: undefined, next: undefined };
 
 /**
  * Reads the cells of one key in the order of their sort keys, from the first or from the last one on.
@@ -265,13 +265,13 @@ const NO_ANSWER: RangePage = { isReady: false, state: undefined, next: undefined
  * Tombstones are included, because another replica may have an older value for the cell, and only the merge of both
  * replicas' pages shows which one wins. So a page is limited by its cells, deleted ones included, and by their bytes,
  * and says where it ends. It ends before the first cell that cannot be read. If that is the first cell of all, the page
- * counts as no answer.
+ * counts as no response.
  *
  * If the key has a mark, each page begins with it, and leaves out the cells that it covers.
  */
 export class RangeReader {
   constructor(
-    private readonly parts: ReplicaParts,
+    private readonly deps: ReplicaDeps,
     /** Called for each damaged row; see core/repair/row-repair.ts. */
     private readonly onDamaged: (row: Uint8Array) => void,
   ) {}
@@ -282,14 +282,14 @@ export class RangeReader {
    */
   range(request: Range, wantsUnsettled: boolean): RangeReply {
     const { kind, cellsMax, spans } = request;
-    const { scanRowsMax, rangeBytesMax } = this.parts.limits;
+    const { scanRowsMax, rangeBytesMax } = this.deps.limits;
     const allowance = { rows: scanRowsMax, bytes: rangeBytesMax };
     const pages: RangePage[] = [];
     const unsettled: Uint8Array[] = [];
     for (const span of spans) {
       if (allowance.rows <= 0 || allowance.bytes <= 0) break;
       const page = this.page(request, span, Math.max(1, cellsMax), allowance);
-      const isAgreed = page.isReady && this.parts.latticeOf(bucketOfRow(span.from)).tag === agreed.tag;
+      const isAgreed = page.isReady && this.deps.latticeOf(bucketOfRow(span.from)).tag === agreed.tag;
       pages.push(isAgreed && wantsUnsettled ? this.searched(kind, span, page, unsettled) : page);
       // An empty page costs something too.
       allowance.rows--;
@@ -299,12 +299,12 @@ export class RangeReader {
 
   /** Adds the unsettled cells of a page to `unsettled`. Returns the page, which ends where that search has ended. */
   private searched(kind: Range["kind"], { from, to }: Span, page: RangePage, unsettled: Uint8Array[]): RangePage {
-    const { world, limits } = this.parts;
+    const { world, limits } = this.deps;
     const isReverse = kind === "reverse-range";
     const span = isReverse ? { from: page.next ?? from, to } : { from, to: page.next ?? to };
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.rangeBytesMax };
     const found = unsettledIn(world.storage, span, isReverse, size);
-    if (found === undefined) return NO_ANSWER;
+    if (found === undefined) return NO_RESPONSE;
     unsettled.push(...found.rows);
     const { next } = found;
     const isShorter = next !== undefined && compareBytes(next, span.from) > 0 && compareBytes(next, span.to) < 0;
@@ -312,25 +312,25 @@ export class RangeReader {
   }
 
   private page({ kind, expiredByMs }: Range, span: Span, cellsMax: number, allowance: Allowance): RangePage {
-    const { owners, readiness } = this.parts;
+    const { ownership, readiness } = this.deps;
     const { from, to } = span;
-    if (!isSpan(from, to) || !ownsAt(owners, from)) return NO_ANSWER;
-    const { hasMarks } = this.parts.latticeOf(bucketOfRow(from));
-    const mark = hasMarks ? this.parts.marks.of(from, "durable") : undefined;
-    if (mark === "damaged") return NO_ANSWER;
+    if (!isSpan(from, to) || !ownsAt(ownership, from)) return NO_RESPONSE;
+    const { hasMarks } = this.deps.latticeOf(bucketOfRow(from));
+    const mark = hasMarks ? this.deps.marks.of(from, "durable") : undefined;
+    if (mark === "damaged") return NO_RESPONSE;
     const ofCells = mark !== undefined && sortOfRow(from).length === 0 ? { from: positionAfter(from), to } : span;
     const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.rows), bytesMax: allowance.bytes };
     const { rows, cells, next, hasDamage } =
       kind === "range" ? this.firstCells(ofCells, size) : this.lastCells(ofCells, size);
     allowance.rows -= rows.length;
     for (const { value } of rows) allowance.bytes -= value.length;
-    if (hasDamage) this.parts.world.meter.count("murmur_damaged_rows_total");
-    if (next !== undefined && cells.length === 0) return NO_ANSWER;
+    if (hasDamage) this.deps.world.meter.count("murmur_damaged_rows_total");
+    if (next !== undefined && cells.length === 0) return NO_RESPONSE;
     const isAtEnd =
       next === undefined || (kind === "range" ? compareBytes(next, to) >= 0 : compareBytes(next, from) <= 0);
     const sent = mark === undefined ? cells : this.underMark(bucketOfRow(from), mark, cells);
     return {
-      isReady: readiness.isReady(placementOfRow(from), partitionOfRow(from, owners.partitions)),
+      isReady: readiness.isReady(placementOfRow(from), partitionOfRow(from, ownership.partitions)),
       state: sent.length === 0 ? undefined : encodeCells(this.stripped(bucketOfRow(from), sent, expiredByMs)),
       next: isAtEnd ? undefined : next,
     };
@@ -339,27 +339,27 @@ export class RangeReader {
   /** The cells without the values that have expired by the coordinator's time, if it has named one. */
   private stripped(bucket: string, cells: Cell<Uint8Array>[], expiredByMs: number | undefined): Cell<Uint8Array>[] {
     if (expiredByMs === undefined) return cells;
-    const lattice = this.parts.latticeOf(bucket);
+    const lattice = this.deps.latticeOf(bucket);
     return cells.map(({ sort, state }) => ({ sort, state: strippedIfExpired(lattice, state, expiredByMs) }));
   }
 
   /** The mark, and then the cells that it does not cover. */
   private underMark(bucket: string, mark: ClearMark, cells: readonly Cell<Uint8Array>[]): Cell<Uint8Array>[] {
-    const lattice = this.parts.latticeOf(bucket);
+    const lattice = this.deps.latticeOf(bucket);
     const isCovered = ({ sort, state }: Cell<Uint8Array>) =>
       mark.stampAt(sort) !== undefined && mark.covers(sort, lattice.lastStamp(lattice.decode(state)));
     return [{ sort: NO_BYTES, state: mark.encode() }, ...cells.filter((cell) => !isCovered(cell))];
   }
 
   private firstCells({ from, to }: Span, size: SliceSize): ReadCells {
-    const { rows, next, gapFrom } = readSlice(this.parts.world.storage, from, to, size);
+    const { rows, next, gapFrom } = readSlice(this.deps.world.storage, from, to, size);
     const { cells, stoppedAt } = this.soundCells(rows);
     const damagedFrom = stoppedAt ?? gapFrom;
     return { rows, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
   }
 
   private lastCells({ from, to }: Span, size: SliceSize): ReadCells {
-    const slice = readReverseSlice(this.parts.world.storage, from, to, size);
+    const slice = readReverseSlice(this.deps.world.storage, from, to, size);
     if (slice === undefined) return { rows: [], cells: [], next: to, hasDamage: true };
     const { rows } = slice;
     const { cells, stoppedAt } = this.soundCells(rows);

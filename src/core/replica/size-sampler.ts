@@ -37,7 +37,7 @@ export interface StoreSizes {
   readonly estimated: boolean;
 }
 
-interface SamplerParts {
+interface SamplerDeps {
   readonly world: Pick<World, "storage" | "clock">;
   readonly ring: Ring;
   readonly merkle: Merkle;
@@ -48,12 +48,12 @@ export class SizeSampler {
   private isReading = false;
   private isStopped = false;
 
-  constructor(private readonly parts: SamplerParts) {}
+  constructor(private readonly deps: SamplerDeps) {}
 
   /** The last result, by public names; undefined if there is no recent one. Begins to renew it, if that is due. */
   sizes(): StoreSizes | undefined {
     const { last } = this;
-    const { world, ring } = this.parts;
+    const { world, ring } = this.deps;
     const overdueMs = last === undefined ? 0 : world.clock.nowMs() - last.dueMs;
     if (overdueMs >= 0 && !this.isReading) this.renew();
     if (last === undefined || overdueMs > OVERDUE_MS_MAX) return undefined;
@@ -67,24 +67,24 @@ export class SizeSampler {
   }
 
   private renew(): void {
-    const { clock } = this.parts.world;
+    const { clock } = this.deps.world;
     const startMs = clock.nowMs();
-    const slices = readSample(this.parts);
+    const slices = readSample(this.deps);
     const readNext = () => {
-      const step = this.parts.merkle.isBuilt && !this.isStopped ? slices.next() : undefined;
+      const step = this.deps.merkle.isBuilt && !this.isStopped ? slices.next() : undefined;
       this.isReading = step?.done === false;
       if (this.isReading) clock.after(1, readNext);
       if (!step?.done) return;
 
-      const restMs = Math.min(REST_MS_MAX, Math.max(REST_MS_MIN, REST_RATIO * (clock.nowMs() - startMs)));
-      this.last = { sizes: step.value, dueMs: clock.nowMs() + restMs };
+      const pauseMs = Math.min(REST_MS_MAX, Math.max(REST_MS_MIN, REST_RATIO * (clock.nowMs() - startMs)));
+      this.last = { sizes: step.value, dueMs: clock.nowMs() + pauseMs };
     };
     readNext();
   }
 }
 
 /** Returns the sizes by stored names. It yields before each slice, so that the node serves requests in between. */
-function* readSample({ world: { storage }, ring, merkle }: SamplerParts): Generator<void, StoreSizes> {
+function* readSample({ world: { storage }, ring, merkle }: SamplerDeps): Generator<void, StoreSizes> {
   const counts = placementsOf(ring).map((placement) =>
     Array.from({ length: ring.partitions }, (_, partition) => countOf(merkle.leaves.root(placement, partition))),
   );

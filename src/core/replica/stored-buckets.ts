@@ -77,7 +77,7 @@ export function typeOfState(row: Uint8Array, state: Uint8Array, likely: string |
   return candidates.find((type) => canDecode(latticeOfStoredType(type), state));
 }
 
-interface StoredBucketsParts {
+interface StoredBucketsDeps {
   readonly storage: Storage;
   /** Clients choose the names of undeclared buckets, so only so many notes are made for those. */
   readonly notesMax: number;
@@ -92,8 +92,8 @@ export class StoredBuckets {
   private readonly hasDamage: boolean;
   private hasOverflowed: boolean;
 
-  constructor(private readonly parts: StoredBucketsParts) {
-    const { storage } = parts;
+  constructor(private readonly deps: StoredBucketsDeps) {
+    const { storage } = deps;
     const notes = readNotes(storage);
     this.noted = new Map(notes.flatMap((note) => (note === undefined ? [] : [[note.bucket, note]])));
     this.hasDamage = notes.includes(undefined);
@@ -114,7 +114,7 @@ export class StoredBuckets {
   forget(bucket: string): void {
     // Earlier releases have left out notes without recording it.
     if (this.isFull) this.recordOverflow();
-    if (this.noted.delete(bucket)) this.parts.storage.commit([{ key: keyOf(bucket), value: undefined }], () => {});
+    if (this.noted.delete(bucket)) this.deps.storage.commit([{ key: keyOf(bucket), value: undefined }], () => {});
   }
 
   /** Called before a row is committed. */
@@ -122,7 +122,7 @@ export class StoredBuckets {
     const bucket = bucketOfRow(row);
     // A page has a sort key, although its bucket may have no cells.
     if (this.noted.has(bucket) || isPageRow(row)) return;
-    const { latticeOf, isDeclared, lacksClusterState } = this.parts;
+    const { latticeOf, isDeclared, lacksClusterState } = this.deps;
     if (this.isFull && !isDeclared(bucket)) return this.recordOverflow();
 
     const { name, hasMarks } = latticeOf(bucket);
@@ -138,7 +138,7 @@ export class StoredBuckets {
 
     const record = new Writer().u8(RECORD_FORMAT).text(bucket).text(type).u8(placement);
     if (isUnconfirmed) record.u8(UNCONFIRMED);
-    this.parts.storage.commit([ownRecord(keyOf(bucket), record.finish())], (error) => {
+    this.deps.storage.commit([ownRecord(keyOf(bucket), record.finish())], (error) => {
       if (error === undefined) return;
       if (before === undefined) this.noted.delete(bucket);
       else this.noted.set(bucket, before);
@@ -146,13 +146,13 @@ export class StoredBuckets {
   }
 
   private get isFull(): boolean {
-    return this.noted.size >= this.parts.notesMax;
+    return this.noted.size >= this.deps.notesMax;
   }
 
   private recordOverflow(): void {
     if (this.hasOverflowed) return;
     this.hasOverflowed = true;
-    this.parts.storage.commit([ownRecord(OVERFLOW_KEY, Uint8Array.of(1))], (error) => {
+    this.deps.storage.commit([ownRecord(OVERFLOW_KEY, Uint8Array.of(1))], (error) => {
       this.hasOverflowed = error === undefined;
     });
   }

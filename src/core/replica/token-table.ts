@@ -19,7 +19,7 @@ const TOKEN_BYTES_MAX = 512 * 1024;
 
 type OnStored = (isStored: boolean) => void;
 
-interface TokenTableParts {
+interface TokenTableDeps {
   readonly storage: Storage;
   readonly log: Log;
   /** Called when a token was added or revoked, before that is durable. */
@@ -34,8 +34,8 @@ export class TokenTable {
   encoded: Uint8Array = NO_BYTES;
   private isStored = true;
 
-  constructor(private readonly parts: TokenTableParts) {
-    const record = readOwnRecord(parts.storage, RECORD_KEY);
+  constructor(private readonly deps: TokenTableDeps) {
+    const record = readOwnRecord(deps.storage, RECORD_KEY);
     if (record !== undefined) this.take(record);
     this.encoded = this.encode();
   }
@@ -81,12 +81,12 @@ export class TokenTable {
     // A change that could not be stored is tried again with the next one, which may be the same.
     if (!isNew && this.isStored) return onDone(true);
     this.isStored = false;
-    this.parts.storage.commit([ownRecord(RECORD_KEY, this.encoded)], (error) => {
+    this.deps.storage.commit([ownRecord(RECORD_KEY, this.encoded)], (error) => {
       this.isStored = error === undefined;
-      if (error !== undefined) this.parts.log.warn("the tokens could not be stored", { error: error.detail });
+      if (error !== undefined) this.deps.log.warn("the tokens could not be stored", { error: error.detail });
       onDone(this.isStored);
     });
-    if (isNew) this.parts.onChanged();
+    if (isNew) this.deps.onChanged();
   }
 
   private encode(): Uint8Array {

@@ -29,6 +29,6 @@ export function unsettledIn(storage: Storage, span: Span, isReverse: boolean, si
 }
 
 export function isUnsettled(storage: Storage, agreement: Row): boolean {
-  // The other owners can tell.
+  // The other replicas can tell.
   return unlessUnusable(() => isAheadOfRow(storage, agreement), true);
 }

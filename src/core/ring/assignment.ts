@@ -3,9 +3,9 @@
  * key's partition does not depend on the members).
  *
  * Every partition has one replica slot per replica. Two rules are never broken: a member has at most one slot of a
- * partition, and the owners of a partition are in as many racks as possible. The second rule is checked as: at most
- * `repeatsMax` owners are in a rack that an earlier owner of the partition is in. For example, three replicas in two
- * racks have one repeat.
+ * partition, and the replicas of a partition are in as many racks as possible. The second rule is checked as: at most
+ * `repeatsMax` replicas are in a rack that an earlier replica of the partition is in. For example, three replicas in
+ * two racks have one repeat.
  *
  * `SlotAssignment` has the slots and makes the first layout. `rebalance` adapts it to new members with as few moves as
  * possible.
@@ -15,8 +15,8 @@ import { assert } from "../../util/assert.js";
 import { below, type Random, shuffled } from "../../util/seeded-random.js";
 import type { Group } from "./placement.js";
 
-/** The owners of each partition, as indexes of members. */
-export type OwnerTable = readonly (readonly number[])[];
+/** The replicas of each partition, as indexes of members. */
+export type ReplicaTable = readonly (readonly number[])[];
 
 /** The content of a slot without a member. */
 const EMPTY = -1;
@@ -106,10 +106,10 @@ export class SlotAssignment {
   }
 
   /**
-   * Gives the slots to the previous owners. Where the rules do not allow all of them, those furthest below their share
-   * stay. `owned` is the number of partitions that each member owned; it is changed to the number that it keeps.
+   * Gives the slots to the previous replicas. Where the rules do not allow all of them, those furthest below their
+   * share stay. `owned` is the number of partitions that each member owned; it is changed to the number that it keeps.
    */
-  keep(before: OwnerTable, shares: readonly number[], owned: number[]): void {
+  keep(before: ReplicaTable, shares: readonly number[], owned: number[]): void {
     const excess = (member: number) => (owned[member] as number) - (shares[member] as number);
     for (const [partition, row] of before.entries()) {
       let slot = partition * this.group.replicas;
@@ -123,8 +123,8 @@ export class SlotAssignment {
 
   /** The rack of the member in the slot `at`, if `member` had the slot `slot`. */
   private rackWith(at: number, slot: number, member: number): number {
-    const owner = at === slot ? member : (this.slots[at] as number);
-    return owner === EMPTY ? EMPTY : (this.group.rackOf[owner] as number);
+    const replica = at === slot ? member : (this.slots[at] as number);
+    return replica === EMPTY ? EMPTY : (this.group.rackOf[replica] as number);
   }
 }
 
@@ -148,7 +148,7 @@ const CHOICES = 8;
 
 /**
  * Fills the empty slots and brings every member to exactly its share. Hardly anything moves without need. `before` has
- * the previous owners.
+ * the previous replicas.
  *
  * Empty slots go to members below their share. Then members above theirs hand over slots along augmenting paths (Ford
  * and Fulkerson, 1956), nearly always of a single step. Of longer paths the cheapest come first. A step costs nothing
@@ -158,7 +158,12 @@ const CHOICES = 8;
  * above its share. A path may not cross racks twice in one partition: each step is checked against the slots as they
  * are, and two steps into the same new rack would break the rule together.
  */
-export function rebalance(slots: SlotAssignment, shares: readonly number[], before: OwnerTable, random: Random): void {
+export function rebalance(
+  slots: SlotAssignment,
+  shares: readonly number[],
+  before: ReplicaTable,
+  random: Random,
+): void {
   const rebalancing = new Rebalancing(slots, shares, before, random);
   rebalancing.fill();
   for (const member of shares.keys()) rebalancing.handOver(member, (slot, taker) => rebalancing.isFree(slot, taker));
@@ -181,7 +186,7 @@ class Rebalancing {
   constructor(
     private readonly slots: SlotAssignment,
     private readonly shares: readonly number[],
-    private readonly before: OwnerTable,
+    private readonly before: ReplicaTable,
     random: Random,
   ) {
     const { partitions, replicas, racks } = slots.group;
@@ -208,7 +213,7 @@ class Rebalancing {
     }
   }
 
-  /** Whether the step costs no further move: the taker owned the partition before, or the present owner did not. */
+  /** Whether the step costs no further move: the taker owned the partition before, or the present replica did not. */
   isFree(slot: number, taker: number): boolean {
     const before = this.before[this.partitionOf(slot)] ?? [];
     return before.includes(taker) || !before.includes(this.slots.member(slot));

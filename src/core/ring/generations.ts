@@ -8,7 +8,7 @@
 
 /** The present generation of a name. */
 export interface Generation {
-  /** The step of the topology at which it began, which is the number in its stored name. */
+  /** The topology version at which it began, which is the number in its stored name. */
   readonly step: number;
   /** No version in an earlier, agreed generation exceeds this time. */
   readonly aboveUs?: number | undefined;
@@ -48,17 +48,17 @@ export function publicNameOf(stored: string): string {
 }
 
 /** Whether a generation is closed or forgotten. One that began after this topology is neither. */
-export function isDropped({ step, drops }: WithDrops, stored: string): boolean {
+export function isDropped({ step: topologyVersion, drops }: WithDrops, stored: string): boolean {
   if (drops === undefined) return false;
   const bucket = publicNameOf(stored);
   const present = drops.generations.get(bucket);
   if (bucket === stored) return present !== undefined;
   const began = Number(stored.slice(bucket.length + 1));
-  return began <= step && began !== present?.step;
+  return began <= topologyVersion && began !== present?.step;
 }
 
-/** The step at which a generation began; undefined for the one that has no number. */
-export function stepOfGeneration(stored: string): number | undefined {
+/** The topology version at which a generation began; undefined for the one that has no number. */
+export function firstVersionOfGeneration(stored: string): number | undefined {
   const end = stored.indexOf(SEPARATOR);
   return end < 0 ? undefined : Number(stored.slice(end + 1));
 }

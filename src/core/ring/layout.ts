@@ -8,7 +8,7 @@
  *
  * Invariants:
  *
- * - The owners of a partition are distinct, and in as many racks as possible.
+ * - The replicas of a partition are distinct, and in as many racks as possible.
  * - Loads are proportional to capacity, as far as the racks allow.
  * - Hardly anything moves without need.
  * - The order of the input does not matter, and the same input gives the same layout on every machine.
@@ -20,7 +20,7 @@ import { hash128 } from "../../util/hash.js";
 import { SplitMix32 } from "../../util/seeded-random.js";
 import type { Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
-import type { OwnerTable } from "./assignment.js";
+import type { ReplicaTable } from "./assignment.js";
 import { byDatacenter, inPreferenceOrder, place, refusalOfReplication } from "./placement.js";
 
 export interface LayoutMember {
@@ -31,7 +31,7 @@ export interface LayoutMember {
   readonly capacity: number;
 }
 
-/** One replication setting (in other databases a keyspace). All buckets that have it share its owners. */
+/** One replication setting (in other databases a keyspace). All buckets that have it share its replicas. */
 export interface Placement {
   readonly replication: Replication;
 }
@@ -52,7 +52,7 @@ export interface Layout {
   readonly members: readonly LayoutMember[];
   /** The placements. Each keeps its index for ever, since the addresses of rows begin with it. */
   readonly placements: readonly Placement[];
-  /** The owners of each partition of each placement, in preference order: `owners[placement][partition]`. */
+  /** The replicas of each partition of each placement, in preference order: `owners[placement][partition]`. */
   readonly owners: readonly (readonly (readonly NodeId[])[])[];
 }
 
@@ -88,13 +88,13 @@ export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): La
   const refusal = specRefusal(previous, { partitions: spec.partitions, members, placements });
   if (refusal !== undefined) return { refusal };
   const random = new SplitMix32(previous?.version ?? 0);
-  const owners = placements.map(({ replication }, number) => {
-    const before = ownerTableOf(members, previous?.owners[number]);
+  const replicas = placements.map(({ replication }, number) => {
+    const before = replicaTableOf(members, previous?.owners[number]);
     const placed = place(members, replication, spec.partitions, before, random);
     const rows = inPreferenceOrder(placed, members.length, before, random);
     return rows.map((row) => row.map((member) => members[member]?.id as NodeId));
   });
-  const content = { partitions: spec.partitions, members, placements, owners };
+  const content = { partitions: spec.partitions, members, placements, owners: replicas };
   const digest = digestOf(formOf(content));
   return digest === previous?.digest ? previous : { version: (previous?.version ?? 0) + 1, digest, ...content };
 }
@@ -103,7 +103,7 @@ export function isRefusal(result: Layout | LayoutRefusal): result is LayoutRefus
   return "refusal" in result;
 }
 
-export function ownersIn(layout: Layout, placement: number, partition: number): readonly NodeId[] {
+export function replicasIn(layout: Layout, placement: number, partition: number): readonly NodeId[] {
   return layout.owners[placement]?.[partition] ?? [];
 }
 
@@ -148,30 +148,30 @@ export function decodeLayout(bytes: Uint8Array): Layout {
   const [format, checksum, version, form] = parsedArray(bytes) as [number, string, number, Form];
   if (format !== RECORD_FORMAT) throw new MalformedBytes("a layout of another format");
   if (digestOf([version, form]) !== checksum) throw new MalformedBytes("a damaged layout");
-  const [partitions, memberForms, placementForms, ownerForms] = form;
+  const [partitions, memberForms, placementForms, replicaForms] = form;
   const members = memberForms.map(([id, datacenter, rack, capacity]) => ({ id, datacenter, rack, capacity }));
   const placements = placementForms.map((quotas) => ({
     replication: typeof quotas === "number" ? quotas : Object.fromEntries(quotas),
   }));
-  const owners = ownerForms.map((rows) => rows.map((row) => row.map((member) => members[member]?.id as NodeId)));
-  return { version, digest: digestOf(form), partitions, members, placements, owners };
+  const replicas = replicaForms.map((rows) => rows.map((row) => row.map((member) => members[member]?.id as NodeId)));
+  return { version, digest: digestOf(form), partitions, members, placements, owners: replicas };
 }
 
-/** The canonical form of a layout's content: equal layouts have equal JSON. Owners are indexes of members. */
+/** The canonical form of a layout's content: equal layouts have equal JSON. Replicas are indexes of members. */
 type Form = readonly [
   partitions: number,
   members: readonly (readonly [id: NodeId, datacenter: string, rack: string, capacity: number])[],
   placements: readonly (number | readonly (readonly [datacenter: string, replicas: number])[])[],
-  owners: readonly OwnerTable[],
+  owners: readonly ReplicaTable[],
 ];
 
-function formOf({ partitions, members, placements, owners }: Omit<Layout, "version" | "digest">): Form {
+function formOf({ partitions, members, placements, owners: replicas }: Omit<Layout, "version" | "digest">): Form {
   const numbers = numbersOf(members);
   return [
     partitions,
     members.map(({ id, datacenter, rack, capacity }) => [id, datacenter, rack, capacity]),
     placements.map(({ replication }) => (typeof replication === "number" ? replication : byDatacenter(replication))),
-    owners.map((rows) => rows.map((row) => row.map((id) => numbers.get(id) as number))),
+    replicas.map((rows) => rows.map((row) => row.map((id) => numbers.get(id) as number))),
   ];
 }
 
@@ -185,13 +185,13 @@ function parsedArray(bytes: Uint8Array): unknown[] {
   throw new MalformedBytes("not a layout");
 }
 
-/** Previous owners as indexes of members, without members that have left. */
-function ownerTableOf(
+/** Previous replicas as indexes of members, without members that have left. */
+function replicaTableOf(
   members: readonly LayoutMember[],
-  owners: readonly (readonly NodeId[])[] | undefined,
-): OwnerTable | undefined {
+  replicas: readonly (readonly NodeId[])[] | undefined,
+): ReplicaTable | undefined {
   const numbers = numbersOf(members);
-  return owners?.map((row) => row.flatMap((id) => numbers.get(id) ?? []));
+  return replicas?.map((row) => row.flatMap((id) => numbers.get(id) ?? []));
 }
 
 function numbersOf(members: readonly LayoutMember[]): ReadonlyMap<NodeId, number> {

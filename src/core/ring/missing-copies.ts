@@ -2,7 +2,7 @@
  * Where a cluster file asks for more copies than the layout has. A restart never changes the layout, so an operator who
  * has only edited the file may count on copies that do not exist.
  */
-import { type ClusterConfig, ownersCount, type Replication } from "../config/cluster.js";
+import { type ClusterConfig, type Replication, replicationFactor } from "../config/cluster.js";
 import { replicationText } from "./ring.js";
 
 export interface MissingCopies {
@@ -32,7 +32,7 @@ export function missingCopiesOf(
 /** Whether a replication has fewer copies than another: in all, or in one datacenter if both name datacenters. */
 export function hasFewerCopies(replication: Replication, other: Replication): boolean {
   if (typeof replication === "number" || typeof other === "number")
-    return ownersCount(replication) < ownersCount(other);
+    return replicationFactor(replication) < replicationFactor(other);
   const copies = new Map(Object.entries(replication));
   return Object.entries(other).some(([datacenter, count]) => (copies.get(datacenter) ?? 0) < count);
 }

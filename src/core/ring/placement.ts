@@ -1,8 +1,8 @@
 /**
- * Placement: the owners of every partition under one replication setting.
+ * Placement: the replicas of every partition under one replication setting.
  *
  * It has three steps. `sharesOf` computes how many partitions each member should
- * own. `place` assigns them (assignment.ts). `inPreferenceOrder` puts the owners
+ * own. `place` assigns them (assignment.ts). `inPreferenceOrder` puts the replicas
  * of each partition into the order in which coordinators prefer them.
  *
  * With a number of replicas for each datacenter, each datacenter is placed by
@@ -15,14 +15,14 @@ import { assert } from "../../util/assert.js";
 import { sumOf } from "../../util/exact-sum.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
 import type { Replication } from "../config/cluster.js";
-import { type OwnerTable, rebalance, SlotAssignment } from "./assignment.js";
+import { type ReplicaTable, rebalance, SlotAssignment } from "./assignment.js";
 
 /**
  * The members among which the replicas of every partition are distributed: those of a cluster, or of one datacenter.
  */
 export interface Group {
   readonly partitions: number;
-  /** The number of owners of each partition, all distinct. */
+  /** The number of replicas of each partition, all distinct. */
   readonly replicas: number;
   readonly capacities: readonly number[];
   /** For each member the number of its rack, from 0. */
@@ -150,17 +150,17 @@ export function refusalOfReplication(members: readonly Located[], replication: R
 }
 
 /**
- * The owners of each partition. Without previous ones it makes a first placement, and otherwise it moves as few as it
+ * The replicas of each partition. Without previous ones it makes a first placement, and otherwise it moves as few as it
  * can.
  */
 export function place(
   members: readonly Located[],
   replication: Replication,
   partitions: number,
-  previous: OwnerTable | undefined,
+  previous: ReplicaTable | undefined,
   random: Random,
 ): number[][] {
-  const owners = Array.from({ length: partitions }, (): number[] => []);
+  const replicaNodes = Array.from({ length: partitions }, (): number[] => []);
   for (const [datacenter, replicas] of quotasOf(replication)) {
     const present = presentIn(members, datacenter);
     const group = groupOf(
@@ -172,10 +172,10 @@ export function place(
     const before = previous?.map((row) => row.flatMap((index) => localOf.get(index) ?? []));
     const slots = slotsOf(group, before, random);
     for (let slot = 0; slot < slots.count; slot++) {
-      owners[Math.floor(slot / replicas)]?.push(present[slots.member(slot)] as number);
+      replicaNodes[Math.floor(slot / replicas)]?.push(present[slots.member(slot)] as number);
     }
   }
-  return owners;
+  return replicaNodes;
 }
 
 /** The members of a datacenter, or all of them, as indexes. */
@@ -197,7 +197,7 @@ function groupOf(members: readonly Located[], replicas: number, partitions: numb
   return { partitions, replicas, capacities: members.map((member) => member.capacity), rackOf, racks };
 }
 
-function slotsOf(group: Group, before: OwnerTable | undefined, random: Random): SlotAssignment {
+function slotsOf(group: Group, before: ReplicaTable | undefined, random: Random): SlotAssignment {
   const slots = new SlotAssignment(group);
   const owned = group.capacities.map(() => 0);
   for (const row of before ?? []) for (const member of row) owned[member] = (owned[member] as number) + 1;
@@ -213,24 +213,24 @@ function slotsOf(group: Group, before: OwnerTable | undefined, random: Random): 
 }
 
 /**
- * The most by which the leads of two owners of a partition may differ. The lead of a member is the number of partitions
- * in which it comes first, minus its fair part.
+ * The most by which the leads of two replicas of a partition may differ. The lead of a member is the number of
+ * partitions in which it comes first, minus its fair part.
  */
 const LEAD_MAX = 1 + 1e-9;
 
 /**
- * Puts the owners of each partition into the order in which coordinators prefer them (Dynamo's preference list).
+ * Puts the replicas of each partition into the order in which coordinators prefer them (Dynamo's preference list).
  *
- * Coordinators use the first owner first. So every member is first in its fair part of the partitions that it owns.
- * Previous owners stay before new ones, which have yet to receive the partition, as far as that balance allows.
+ * Coordinators use the first replica first. So every member is first in its fair part of the partitions that it owns.
+ * Previous replicas stay before new ones, which have yet to receive the partition, as far as that balance allows.
  */
 export function inPreferenceOrder(
-  owners: OwnerTable,
+  replicas: ReplicaTable,
   members: number,
-  previous: OwnerTable | undefined,
+  previous: ReplicaTable | undefined,
   random: Random,
-): OwnerTable {
-  const rows = owners.map((row, partition) => {
+): ReplicaTable {
+  const rows = replicas.map((row, partition) => {
     const before = previous?.[partition];
     if (before === undefined) return shuffled(random, row);
     return [...before.filter((member) => row.includes(member)), ...row.filter((member) => !before.includes(member))];
@@ -240,8 +240,8 @@ export function inPreferenceOrder(
 }
 
 /**
- * Puts another owner first while this brings both nearer to their fair parts. It ends, because each swap lowers the sum
- * of the squared leads.
+ * Puts another replica first while this brings both nearer to their fair parts. It ends, because each swap lowers the
+ * sum of the squared leads.
  */
 function balanceFirst(rows: number[][], members: number): void {
   const lead = new Float64Array(members);

@@ -14,7 +14,7 @@ import { assert } from "../../util/assert.js";
 import { type Features, NO_FEATURES } from "../config/bucket-features.js";
 import type { ClusterConfig, Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
-import { type Layout, type LayoutMember, type LayoutSpec, ownersIn, partitionOf } from "./layout.js";
+import { type Layout, type LayoutMember, type LayoutSpec, partitionOf, replicasIn } from "./layout.js";
 import { firstTopology, PHASES, type Phase, type Topology } from "./topology.js";
 
 /** The input of the layout, all of which is in cluster.yaml. */
@@ -68,7 +68,7 @@ export class Ring {
     return this.present;
   }
 
-  get step(): number {
+  get topologyVersion(): number {
     return this.present.step;
   }
 
@@ -81,7 +81,7 @@ export class Ring {
     return this.present.features ?? NO_FEATURES;
   }
 
-  /** The layout whose owners are asked by reads. */
+  /** The layout whose replicas are asked by reads. */
   get layout(): Layout {
     return this.index.forReads;
   }
@@ -150,22 +150,22 @@ export class Ring {
    * All replicas of a partition. During rebalancing these are the replicas in both layouts, beginning with those that
    * reads ask.
    */
-  ownersOf(placement: number, partition: number): readonly NodeId[] {
-    return this.index.owners[placement]?.[partition] ?? [];
+  replicasOf(placement: number, partition: number): readonly NodeId[] {
+    return this.index.replicas[placement]?.[partition] ?? [];
   }
 
   /** The replicas that a read, or the prepare phase of Paxos, asks. */
-  readOwnersOf(placement: number, partition: number): readonly NodeId[] {
-    return ownersIn(this.layout, placement, partition);
+  readReplicasOf(placement: number, partition: number): readonly NodeId[] {
+    return replicasIn(this.layout, placement, partition);
   }
 
   /** The sets of replicas in each of which a write must reach its level. Reads ask the first set. */
-  writeOwnerSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
-    const forReads = this.readOwnersOf(placement, partition);
+  writeReplicaSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
+    const forReads = this.readReplicasOf(placement, partition);
     const { other } = this.index;
     const isInBoth = other !== undefined && PHASES[this.present.phase].writes.length > 1;
     return isInBoth && this.isMoving(placement, partition)
-      ? [forReads, ownersIn(other, placement, partition)]
+      ? [forReads, replicasIn(other, placement, partition)]
       : [forReads];
   }
 
@@ -173,21 +173,21 @@ export class Ring {
   isMoving(placement: number, partition: number): boolean {
     const { forReads, other } = this.index;
     if (other === undefined) return false;
-    const all = this.ownersOf(placement, partition);
-    return [forReads, other].some((layout) => ownersIn(layout, placement, partition).length !== all.length);
+    const all = this.replicasOf(placement, partition);
+    return [forReads, other].some((layout) => replicasIn(layout, placement, partition).length !== all.length);
   }
 
   /**
-   * The members that may keep hints for a partition's owners: all that are not owners themselves. All coordinators
+   * The members that may keep hints for a partition's replicas: all that are not replicas themselves. All coordinators
    * choose the same node for a partition, so its hints can be merged. For each partition the list begins with another
    * member, so that the hints are spread over all nodes. A member that is about to leave gets no more hints.
    */
   *hintCandidates(placement: number, partition: number): Iterable<NodeId> {
     const { members } = this.present.new ?? this.present.old;
-    const owners = this.ownersOf(placement, partition);
+    const replicas = this.replicasOf(placement, partition);
     for (let offset = 0; offset < members.length; offset++) {
       const { id } = members[(partition + offset) % members.length] as LayoutMember;
-      if (!owners.includes(id)) yield id;
+      if (!replicas.includes(id)) yield id;
     }
   }
 
@@ -221,13 +221,13 @@ export class Ring {
 
 /** Lookup tables that are computed once for each topology. */
 interface Index {
-  /** The layout whose owners reads ask. */
+  /** The layout whose replicas reads ask. */
   readonly forReads: Layout;
-  /** The other layout of a running change, whose owners reads do not ask. */
+  /** The other layout of a running change, whose replicas reads do not ask. */
   readonly other: Layout | undefined;
   readonly members: readonly LayoutMember[];
   readonly datacenters: ReadonlyMap<NodeId, string>;
-  readonly owners: Layout["owners"];
+  readonly replicas: Layout["owners"];
   /** The partitions that each node owns, indexed by placement. */
   readonly owned: ReadonlyMap<NodeId, readonly number[][]>;
   readonly shared: Map<NodeId, PartitionSet>;
@@ -240,20 +240,20 @@ function indexOf(topology: Topology): Index {
   const byId = new Map([...(other?.members ?? []), ...forReads.members].map((member) => [member.id, member]));
   const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
 
-  const owners =
+  const replicas =
     other === undefined
       ? forReads.owners
       : forReads.owners.map((partitions, placement) =>
-          partitions.map((nodes, partition) => [...new Set([...nodes, ...ownersIn(other, placement, partition)])]),
+          partitions.map((nodes, partition) => [...new Set([...nodes, ...replicasIn(other, placement, partition)])]),
         );
 
-  const owned = new Map(members.map(({ id }) => [id, owners.map((): number[] => [])]));
-  for (const [placement, partitions] of owners.entries()) {
+  const owned = new Map(members.map(({ id }) => [id, replicas.map((): number[] => [])]));
+  for (const [placement, partitions] of replicas.entries()) {
     for (const [partition, nodes] of partitions.entries()) {
       for (const node of nodes) owned.get(node)?.[placement]?.push(partition);
     }
   }
 
   const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
-  return { forReads, other, members, datacenters, owners, owned, shared: new Map(), placementBySetting: new Map() };
+  return { forReads, other, members, datacenters, replicas, owned, shared: new Map(), placementBySetting: new Map() };
 }

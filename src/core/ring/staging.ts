@@ -15,7 +15,7 @@ import {
   type LayoutMember,
   type LayoutRefusal,
   type LayoutSpec,
-  ownersIn,
+  replicasIn,
 } from "./layout.js";
 import { replicationText } from "./ring.js";
 
@@ -77,8 +77,8 @@ export function stagedLayout(from: Layout, spec: LayoutSpec): Layout | LayoutRef
     if (replacement !== undefined) replacements.set(id, replacement.id);
   }
   if (isRefusal(plain) || replacements.size === 0) return plain;
-  const owners = from.owners.map((rows) => rows.map((row) => row.map((id) => replacements.get(id) ?? id)));
-  const inherited = changeLayout({ ...from, owners }, spec) as Layout;
+  const replicas = from.owners.map((rows) => rows.map((row) => row.map((id) => replacements.get(id) ?? id)));
+  const inherited = changeLayout({ ...from, owners: replicas }, spec) as Layout;
   const moved = (to: Layout) =>
     [...movesOf(from, to, []).values()].reduce((sum, { gains }) => sum + gains.partitions, 0);
   return moved(inherited) <= moved(plain) ? inherited : plain;
@@ -128,8 +128,8 @@ export function movesOf(from: Layout, to: Layout, partitionBytes: readonly numbe
       share.bytes += partitionBytes[placement] ?? 0;
     };
     for (let partition = 0; partition < to.partitions; partition++) {
-      const old = ownersIn(from, placement, partition);
-      const coming = ownersIn(to, placement, partition);
+      const old = replicasIn(from, placement, partition);
+      const coming = replicasIn(to, placement, partition);
       for (const id of old) count(id, "has");
       for (const id of old) if (!coming.includes(id)) count(id, "loses");
       for (const id of coming) if (!old.includes(id)) count(id, "gains");

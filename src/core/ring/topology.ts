@@ -34,7 +34,7 @@ export interface Topology {
   readonly old: Layout;
   /** The next layout, with the same placements. It is undefined while the phase is `stable`. */
   readonly new: Layout | undefined;
-  /** A time that new ballots must exceed, so that no ballot which only former owners know can win. It never falls. */
+  /** A time that new ballots must exceed, so that no ballot which only former replicas know can win. It never falls. */
   readonly aboveUs: number;
   /**
    * The id of each member's store, as far as the cluster log has entered it. During a change only that store's votes
@@ -76,14 +76,14 @@ export interface LayoutHistory {
 }
 
 /** The topology version of a cluster whose layout has never changed. */
-export const FIRST_STEP = 1;
+export const FIRST_TOPOLOGY_VERSION = 1;
 
-/** The layout whose owners reads ask. */
+/** The layout whose replicas reads ask. */
 export function layoutForReads(topology: Topology): Layout {
   return topology[PHASES[topology.phase].reads] as Layout;
 }
 
-/** Whether a change is running that can still be cancelled: reads do not ask its new owners yet. */
+/** Whether a change is running that can still be cancelled: reads do not ask its new replicas yet. */
 export function canBeCancelled({ phase }: Topology): boolean {
   return phase !== "stable" && PHASES[phase].reads === "old";
 }

@@ -1,7 +1,7 @@
 /**
- * The messages by which the owners of a cell agree on its changes: `prepare` and `accept` of Paxos, `propose`, which
- * hands a change to the owner where the changes of the cell queue, and `agreement-records`, by which an owner that has
- * lost its disk asks what it may have promised. The rules are in core/replica/acceptor.ts.
+ * The messages by which the replicas of a cell agree on its changes: `prepare` and `accept` of Paxos, `propose`, which
+ * hands a change to the replica where the changes of the cell queue, and `agreement-records`, by which a replica that
+ * has lost its disk asks what it may have promised. The rules are in core/replica/acceptor.ts.
  *
  * They are sent only to peers that understand them: the ability `agreement` (ports.ts).
  */
@@ -29,7 +29,7 @@ import type { MessageOf } from "./messages.js";
 
 const preparedRow = struct({
   row: bytes,
-  /** The ballot to promise. Without one, the owner only tells what it has, and promises nothing. */
+  /** The ballot to promise. Without one, the replica only tells what it has, and promises nothing. */
   ballot: optional(stamp),
 });
 
@@ -37,15 +37,15 @@ const proposal = struct({
   row: bytes,
   /** An encoded state of core/crdt/agreed.ts. */
   state: bytes,
-  /** The ballot of the proposer's next change, if there is one. The owner promises it as it accepts this state. */
+  /** The ballot of the proposer's next change, if there is one. The replica promises it as it accepts this state. */
   next: optional(stamp),
 });
 
-const agreementAnswer = struct({
+const agreementResponse = struct({
   /**
    * - `ok`: done, and durable.
    * - `behind`: a ballot above `above` is needed.
-   * - `not-member`: this owner may have forgotten a promise, or does not own the row.
+   * - `not-member`: this replica may have forgotten a promise, or does not own the row.
    * - `other-writes`: this node does not know the bucket as agreed.
    * - The other values mean what they mean in the results of merges and updates.
    */
@@ -63,7 +63,7 @@ const agreementAnswer = struct({
   ]),
   /** With the status `behind`, the ballot that the next one must exceed. */
   above: optional(stamp),
-  /** In the answer to a `prepare`, the state with the highest ballot that this owner has, if it has any. */
+  /** In the response to a `prepare`, the state with the highest ballot that this replica has, if it has any. */
   state: bytesOrNone,
   /** Whether `state` is known to be decided. If not, a majority may or may not have accepted it. */
   isDecided: bool,
@@ -112,20 +112,20 @@ const agreementRecord = struct({ row: bytes, promised: stamp, accepted: bytesOrN
 const AGREES = { lane: "small", work: "write", writes: true } as const;
 
 export const AGREEMENT_MESSAGES = {
-  /** Asks what an owner has accepted, and for the promise to accept nothing under a lower ballot. */
+  /** Asks what a replica has accepted, and for the promise to accept nothing under a lower ballot. */
   prepare: message({ code: 32, ...AGREES, reply: "agreement-reply" }).of({ rows: list(preparedRow) }),
-  /** Asks an owner to accept these states. Each has the ballot as its stamp. */
+  /** Asks a replica to accept these states. Each has the ballot as its stamp. */
   accept: message({ code: 33, ...AGREES, reply: "agreement-reply" }).of({ proposals: list(proposal) }),
-  "agreement-reply": message({ code: 34, lane: "small" }).of({ answers: list(agreementAnswer) }),
+  "agreement-reply": message({ code: 34, lane: "small" }).of({ answers: list(agreementResponse) }),
 
-  /** Asks an owner to be the proposer of a change. The owner chooses the acceptors by its own topology. */
+  /** Asks a replica to be the proposer of a change. The replica chooses the acceptors by its own topology. */
   propose: message({ code: 35, ...AGREES, isForAnyLayout: true, reply: "propose-reply" }).of({
     /** The sequence number that keeps the frame from being handled twice. rpc.ts sets it. */
     serial: omissible(serial),
     row: bytes,
     /** The version that the change will make. It tells whether another attempt has made it already. */
     version: stamp,
-    /** Whether another owner was asked to make this change, and may still be working on it. */
+    /** Whether another replica was asked to make this change, and may still be working on it. */
     isRepeated: bool,
     /** How long the sender waits. */
     timeoutMs: milliseconds,
@@ -140,7 +140,7 @@ export const AGREEMENT_MESSAGES = {
      * - `id-reused`: its Idempotency-Key was used for another operation.
      * - `overtaken`: not made, because the cell has a later version than the change would make.
      * - `unknown`: an earlier attempt may have been made, and replaced since.
-     * - `timeout`, `failed`: too few owners took part; see `mayHaveApplied`.
+     * - `timeout`, `failed`: too few replicas took part; see `mayHaveApplied`.
      * - `locked`: not made, because a transaction has the cell's slot.
      *
      * Only steps of transactions get the others:
@@ -172,7 +172,7 @@ export const AGREEMENT_MESSAGES = {
     /** With the status `done`, the version that the change made. A repeated change gets that of its first attempt. */
     version: optional(stamp),
     mayHaveApplied: bool,
-    /** Why owners did not take part, as text for people. It is empty if they did. */
+    /** Why replicas did not take part, as text for people. It is empty if they did. */
     detail: text,
   }),
 
@@ -193,10 +193,10 @@ export const AGREEMENT_MESSAGES = {
 
 export type PreparedRow = TypeOf<typeof preparedRow>;
 export type Proposal = TypeOf<typeof proposal>;
-export type AgreementAnswer = TypeOf<typeof agreementAnswer>;
-export type AgreementStatus = AgreementAnswer["status"];
+export type AgreementResponse = TypeOf<typeof agreementResponse>;
+export type AgreementStatus = AgreementResponse["status"];
 export type AgreedRequest = ValuesOf<typeof agreedRequest>;
-export type TransactionStep = TypeOf<typeof step>;
+export type TransactionPhase = TypeOf<typeof step>;
 export type Condition = AgreedRequest["condition"];
 export type AgreementRecord = TypeOf<typeof agreementRecord>;
 export type Prepare = MessageOf<"prepare">;

@@ -4,7 +4,7 @@
  * The sender numbers these requests, separately for each receiver. The receiver remembers the numbers that it has seen,
  * in a window below the highest one (as IPsec does: RFC 4303, section 3.4.3). It silently drops a number that comes
  * again, or one from below the window. The first copy decides, even when it is refused. Otherwise the receiver could
- * reply "not done" to one copy while it executes another, and the sender would try another owner.
+ * reply "not done" to one copy while it executes another, and the sender would try another replica.
  *
  * This is exact, and needs no clock. A frame never reaches a later process than the one it was sent to (ports.ts), so
  * the window need not outlive its process. A restarted sender counts from 1 again, under another random id.

@@ -12,7 +12,7 @@ import { MAP_DEPTH_MAX } from "../crdt/map-fields.js";
 import { BODY_BYTES, type EditMap, ID_BYTES, type Op } from "../crdt/operation.js";
 import type { AnyEdit } from "../crdt/redis-dependent-edits.js";
 import { RANGE_KINDS } from "../crdt/redis-range.js";
-import { ANSWER_STATUSES, bytesOfText, COLLECTIONS, EXPIRE_WHEN } from "../crdt/redis-value.js";
+import { bytesOfText, COLLECTIONS, EXPIRE_WHEN, RESPONSE_STATUSES } from "../crdt/redis-value.js";
 import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
 import {
   bool,
@@ -44,11 +44,11 @@ export const changeId = struct({ id: fixed(ID_BYTES), body: fixed(BODY_BYTES) })
  */
 export const readyPartitions = list(bytes);
 
-export const rowAnswer = checked(
+export const rowResponse = checked(
   struct({
     /** `absent`: no such row. `damaged`: the row cannot be read; this is an error, and never reported as `absent`. */
     status: oneOf(["found", "absent", "damaged"]),
-    /** False while the replica rebuilds this partition: its answer is merged, but does not count towards a quorum. */
+    /** False while the replica rebuilds this partition: its response is merged, but does not count towards a quorum. */
     isReady: bool,
     /** The encoded state when found. */
     state: bytesOrNone,
@@ -141,7 +141,7 @@ const redisEdit = variant("kind", {
   "put-scores": { entries: list(pair(binary, binary)) },
 });
 
-export const redisAnswers = list(struct({ status: oneOf(ANSWER_STATUSES), text: optional(binary) }));
+export const redisResponses = list(struct({ status: oneOf(RESPONSE_STATUSES), text: optional(binary) }));
 
 /** The operations on a single value. */
 export const VALUE_OPS = { put: { contentType: longText, value: bytes, expiresAtMs: optional(u53) }, delete: {} };

@@ -2,7 +2,7 @@
  * The messages by which a coordinator reads the journals of a feed (core/feed/feed.ts). They are sent only in a
  * cluster that has a feed, where all nodes understand them.
  */
-import { rowAnswer } from "./codec-fields.js";
+import { rowResponse } from "./codec-fields.js";
 import { message } from "./declaration.js";
 import {
   bool,
@@ -37,7 +37,7 @@ const journalItem = struct({
   /** The cells that were cleared, if the entry is about the key's mark of cleared ranges. */
   cleared: optional(sortRange),
   /** The row as the node has it now. Of several items of one row only the first has it. */
-  present: optional(rowAnswer),
+  present: optional(rowResponse),
 });
 
 const journalPage = {

@@ -6,7 +6,7 @@
 import { MalformedBytes, NO_BYTES, type Reader, type Writer } from "../../util/bytes.js";
 import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
 import { readOneOf } from "./fields.js";
-import { type Entry, MESSAGES, type MergeResult, type Message, type RowAnswer } from "./messages.js";
+import { type Entry, MESSAGES, type MergeResult, type Message, type RowResponse } from "./messages.js";
 
 const READ = MESSAGES.read.code;
 const READ_REPLY = MESSAGES["read-reply"].code;
@@ -58,7 +58,7 @@ export function readFrequent(code: number, reader: Reader): Message | undefined 
     case READ:
       return { kind: "read", rows: readList(reader, readRow) };
     case READ_REPLY:
-      return { kind: "read-reply", answers: readList(reader, readAnswer) };
+      return { kind: "read-reply", answers: readList(reader, readResponse) };
     case MERGE:
       if (!reader.skipIf(WRITE)) return undefined;
       return { kind: "merge", cause: "write", entries: readList(reader, readEntry) };
@@ -80,7 +80,7 @@ function readRow(reader: Reader): Uint8Array {
   return reader.long();
 }
 
-function readAnswer(reader: Reader): RowAnswer {
+function readResponse(reader: Reader): RowResponse {
   const status = readOneOf(reader, ROW_STATUSES);
   const isReady = readOneOf(reader, BOOLEANS);
   const state = reader.long();

@@ -33,7 +33,7 @@ export const INDEX_MESSAGES = {
     hitsMax: u32,
     /** The coordinator's clock, which alone decides what has expired, in milliseconds since 1970. */
     nowMs: u53,
-    /** The coordinator's step of the topology, by which it will understand `ready`. */
+    /** The coordinator's topology version, by which it will understand `ready`. */
     step: u32,
   }),
   "find-reply": message({ code: 94, lane: "small" }).as(

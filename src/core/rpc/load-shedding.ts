@@ -3,7 +3,7 @@
  * repair, then reads, then writes, and never failure detection.
  *
  * It also refuses a request that has waited for so long that its sender may have given up. A refusal is cheap and comes
- * at once, so that the sender can try another owner; without one it would wait until its deadline.
+ * at once, so that the sender can try another replica; without one it would wait until its deadline.
  */
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, Meter } from "../ports.js";

@@ -14,7 +14,7 @@
 import { NO_BYTES } from "../../util/bytes.js";
 import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
 import { CLEAR_MESSAGES } from "./clear-messages.js";
-import { changeId, context, digest, op, redisAnswers, rowAnswer, serial, stamp } from "./codec-fields.js";
+import { changeId, context, digest, op, redisResponses, rowResponse, serial, stamp } from "./codec-fields.js";
 import { type MessageTraits, message } from "./declaration.js";
 import { FEED_MESSAGES } from "./feed-messages.js";
 import {
@@ -48,7 +48,7 @@ import { REPAIRS, SYNC_MESSAGES } from "./sync-messages.js";
 import { TICKET_MESSAGES } from "./ticket-messages.js";
 
 export type {
-  BlockAnswer,
+  BlockResponse,
   BlockSum,
   DiskNews,
   ListedRow,
@@ -93,8 +93,8 @@ const rangePage = checked(
   ({ isReady, state, next }) => !isReady || state !== undefined || next === undefined,
 );
 
-/** Like `rowAnswer`. With the status `same` the replica has the state whose digest it was sent. */
-const conditionalAnswer = checked(
+/** Like `rowResponse`. With the status `same` the replica has the state whose digest it was sent. */
+const conditionalResponse = checked(
   struct({ status: oneOf(["found", "absent", "damaged", "same"]), isReady: bool, state: bytesOrNone }),
   "a state that does not fit its status",
   ({ status, state }) => (status === "found") === (state !== undefined),
@@ -102,7 +102,7 @@ const conditionalAnswer = checked(
 
 const READ_MESSAGES = {
   read: message({ code: 2, lane: "small", work: "read", reply: "read-reply", items: "rows" }).of({ rows: list(bytes) }),
-  "read-reply": message({ code: 3, lane: "small", items: "answers" }).of({ answers: list(rowAnswer) }),
+  "read-reply": message({ code: 3, lane: "small", items: "answers" }).of({ answers: list(rowResponse) }),
 
   /** Reads rows of which the sender has a state already; see core/coordinator/conditional-read.ts. */
   "conditional-read": message({
@@ -115,7 +115,7 @@ const READ_MESSAGES = {
     rows: list(struct({ row: bytes, digest })),
   }),
   "conditional-read-reply": message({ code: 141, lane: "small", items: "answers" }).of({
-    answers: list(conditionalAnswer),
+    answers: list(conditionalResponse),
   }),
 
   /** Lists the live keys of a bucket, from each position (core/replica/scan.ts) to the end of its partition. */
@@ -150,7 +150,7 @@ const READ_MESSAGES = {
     unsettled: added(list(bytes)),
   }),
 
-  /** Asks an owner whether all stamps above this time were made after it; see core/coordinator/repeated-write.ts. */
+  /** Asks a replica whether all stamps above this time were made after it; see core/coordinator/repeated-write.ts. */
   "clock-check": message({ code: 39, lane: "small", work: "read", reply: "clock-check-reply" }).of({ sinceUs: u53 }),
   "clock-check-reply": message({ code: 40, lane: "small" }).of({ wereRight: bool }),
 };
@@ -165,7 +165,7 @@ const datedState = {
   createdAtUs: u53,
 };
 
-/** The states of rows, on their way to an owner. */
+/** The states of rows, on their way to a replica. */
 const entries = list(struct({ row: bytes, ...datedState }));
 
 const writtenEntry = struct({
@@ -207,11 +207,11 @@ const rowChange = struct({
   context,
   /** The identity of the change, if it has an idempotency key. */
   id: optional(changeId),
-  /** Whether the coordinator has read the other owners. If not, a replica without the row refuses (`absent`). */
+  /** Whether the coordinator has read the other replicas. If not, a replica without the row refuses (`absent`). */
   hasRead: bool,
   /**
-   * The row as the coordinator read it from other owners, to be merged first; undefined when it has not read, or found
-   * nothing. Undefined is written as an empty state.
+   * The row as the coordinator read it from other replicas, to be merged first; undefined when it has not read, or
+   * found nothing. Undefined is written as an empty state.
    */
   known: byHand(optional(struct({ ...datedState, state: checked(bytes, "no state", (state) => state.length > 0) })), {
     write: (writer, known) => (known ? writer.long(known.state).u53(known.createdAtUs) : writer.long(NO_BYTES)),
@@ -237,7 +237,7 @@ const update = {
 const updated = {
   /** Whether the replica is still ready, so that it counts towards the consistency level. */
   isReady: bool,
-  /** The row's whole state, to be merged by all other owners. */
+  /** The row's whole state, to be merged by all other replicas. */
   ...datedState,
   /** The client's causal context after the change. */
   seen: context,
@@ -246,19 +246,19 @@ const updated = {
 const updateResult = variant("status", {
   /** The change is made and durable. */
   updated,
-  /** The row does not allow this operation. Other owners would refuse it too, so none is tried. */
+  /** The row does not allow this operation. Other replicas would refuse it too, so none is tried. */
   refused: {
     kind: oneOf(["type-mismatch", "too-many-siblings", "too-large", "out-of-range", "id-reused", "too-many-ids"]),
     detail: text,
   },
-  // In the other cases nothing was changed, so another owner may be tried.
+  // In the other cases nothing was changed, so another replica may be tried.
   /** The replica rebuilds this partition, or does not own the row. */
   rebuilding: {},
   /** The replica's clock is too far off to stamp a change. */
   "clock-skew": {},
   /** The replica has just started, and no peer has confirmed yet that its disk is no old copy. */
   unconfirmed: {},
-  /** The replica does not have the row, which is new or lost, and the coordinator has not read the other owners. */
+  /** The replica does not have the row, which is new or lost, and the coordinator has not read the other replicas. */
   absent: {},
   overloaded: {},
   "disk-full": {},
@@ -267,15 +267,15 @@ const updateResult = variant("status", {
   stale: {},
   /** The replica could not decode the request. */
   malformed: {},
-  /** The change is made and durable, and has the answers to edits of the type `redis`. */
-  answered: { ...updated, answers: redisAnswers },
+  /** The change is made and durable, and has the responses to edits of the type `redis`. */
+  answered: { ...updated, answers: redisResponses },
 });
 
 const WRITES = { lane: "small", work: "write", writes: true } as const;
 
 const WRITE_MESSAGES = {
   /**
-   * Asks an owner to merge these states into its rows. `cause` says why they are sent; only earlier versions send
+   * Asks a replica to merge these states into its rows. `cause` says why they are sent; only earlier versions send
    * `hand-off`, in a sync.
    */
   merge: message({
@@ -297,7 +297,7 @@ const WRITE_MESSAGES = {
   "merge-reply": message({ code: 5, lane: "small", items: "results" }).of({ results: list(mergeResult) }),
 
   /**
-   * Hinted handoff (Dynamo 4.6): keep these states for an owner that is down. They are never stored among the
+   * Hinted handoff (Dynamo 4.6): keep these states for a replica that is down. They are never stored among the
    * receiver's own rows.
    */
   "keep-hint": message({ code: 17, ...WRITES, work: "repair", reply: "keep-hint-reply", items: "entries" }).of({
@@ -313,7 +313,7 @@ const WRITE_MESSAGES = {
    * Changes these rows at the receiver, which stamps the changes and replies when they are durable.
    *
    * An update is not idempotent. So it travels in a `once`, which lets the receiver drop a repeated frame
-   * (at-most-once.ts), and the coordinator tries a second owner only when the first has replied that it did nothing.
+   * (at-most-once.ts), and the coordinator tries a second replica only when the first has replied that it did nothing.
    */
   update: message({ code: 25, ...WRITES, reply: "update-reply", items: "changes" }).of(update),
   "update-reply": message({ code: 26, lane: "small", items: "results" }).of({
@@ -325,7 +325,10 @@ const WRITE_MESSAGES = {
   }),
 };
 
-/** What the owners of a row may delete for good, if all agree: its tombstone, or old change ids (core/crdt/idempotency.ts). */
+/**
+ * What the replicas of a row may delete for good, if all agree: its tombstone, or old change ids
+ * (core/crdt/idempotency.ts).
+ */
 const collectable = struct({
   row: bytes,
   /**
@@ -344,9 +347,11 @@ const COLLECTS = {
 } as const;
 
 const TOMBSTONE_MESSAGES = {
-  /** Asks an owner whether it stores exactly these, durably and with no write pending. See core/replica/tombstones.ts. */
+  /**
+   * Asks a replica whether it stores exactly these, durably and with no write pending. See core/replica/tombstones.ts.
+   */
   "tombstone-vote": message({ code: 14, ...COLLECTS, reply: "tombstone-reply" }).of({ rows: list(collectable) }),
-  /** All owners have voted for these rows, for tombstones twice: delete them. */
+  /** All replicas have voted for these rows, for tombstones twice: delete them. */
   "collect-tombstones": message({ code: 15, ...COLLECTS, reply: "tombstone-reply" }).of({
     /** The incarnation that voted. A store with another one refuses. */
     actor: u64,
@@ -373,12 +378,12 @@ const RPC_MESSAGES = {
   /** Cancels the request with this frame's id. If its execution has not begun, it is refused as `recalled`. */
   cancel: message({ code: 11, lane: "small" }).of({}),
   /**
-   * A client's write for several owners in the receiver's datacenter (Cassandra's forwarding of mutations). The
-   * receiver merges it and forwards it to the other owners. Each of them replies to the sender itself.
+   * A client's write for several replicas in the receiver's datacenter (Cassandra's forwarding of mutations). The
+   * receiver merges it and forwards it to the other replicas. Each of them replies to the sender itself.
    */
   relay: message({ code: 23, lane: "small" }).of({
     entries: list(writtenEntry),
-    /** The other owners, and the request ids under which they reply. */
+    /** The other replicas, and the request ids under which they reply. */
     targets: list(struct({ node: text, id: u32 })),
   }),
   /** A write that a relay passes on. Request id and deadline are those of `caller`. */
@@ -462,9 +467,9 @@ export type SyncTokens = MessageOf<"sync-tokens">;
 export type SyncTokensReply = MessageOf<"sync-tokens-reply">;
 export type Read = MessageOf<"read">;
 export type ConditionalRow = MessageOf<"conditional-read">["rows"][number];
-export type ConditionalAnswer = TypeOf<typeof conditionalAnswer>;
+export type ConditionalResponse = TypeOf<typeof conditionalResponse>;
 export type ReadReply = MessageOf<"read-reply">;
-export type RowAnswer = TypeOf<typeof rowAnswer>;
+export type RowResponse = TypeOf<typeof rowResponse>;
 export type Scan = MessageOf<"scan">;
 export type ScanReply = MessageOf<"scan-reply">;
 export type ScanPage = TypeOf<typeof scanPage>;

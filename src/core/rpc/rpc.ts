@@ -8,8 +8,8 @@
  * A request can be cancelled. A receiver that was stalled finds the request and its cancellation in one read of the
  * socket, and refuses the request without executing it.
  *
- * A write can go through a relay: one message to one of its owners, which forwards it to the others. Each owner replies
- * to the caller itself, so a relay never answers for another node.
+ * A write can go through a relay: one message to one of its replicas, which forwards it to the others. Each replica
+ * replies to the caller itself, so a relay never answers for another node.
  */
 
 import { assert } from "../../util/assert.js";
@@ -55,7 +55,7 @@ export interface RpcHost {
   /** A call has ended, to a peer or to this node itself. */
   onEnded(call: SentCall, isAnswered: boolean): void;
   /** A frame has shown that the topology is further than this node knows. Requests wait until it has learnt that. */
-  onLaterStep(from: NodeId, step: number): void;
+  onLaterTopology(from: NodeId, topologyVersion: number): void;
 }
 
 export interface SentCall {
@@ -67,7 +67,7 @@ export interface SentCall {
 interface PendingCall extends SentCall {
   /** The kind of the reply. */
   readonly expects: string | undefined;
-  /** How many items the request has. Callers look up the item of each answer, so a reply must not have more. */
+  /** How many items the request has. Callers look up the item of each response, so a reply must not have more. */
   readonly items: number;
   readonly onReply: (reply: Reply | undefined) => void;
   readonly cancel: Cancel;
@@ -77,7 +77,7 @@ interface PendingCall extends SentCall {
   readonly isForwarded: boolean;
 }
 
-/** A write for several owners that is sent to one of them. */
+/** A write for several replicas that is sent to one of them. */
 export interface RelayedRequest {
   readonly entries: readonly Entry[];
   readonly timeoutMs: number;
@@ -86,7 +86,7 @@ export interface RelayedRequest {
 
 const ID_LIMIT = 2 ** 32;
 
-/** The bytes before the message in each frame: request id, step of the topology, remaining milliseconds. */
+/** The bytes before the message in each frame: request id, topology version, remaining milliseconds. */
 const HEADER_BYTES = 12;
 const ID_BYTES = 4;
 /** The value of the remaining milliseconds that says that nobody waits, so neither a reply nor a refusal is sent. */
@@ -96,7 +96,7 @@ const NO_DEADLINE_MS = 2 ** 32 - 1;
 export type CancelRequest = () => void;
 
 /** Sends a request and gets its reply: `Rpc.call`, or a function that wraps it and does something more. */
-export type Call = Rpc["call"];
+export type RpcCall = Rpc["call"];
 
 export class Rpc {
   private readonly calls = new TransientMap<number, PendingCall>();
@@ -109,14 +109,17 @@ export class Rpc {
   private readonly writer = new Writer(SMALL_FRAME_BYTES);
   private readonly world: World;
   private readonly atMostOnce: AtMostOnce;
-  /** The step in each peer's last reply. */
-  private readonly steps = new Map<NodeId, number>();
+  /** The topology version in each peer's last reply. */
+  private readonly topologyVersions = new Map<NodeId, number>();
 
-  /** A step of the topology is sent with every message. Requests for data are taken from the own step and those beside it. */
+  /**
+   * A topology version is sent with every message. Requests for data are taken from the own version and those beside
+   * it.
+   */
   constructor(
     private readonly self: NodeId,
     private readonly turn: Turn,
-    private readonly topology: { readonly step: number; readonly phase?: Phase },
+    private readonly topology: { readonly topologyVersion: number; readonly phase?: Phase },
     private readonly host: RpcHost,
   ) {
     this.world = turn.world;
@@ -173,9 +176,9 @@ export class Rpc {
     this.send(relay, id, timeoutMs, { kind: "relay", entries, targets: others });
   }
 
-  /** The step of the topology at which a node has last replied. */
-  stepOf(node: NodeId): number {
-    return this.steps.get(node) ?? this.topology.step;
+  /** The topology version at which a node has last replied. */
+  topologyVersionOf(node: NodeId): number {
+    return this.topologyVersions.get(node) ?? this.topology.topologyVersion;
   }
 
   /** The calls that still wait for their replies. */
@@ -220,20 +223,22 @@ export class Rpc {
 
   private callSelf(id: number, request: Request): void {
     this.turn.later(() =>
-      this.execute(this.self, this.topology.step, request, (reply) => this.turn.later(() => this.complete(id, reply))),
+      this.execute(this.self, this.topology.topologyVersion, request, (reply) =>
+        this.turn.later(() => this.complete(id, reply)),
+      ),
     );
   }
 
   private send(to: NodeId, id: number, remainingMs: number, message: Message, requestedLane?: Lane): Lane {
-    const bytes = this.frameOf(id, this.topology.step, remainingMs, message);
+    const bytes = this.frameOf(id, this.topology.topologyVersion, remainingMs, message);
     const lane = requestedLane ?? laneOf(message, bytes.length);
     this.world.transport.send(to, bytes, lane);
     return lane;
   }
 
-  private frameOf(id: number, step: number, remainingMs: number, message: Message): Uint8Array {
+  private frameOf(id: number, topologyVersion: number, remainingMs: number, message: Message): Uint8Array {
     const { writer } = this;
-    writer.u32(id).u32(step).u32(Math.ceil(remainingMs));
+    writer.u32(id).u32(topologyVersion).u32(Math.ceil(remainingMs));
     writeMessage(writer, message);
     return writer.take();
   }
@@ -242,17 +247,17 @@ export class Rpc {
     try {
       const reader = new Reader(frame);
       const id = reader.u32();
-      const step = reader.u32();
+      const topologyVersion = reader.u32();
       const remainingMs = reader.u32();
       const message = this.atMostOnce.open(from, readMessage(reader));
       reader.end();
-      if (step > this.topology.step) this.host.onLaterStep(from, step);
+      if (topologyVersion > this.topology.topologyVersion) this.host.onLaterTopology(from, topologyVersion);
       if (message === undefined || message.kind === "cancel") return;
-      if (message.kind === "forwarded") this.onForwarded(id, step, remainingMs, message);
-      else if (message.kind === "relay") this.onRelay(from, id, step, remainingMs, message);
-      else if (!isRequest(message)) this.onReply(from, id, step, message);
+      if (message.kind === "forwarded") this.onForwarded(id, topologyVersion, remainingMs, message);
+      else if (message.kind === "relay") this.onRelay(from, id, topologyVersion, remainingMs, message);
+      else if (!isRequest(message)) this.onReply(from, id, topologyVersion, message);
       else if (cancelled.has(id)) this.send(from, id, 0, RECALLED);
-      else this.onRequest(from, id, step, remainingMs, message);
+      else this.onRequest(from, id, topologyVersion, remainingMs, message);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       this.world.meter.count("murmur_malformed_frames_total");
@@ -260,39 +265,39 @@ export class Rpc {
   }
 
   /**
-   * Merges a relayed write, and forwards it to the other owners. A write that is refused here is not forwarded: its
-   * caller then calls the other owners itself.
+   * Merges a relayed write, and forwards it to the other replicas. A write that is refused here is not forwarded: its
+   * caller then calls the other replicas itself.
    */
-  private onRelay(from: NodeId, id: number, step: number, remainingMs: number, relay: Relay): void {
+  private onRelay(from: NodeId, id: number, topologyVersion: number, remainingMs: number, relay: Relay): void {
     const { entries, targets: further } = relay;
     if (further.some(({ node }) => node === this.self))
       throw new MalformedBytes("a relay must not forward a write to itself");
-    if (!this.onRequest(from, id, step, remainingMs, mergeOf(entries))) return;
+    if (!this.onRequest(from, id, topologyVersion, remainingMs, mergeOf(entries))) return;
     const forwarded = { kind: "forwarded", caller: from, entries } as const;
     for (const { node, id } of further) {
-      // The frame keeps its caller's step, by which the owners were chosen.
-      const bytes = this.frameOf(id, step, remainingMs, forwarded);
+      // The frame keeps its caller's topology version, by which the replicas were chosen.
+      const bytes = this.frameOf(id, topologyVersion, remainingMs, forwarded);
       this.world.transport.send(node, bytes, laneOf(forwarded, bytes.length));
     }
   }
 
-  private onForwarded(id: number, step: number, remainingMs: number, { caller, entries }: Forwarded): void {
+  private onForwarded(id: number, topologyVersion: number, remainingMs: number, { caller, entries }: Forwarded): void {
     if (caller === this.self) throw new MalformedBytes("a forwarded write must not come back to its caller");
-    this.onRequest(caller, id, step, remainingMs, mergeOf(entries));
+    this.onRequest(caller, id, topologyVersion, remainingMs, mergeOf(entries));
   }
 
   /** Executes or refuses a peer's request. Returns false if it is refused. */
-  private onRequest(from: NodeId, id: number, step: number, remainingMs: number, request: Request): boolean {
+  private onRequest(from: NodeId, id: number, topologyVersion: number, remainingMs: number, request: Request): boolean {
     const send = (reply: Reply): void => {
       if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
     };
-    const reason = this.stepRefusal(step, request) ?? this.host.refusal(request, remainingMs);
+    const reason = this.topologyRefusal(topologyVersion, request) ?? this.host.refusal(request, remainingMs);
     if (reason !== undefined) {
       send({ kind: "refused", reason });
       return false;
     }
     const deadlineMs = this.world.clock.nowMs() + remainingMs;
-    this.execute(from, step, request, (reply) => {
+    this.execute(from, topologyVersion, request, (reply) => {
       // After the deadline the caller has given up, and would drop the reply.
       if (this.world.clock.nowMs() <= deadlineMs) send(reply);
     });
@@ -301,12 +306,12 @@ export class Rpc {
 
   /**
    * Executes a request once its rows are cached. One that has waited for the disk is like one that the network has
-   * delayed: its step is checked again.
+   * delayed: its topology version is checked again.
    */
-  private execute(from: NodeId, step: number, request: Request, reply: (reply: Reply) => void): void {
+  private execute(from: NodeId, topologyVersion: number, request: Request, reply: (reply: Reply) => void): void {
     const isWaiting = this.host.waitForDisk(request, (refusal) => {
       if (this.isClosed) return;
-      const reason = refusal ?? this.stepRefusal(step, request);
+      const reason = refusal ?? this.topologyRefusal(topologyVersion, request);
       if (reason === undefined) this.host.onRequest(from, request, reply);
       else reply({ kind: "refused", reason });
     });
@@ -314,30 +319,30 @@ export class Rpc {
   }
 
   /**
-   * Refuses a request from a step of the topology that is too far away: such nodes exchange membership, but no data.
+   * Refuses a request from a topology version that is too far away: such nodes exchange membership, but no data.
    */
-  private stepRefusal(step: number, request: Request): "wrong-layout" | undefined {
-    const isFar = step !== this.topology.step && !this.isNear(step, request);
+  private topologyRefusal(topologyVersion: number, request: Request): "wrong-layout" | undefined {
+    const isFar = topologyVersion !== this.topology.topologyVersion && !this.isNear(topologyVersion, request);
     return isFar && !traitsOf(request).isForAnyLayout ? "wrong-layout" : undefined;
   }
 
   /**
-   * Whether a request of another step can be served. A replica tells by its own step whether it may be asked. So where
-   * reads go over from the old owners to the new, both nodes must be on the same side.
+   * Whether a request of another topology version can be served. A replica tells by its own version whether it may be
+   * asked. So where reads go over from the old replicas to the new, both nodes must be on the same side.
    */
-  private isNear(step: number, { kind }: Request): boolean {
-    const ahead = step - this.topology.step;
+  private isNear(topologyVersion: number, { kind }: Request): boolean {
+    const ahead = topologyVersion - this.topology.topologyVersion;
     const isAcross = this.topology.phase === (ahead > 0 ? "copy" : "read-new");
-    return Math.abs(ahead) <= 1 && !(isAcross && FOR_READ_OWNERS.has(kind));
+    return Math.abs(ahead) <= 1 && !(isAcross && FOR_READ_REPLICAS.has(kind));
   }
 
-  private onReply(from: NodeId, id: number, step: number, reply: Reply): void {
+  private onReply(from: NodeId, id: number, topologyVersion: number, reply: Reply): void {
     const call = this.calls.get(id);
     if (call === undefined || call.to !== from) return;
     if (reply.kind !== call.expects && reply.kind !== "refused") return;
     if (itemsOf(reply).length > call.items) throw new MalformedBytes("more answers than questions");
     if (!call.isForwarded) this.host.onAnswered(from);
-    this.steps.set(from, step);
+    this.topologyVersions.set(from, topologyVersion);
     this.complete(id, reply);
   }
 
@@ -358,8 +363,8 @@ export class Rpc {
 }
 
 const SMALL_FRAME_BYTES = 512;
-/** The requests that go only to the owners that reads ask (`PHASES` in core/ring/topology.ts). */
-const FOR_READ_OWNERS: ReadonlySet<Request["kind"]> = new Set([
+/** The requests that go only to the replicas that reads ask (`PHASES` in core/ring/topology.ts). */
+const FOR_READ_REPLICAS: ReadonlySet<Request["kind"]> = new Set([
   "read",
   "conditional-read",
   "scan",

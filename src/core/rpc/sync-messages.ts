@@ -88,7 +88,7 @@ const listedRow = struct({
   young: bool,
 });
 
-const blockAnswer = variant("kind", {
+const blockResponse = variant("kind", {
   /** The sums agree. */
   same: {},
   /** The sums of the replying node for each part of the block. */
@@ -106,7 +106,7 @@ const blockAnswer = variant("kind", {
 /** A part of a span, which ends where the next one begins, and the rows that the replying node shares in it. */
 const spanPart = struct({ from: bytes, ...blockSum });
 
-const spanAnswer = variant("kind", {
+const spanResponse = variant("kind", {
   split: { parts: list(spanPart) },
   /** The first rows of the span, and the position where more follow. */
   rows: { rows: list(listedRow), next: bytesOrNone },
@@ -118,7 +118,7 @@ const spanAnswer = variant("kind", {
 
 /** What a sync compares, in a cluster whose layout has changed or is changing. */
 const syncScope = struct({
-  /** The sender's step of the topology. A node at another step refuses the request as `busy`. */
+  /** The sender's topology version. A node at another version refuses the request as `busy`. */
   step: u32,
   /**
    * One bitmap for each placement, with a bit for each partition to compare. An empty list means all that both nodes
@@ -153,8 +153,8 @@ export const SYNC_MESSAGES = {
     blocks: list(summedBlock),
     scope: added(syncScope),
   }),
-  /** The answers are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
-  "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockAnswer) }),
+  /** The responses are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
+  "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockResponse) }),
 
   /** Asks for the first rows from `from` up to `to`, of which the sender lacks most; see core/repair/transfer.ts. */
   "sync-fetch": message({ code: 70, ...REPAIRS, reply: "sync-fetch-reply" }).of({
@@ -176,7 +176,7 @@ export const SYNC_MESSAGES = {
     wantsRows: bool,
     scope: optional(syncScope),
   }),
-  "sync-span-reply": message({ code: 79, lane: "bulk" }).of({ answer: spanAnswer }),
+  "sync-span-reply": message({ code: 79, lane: "bulk" }).of({ answer: spanResponse }),
 
   /** Asks for the last `depth` keys that were written in each leaf of some blocks; see core/repair/recent-sync.ts. */
   "sync-recent": message({ code: 126, ...REPAIRS, reply: "sync-recent-reply" }).of({
@@ -196,6 +196,6 @@ export type SyncScope = TypeOf<typeof syncScope>;
 export type SummedBlock = TypeOf<typeof summedBlock>;
 export type TokenBlock = Pick<SummedBlock, "from" | "bits">;
 export type BlockSum = Pick<SummedBlock, "digest" | "count">;
-export type BlockAnswer = TypeOf<typeof blockAnswer>;
+export type BlockResponse = TypeOf<typeof blockResponse>;
 export type ListedRow = TypeOf<typeof listedRow>;
 export type SpanPart = TypeOf<typeof spanPart>;

@@ -41,7 +41,7 @@ export const TICKET_MESSAGES = {
      * - `granted`: the request has the ticket. With the others it has left the queue.
      * - `outdated`: a key seems to have a later version than its condition needs. A loser need not wait any longer.
      * - `late`: it has waited for as long as it may.
-     * - `again`: its sender seemed dead, and has to ask anew.
+     * - `again`: its sender seemed dead, and has to ask again.
      */
     status: oneOf(["granted", "outdated", "late", "again"]),
     /** Whether others have wanted the same keys. */

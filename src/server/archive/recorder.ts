@@ -21,7 +21,7 @@ import type { FolderOptions, WriteRequest, WriteResponse } from "./folder.js";
 import { noteStop } from "./stop-note.js";
 import { ArchiveThread } from "./thread.js";
 
-interface RecorderDependencies extends Pick<World, "clock" | "meter" | "log"> {
+interface RecorderDeps extends Pick<World, "clock" | "meter" | "log"> {
   readonly config: ClusterConfig;
   readonly archive: ArchiveConfig;
   readonly id: NodeId;
@@ -65,10 +65,10 @@ export class Recorder {
   private cancelTick: Cancel = () => {};
 
   constructor(
-    private readonly dependencies: RecorderDependencies,
+    private readonly deps: RecorderDeps,
     openWriter = (options: FolderOptions): FileWriter => new ArchiveThread(options),
   ) {
-    const { config, archive, id, dataDir, storage, clock, last } = dependencies;
+    const { config, archive, id, dataDir, storage, clock, last } = deps;
     this.writer = openWriter({
       root: archive.folder,
       nodeFolder: join(archive.folder, config.cluster, id),
@@ -90,7 +90,7 @@ export class Recorder {
   }
 
   status(): ArchiveStatus {
-    const { clock, dataDir } = this.dependencies;
+    const { clock, dataDir } = this.deps;
     const lagMs = Math.max(0, Math.round(clock.wallMs() - this.writtenUntilMs));
     const slowness = this.isWriting && lagMs > 2 * ARCHIVE_STEP_MS ? "its folder is slow or hung" : undefined;
     const hasBackup = backupNotesIn(dataDir).some(({ mark }) => mark !== undefined && mark.run === this.current?.run);
@@ -99,7 +99,7 @@ export class Recorder {
 
   /** Closes the store, and then writes the last file unless the folder fails. */
   close(onClosed: () => void): void {
-    const { storage, clock, dataDir } = this.dependencies;
+    const { storage, clock, dataDir } = this.deps;
     this.cancelTick();
     this.revokedIds = storedTokens(storage).revokedIds;
     this.checkIdentity();
@@ -131,7 +131,7 @@ export class Recorder {
   }
 
   private tick(): void {
-    const { clock, meter } = this.dependencies;
+    const { clock, meter } = this.deps;
     const isClockRight = this.checkClock();
     this.cutIfDue();
     if (this.current === undefined && this.queue.length === 0 && isClockRight) {
@@ -147,7 +147,7 @@ export class Recorder {
 
   /** A wrong clock would put a bad write into the file of an earlier time, so it ends the run. */
   private checkClock(): boolean {
-    const { clock, config, clockCondition } = this.dependencies;
+    const { clock, config, clockCondition } = this.deps;
     const { skewMs = Number.POSITIVE_INFINITY, isWrong = false } = clockCondition() ?? {};
     const aheadMs = clock.wallMs() - clock.nowMs();
     this.readings = [...this.readings, { skewMs, aheadMs }].slice(-ARCHIVE_STEP_MS / TICK_MS);
@@ -163,11 +163,11 @@ export class Recorder {
   }
 
   private checkIdentity(): void {
-    if (this.dependencies.storage.identity() !== this.identity) this.endRun("the store was rebuilt");
+    if (this.deps.storage.identity() !== this.identity) this.endRun("the store was rebuilt");
   }
 
   private cutIfDue(): void {
-    const wallMs = this.dependencies.clock.wallMs();
+    const wallMs = this.deps.clock.wallMs();
     if (this.current === undefined || wallMs < this.cutMs) return;
     this.checkClock();
     this.endFile(this.cutMs);
@@ -175,7 +175,7 @@ export class Recorder {
   }
 
   private beginRun(first: Mark): void {
-    const { clock, storage } = this.dependencies;
+    const { clock, storage } = this.deps;
     this.cutMs = nextCutMs(clock.wallMs());
     this.identity = storage.identity();
     this.breakReason = undefined;
@@ -186,11 +186,11 @@ export class Recorder {
     if (this.current === undefined) return;
     this.current = undefined;
     this.breakReason = reason;
-    this.dependencies.log.warn(`the archive has a gap until this node's next backup: ${reason}`);
+    this.deps.log.warn(`the archive has a gap until this node's next backup: ${reason}`);
   }
 
   private beginFile(mark: Mark): void {
-    const { storage } = this.dependencies;
+    const { storage } = this.deps;
     this.current = mark;
     this.changes = new Changes();
     if (this.isStopping) return;
@@ -201,7 +201,7 @@ export class Recorder {
 
   private endFile(endMs: number): void {
     if (!this.isStopping) {
-      this.revokedIds = storedTokens(this.dependencies.storage).revokedIds;
+      this.revokedIds = storedTokens(this.deps.storage).revokedIds;
       this.checkIdentity();
     }
     const queuedBytes = this.queue.reduce((sum, { changes }) => sum + changes.length, 0);
@@ -219,7 +219,7 @@ export class Recorder {
   }
 
   private writeNext(): void {
-    const { clock, archive } = this.dependencies;
+    const { clock, archive } = this.deps;
     const [request] = this.queue;
     if (request === undefined || this.isWriting) return;
     const isPruneDue = !this.isStopping && clock.nowMs() - this.prunedMs >= PRUNE_EVERY_MS;
@@ -231,7 +231,7 @@ export class Recorder {
 
   /** After an error, the next tick tries again. */
   private onWritten({ header }: WriteRequest, { error, isBreak }: WriteResponse): void {
-    const { log, archive } = this.dependencies;
+    const { log, archive } = this.deps;
     if (error !== this.writeError) {
       if (error === undefined) log.info("the archive is written again");
       else log.warn(`the archive cannot be written: ${error}`, { folder: archive.folder });

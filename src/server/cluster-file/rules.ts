@@ -91,7 +91,7 @@ function checkIds(nodes: readonly (NodeDraft | undefined)[], refuse: Refuse): vo
 
 /** Each port must be used once on a machine: two servers cannot listen on the same address. */
 function checkPorts(nodes: readonly (NodeDraft | undefined)[], refuse: Refuse): void {
-  const owners = new Map<string, string>();
+  const replicas = new Map<string, string>();
   for (const [index, node] of nodes.entries()) {
     if (node?.host === undefined) continue;
     for (const use of ["http", "peer", "admin"] as const) {
@@ -100,12 +100,12 @@ function checkPorts(nodes: readonly (NodeDraft | undefined)[], refuse: Refuse): 
       // Nodes on several machines may all listen on the same address, such as 0.0.0.0.
       const bind = isLoopback(node.host) ? (node.bind ?? node.host) : node.host;
       const addresses = [...new Set([node.host, bind].flatMap(addressesOf))].map((host) => `${host} ${port}`);
-      const taken = addresses.find((address) => owners.has(address));
+      const taken = addresses.find((address) => replicas.has(address));
       const path = ["nodes", index, use];
       if (taken !== undefined) {
-        refuse(path, `expected a port of its own on ${node.host}, found ${port}, which ${owners.get(taken)} has`);
+        refuse(path, `expected a port of its own on ${node.host}, found ${port}, which ${replicas.get(taken)} has`);
       }
-      for (const address of addresses) if (!owners.has(address)) owners.set(address, `nodes[${index}].${use}`);
+      for (const address of addresses) if (!replicas.has(address)) replicas.set(address, `nodes[${index}].${use}`);
     }
   }
 }
@@ -294,7 +294,7 @@ function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
   }
 }
 
-/** Agreed registers have no timestamps from clients. A majority of all owners decides on their writes. */
+/** Agreed registers have no timestamps from clients. A majority of all replicas decides on their writes. */
 function checkAgreed(cluster: ClusterDraft, bucket: BucketDraft, path: Path, refuse: Refuse): void {
   const { type = "register", cells = "register", clientStamps, consistency } = bucket;
   const content = type === ROW ? cells : type;

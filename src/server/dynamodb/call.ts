@@ -5,13 +5,13 @@ import type { Edge } from "../edge/edge.js";
 import type { HttpRequest } from "../http/server/http-call.js";
 import { DynamoError } from "./errors.js";
 import { errorOfProblem } from "./failures.js";
-import type { Call } from "./operation.js";
+import type { OperationCall } from "./operation.js";
 import type { TableCache } from "./tables/cache.js";
 import type { Caller } from "./tables/lifecycle.js";
 import { nameIn } from "./tables/names.js";
 import type { Table } from "./tables/table.js";
 
-export class RequestCall implements Call {
+export class RequestCall implements OperationCall {
   readonly startedMs: number = performance.now();
 
   constructor(

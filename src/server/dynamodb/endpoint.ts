@@ -57,7 +57,7 @@ export class DynamoEndpoint {
     if (refusal !== undefined) return exchange.refuse(refusal);
     const caller =
       target.changes === "tables"
-        ? { callerWatch: watchCaller(edge, request), stepWhenRead: edge.node.step }
+        ? { callerWatch: watchCaller(edge, request), topologyVersionWhenRead: edge.node.topologyVersion }
         : undefined;
     readBody(edge, request, response, { what: "a request", bytesMax }, async (body) => {
       if (body === undefined) return exchange.release();

@@ -8,7 +8,7 @@ export class DynamoError extends Error {
     /** The name without its namespace, such as `ValidationException`. */
     readonly type: string,
     message: string,
-    /** More members of the answer, such as `CancellationReasons`. */
+    /** More members of the response, such as `CancellationReasons`. */
     readonly fields: Readonly<Record<string, unknown>> = {},
     readonly status: number = 400,
   ) {

@@ -7,11 +7,11 @@ import type { Table } from "./tables/table.js";
 /** The JSON object of a request, which nothing has checked yet. */
 export type Input = Readonly<Record<string, unknown>>;
 
-/** The answer: an object, or its JSON as text or as bytes. */
+/** The response: an object, or its JSON as text or as bytes. */
 export type Output = object | string | Uint8Array;
 
 /** One request. Its methods throw a `DynamoError`, or reject with one. */
-export interface Call {
+export interface OperationCall {
   readonly edge: Edge;
   /** When the request began, by `performance.now()`. */
   readonly startedMs: number;
@@ -26,7 +26,7 @@ export interface Call {
 }
 
 /** An operation checks its input, and throws a `DynamoError` to refuse it. Any other error is answered with 500. */
-export type Operation = (input: Input, call: Call) => Output | Promise<Output>;
+export type Operation = (input: Input, call: OperationCall) => Output | Promise<Output>;
 
 /** Operations by their names in DynamoDB's API. */
 export type Operations = Readonly<Record<string, Operation>>;

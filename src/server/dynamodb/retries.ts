@@ -1,5 +1,5 @@
 /**
- * The answers to recent writes, so that a retry at the same node counts once and gets the first answer.
+ * The responses to recent writes, so that a retry at the same node counts once and gets the first response.
  *
  * SDKs send the same `amz-sdk-invocation-id` with all attempts of a call. A write that has failed is forgotten, because
  * its retry must be able to succeed. Entries lie in two generations, and the older one is dropped as a whole.
@@ -22,7 +22,7 @@ export class Retries {
   private youngBytes = 0;
   private youngMs = 0;
 
-  /** The answer of the call with this key. `run` is called unless that call is running or has succeeded. */
+  /** The response of the call with this key. `run` is called unless that call is running or has succeeded. */
   async once(key: string, run: () => Promise<string>): Promise<string> {
     const known = this.young.get(key) ?? this.old.get(key);
     if (known !== undefined) return known;
@@ -30,11 +30,11 @@ export class Retries {
     const running = run();
     generation.set(key, running);
     try {
-      const answer = await running;
-      this.young.set(key, answer);
-      this.youngBytes += ENTRY_BYTES + key.length + 2 * answer.length;
+      const response = await running;
+      this.young.set(key, response);
+      this.youngBytes += ENTRY_BYTES + key.length + 2 * response.length;
       if (this.youngBytes > GENERATION_BYTES_MAX) this.dropOld();
-      return answer;
+      return response;
     } catch (error) {
       generation.delete(key);
       throw error;

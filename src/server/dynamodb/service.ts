@@ -1,5 +1,5 @@
 /**
- * DynamoDB's API on one node: it runs the operation that a request names, and sends its answer or its error.
+ * DynamoDB's API on one node: it runs the operation that a request names, and sends its response or its error.
  */
 
 import { asBuffer, textOf } from "../../util/bytes.js";
@@ -19,7 +19,7 @@ import type { Caller } from "./tables/lifecycle.js";
 import { tableOperations } from "./tables/operations.js";
 import { Upkeep } from "./tables/upkeep.js";
 import { unsupportedOperation } from "./unsupported.js";
-import { answerHeaders, errorAnswer, type Target, type WireError } from "./wire.js";
+import { errorResponse, responseHeaders, type Target, type WireError } from "./wire.js";
 
 const INTERNAL: WireError = { type: "InternalServerError", message: "see the log of this node", status: 500 };
 
@@ -53,11 +53,11 @@ export class Service {
     try {
       const output = await this.run(request, response, target, body, caller);
       const bytes = output instanceof Uint8Array ? output : Buffer.from(jsonOf(output));
-      sendTogether(edge, response, 200, answerHeaders(bytes), bytes);
+      sendTogether(edge, response, 200, responseHeaders(bytes), bytes);
     } catch (thrown) {
       const error = thrown instanceof DynamoError ? thrown : this.unexpected(operation, thrown);
-      const answer = errorAnswer(error);
-      sendTogether(edge, response, answer.status, answer.headers, answer.body);
+      const received = errorResponse(error);
+      sendTogether(edge, response, received.status, received.headers, received.body);
       result = error.type;
     }
     edge.meter.count("murmur_dynamodb_requests_total", { operation, result });

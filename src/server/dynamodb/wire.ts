@@ -1,6 +1,6 @@
 /**
- * How a request of DynamoDB's API is recognized, and the form of its answers. The HTTP server needs this much before it
- * reads a body, so this file and endpoint.ts are the only ones of the folder that every node loads.
+ * How a request of DynamoDB's API is recognized, and the form of its responses. The HTTP server needs this much before
+ * it reads a body, so this file and endpoint.ts are the only ones of the folder that every node loads.
  */
 import { randomUUID } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -64,7 +64,7 @@ export function credentialOf({ authorization = "" }: IncomingHttpHeaders): reado
   return /Credential=([^,\s]*)/.exec(authorization)?.[1]?.split("/") ?? [];
 }
 
-export function answerHeaders(body: Uint8Array): string[] {
+export function responseHeaders(body: Uint8Array): string[] {
   return [
     "Content-Type",
     "application/x-amz-json-1.0",
@@ -92,20 +92,20 @@ const NAMESPACES: Readonly<Record<string, string>> = {
   AccessDeniedException: "com.amazon.coral.service",
 };
 
-export interface ErrorAnswer {
+export interface ErrorResponse {
   readonly status: number;
   readonly headers: string[];
   readonly body: Uint8Array | string;
 }
 
-export function errorAnswer({ type, message, status, fields }: WireError): ErrorAnswer {
+export function errorResponse({ type, message, status, fields }: WireError): ErrorResponse {
   const namespace = NAMESPACES[type] ?? "com.amazonaws.dynamodb.v20120810";
   // The API's model spells the message of these errors with a capital, and some SDKs read only that spelling.
   const text = /^(TransactionCanceled|TransactionInProgress|IdempotentParameterMismatch)/.test(type)
     ? { Message: message }
     : { message };
   const body = Buffer.from(JSON.stringify({ __type: `${namespace}#${type}`, ...text, ...fields }));
-  return { status, headers: answerHeaders(body), body };
+  return { status, headers: responseHeaders(body), body };
 }
 
 const CLIENT_ERRORS: Partial<Record<ProblemCode, string>> = {

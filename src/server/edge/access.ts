@@ -12,7 +12,9 @@ import type { Meter } from "../../core/ports.js";
 import { hashOfToken, type Permission, parseToken, type Role, type TokenRecord } from "./tokens.js";
 
 const REMEMBERED_MAX = 1000;
-/** Wrong tokens get their answer after this time. It is shorter than the timeouts of clients, which need to see it. */
+/**
+ * Wrong tokens get their response after this time. It is shorter than the timeouts of clients, which need to see it.
+ */
 const REFUSAL_DELAY_MS = 200;
 /** The most refusals that are delayed at a time. Without this bound, wrong tokens could take all memory. */
 const DELAYED_REFUSALS_MAX = 256;

@@ -17,7 +17,7 @@ const LEAST_BYTES = 16 * 1024;
 
 /** A client that has taken no byte for so long has stalled. */
 const STALL_MS = 1000;
-/** The sums of unread bytes are used for so long before they are counted anew. */
+/** The sums of unread bytes are used for so long before they are counted again. */
 const RECOUNT_MS = 5;
 
 /** How far a client has read, and since when. */
@@ -36,7 +36,7 @@ interface Progress {
  */
 export class BackPressure {
   /** Unread responses, the oldest first. Those that were read meanwhile are removed at the next count. */
-  private readonly answers = new Map<BufferedOutput, Progress>();
+  private readonly responses = new Map<BufferedOutput, Progress>();
   private countedMs = 0;
   private flowing = 0;
 
@@ -47,34 +47,34 @@ export class BackPressure {
 
   /** The unread bytes of the clients that have not stalled. */
   get flowingBytes(): number {
-    if (this.answers.size > 0 && performance.now() - this.countedMs > RECOUNT_MS) this.count();
+    if (this.responses.size > 0 && performance.now() - this.countedMs > RECOUNT_MS) this.count();
     return this.flowing;
   }
 
   /** Counts a response that was written to its end. */
-  add(answer: BufferedOutput): void {
-    if (bytesLeft(answer) < LEAST_BYTES) return;
-    if (!this.answers.has(answer)) this.answers.set(answer, { sentBytes: -1, sinceMs: performance.now() });
+  add(response: BufferedOutput): void {
+    if (bytesLeft(response) < LEAST_BYTES) return;
+    if (!this.responses.has(response)) this.responses.set(response, { sentBytes: -1, sinceMs: performance.now() });
     let excess = this.count() - this.limits.answerBytesPendingMax;
     if (excess <= 0) return;
-    const all = [...this.answers.keys()];
-    const stalled = all.filter((each) => each !== answer && this.hasStalled(each));
-    for (const slow of new Set([...stalled, ...all.filter((each) => each !== answer)])) {
+    const all = [...this.responses.keys()];
+    const stalled = all.filter((each) => each !== response && this.hasStalled(each));
+    for (const slow of new Set([...stalled, ...all.filter((each) => each !== response)])) {
       if (excess <= 0) return;
       excess -= bytesLeft(slow);
       this.cut(slow);
     }
   }
 
-  hasStalled(answer: BufferedOutput): boolean {
-    return this.countedMs - (this.answers.get(answer)?.sinceMs ?? this.countedMs) > STALL_MS;
+  hasStalled(response: BufferedOutput): boolean {
+    return this.countedMs - (this.responses.get(response)?.sinceMs ?? this.countedMs) > STALL_MS;
   }
 
-  cut(answer: BufferedOutput): void {
-    this.answers.delete(answer);
+  cut(response: BufferedOutput): void {
+    this.responses.delete(response);
     this.meter.count("murmur_answers_cut_total");
-    answer.req.socket.destroy();
-    if (this.answers.size === 0) this.flowing = 0;
+    response.req.socket.destroy();
+    if (this.responses.size === 0) this.flowing = 0;
   }
 
   /** Returns all unread bytes, and notes how many of them are flowing. */
@@ -82,21 +82,21 @@ export class BackPressure {
     this.countedMs = performance.now();
     this.flowing = 0;
     let bytes = 0;
-    for (const [answer, progress] of this.answers) {
-      const left = bytesLeft(answer);
-      if (left === 0) this.answers.delete(answer);
-      const sentBytes = sentBytesOf(answer.req.socket);
+    for (const [response, progress] of this.responses) {
+      const left = bytesLeft(response);
+      if (left === 0) this.responses.delete(response);
+      const sentBytes = sentBytesOf(response.req.socket);
       if (sentBytes !== progress.sentBytes) progress.sinceMs = this.countedMs;
       progress.sentBytes = sentBytes;
-      if (!this.hasStalled(answer)) this.flowing += left;
+      if (!this.hasStalled(response)) this.flowing += left;
       bytes += left;
     }
     return bytes;
   }
 }
 
-function bytesLeft(answer: BufferedOutput): number {
-  return answer.req.socket.destroyed ? 0 : answer.writableLength;
+function bytesLeft(response: BufferedOutput): number {
+  return response.req.socket.destroyed ? 0 : response.writableLength;
 }
 
 interface SocketHandle {

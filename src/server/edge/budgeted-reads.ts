@@ -27,7 +27,7 @@ const WAITING_SHARE = 0.5;
 /** A request for many keys may always fetch this much, because a stored state may be far larger than its value. */
 const FETCHED_BYTES_MIN = 32 * 1024 * 1024;
 
-type Timed = Pick<ReadRequest, "deadlineMs" | "allowance" | "checkedAtStep"> & Partial<Pick<ReadRequest, "level">>;
+type Timed = Pick<ReadRequest, "timeoutMs" | "allowance" | "checkedAtVersion"> & Partial<Pick<ReadRequest, "level">>;
 
 export class BudgetedReads {
   constructor(
@@ -73,7 +73,7 @@ export class BudgetedReads {
 
     const sizeOf = (page: ChangesOutcome) =>
       page.ok ? bytesOf(page.changes.filter((each) => each.kind === "state")) : undefined;
-    const waitMs = request.deadlineMs * WAITING_SHARE;
+    const waitMs = request.timeoutMs * WAITING_SHARE;
     // A page needs the reply of every journal, so a bound without room for them would stop the feed of a large cluster.
     const journalBytesMax = this.limits.syncBatchBytesMax + this.limits.stateBytesMax;
     const bytesMax = this.manyBytesMax + this.node.peers.members().length * journalBytesMax;
@@ -85,14 +85,14 @@ export class BudgetedReads {
   readonly batch: NodeApi["batch"] = (request, done) => {
     const { reads } = request;
     if (reads[0] === undefined) return this.node.batch(request, done);
-    const { step } = this.node;
+    const { topologyVersion } = this.node;
     let written: BatchOutcome["writes"] | undefined;
     const plan: FetchPlan<readonly ReadOutcome[]> = {
-      waitMs: reads[0].deadlineMs * WAITING_SHARE,
+      waitMs: reads[0].timeoutMs * WAITING_SHARE,
       run: (allowance, waitedMs, onRead) => {
         const writes = written === undefined ? request.writes : [];
         this.node.batch(
-          { reads: reads.map((read) => readWithin(read, allowance, waitedMs, step)), writes },
+          { reads: reads.map((read) => readWithin(read, allowance, waitedMs, topologyVersion)), writes },
           (outcome) => {
             written ??= outcome.writes;
             onRead(outcome.reads);
@@ -110,15 +110,15 @@ export class BudgetedReads {
 
   /** Runs a read of unknown size, with room for the largest value. Without room the outcome is undefined. */
   ofUnknownSize<Outcome>(
-    deadlineMs: number,
-    read: (deadlineMs: number, done: (outcome: Outcome) => void) => void,
+    timeoutMs: number,
+    read: (timeoutMs: number, done: (outcome: Outcome) => void) => void,
     done: (outcome?: Outcome) => void,
   ): void {
     const { valueBytesMax } = this.limits;
     const plan: FetchPlan<Outcome | undefined> = {
-      waitMs: deadlineMs * WAITING_SHARE,
+      waitMs: timeoutMs * WAITING_SHARE,
       run: (allowance, waitedMs, onRead) =>
-        allowance.take(valueBytesMax, "expected") ? onRead(undefined) : read(timeLeftMs(deadlineMs, waitedMs), onRead),
+        allowance.take(valueBytesMax, "expected") ? onRead(undefined) : read(timeLeftMs(timeoutMs, waitedMs), onRead),
       sizeOf: (outcome) => (outcome === undefined ? undefined : valueBytesMax),
       refused: () => undefined,
     };
@@ -130,9 +130,9 @@ export class BudgetedReads {
     method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void) => void,
     sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
   ): FetchPlan<Outcome | Failed> {
-    const request = withFields(asked, { checkedAtStep: asked.checkedAtStep ?? this.node.step });
+    const request = withFields(asked, { checkedAtVersion: asked.checkedAtVersion ?? this.node.topologyVersion });
     return {
-      waitMs: request.deadlineMs * WAITING_SHARE,
+      waitMs: request.timeoutMs * WAITING_SHARE,
       run: (allowance, waitedMs, done) => method.call(this.node, within(request, allowance, waitedMs), done),
       sizeOf,
       refused: () => noRoom(request.level),
@@ -151,7 +151,7 @@ export class BudgetedReads {
     const account = this.budget.open();
     new Claim(account).fetch(plan, (outcome) => {
       done(outcome);
-      // The response may wait for the end of this turn of the event loop; see `AnswerBatch`.
+      // The response may wait for the end of this turn of the event loop; see `ResponseBatch`.
       if (account.bytes > SMALL_BYTES_MAX) setImmediate(() => account.close());
       else account.close();
     });
@@ -180,21 +180,21 @@ export function budgetedMergers(mergers: Mergers, budget: ReadBudget): Mergers {
 
 /** The read of one key. It is a class, because it lies on the hot path. */
 export class KeyPlan implements FetchPlan<ReadOutcome> {
-  protected readonly step: number;
+  protected readonly topologyVersion: number;
 
   constructor(
     protected readonly node: NodeApi,
     protected readonly request: ReadRequest,
   ) {
-    this.step = request.checkedAtStep ?? node.step;
+    this.topologyVersion = request.checkedAtVersion ?? node.topologyVersion;
   }
 
   get waitMs(): number {
-    return this.request.deadlineMs * WAITING_SHARE;
+    return this.request.timeoutMs * WAITING_SHARE;
   }
 
   run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
+    this.node.read(readWithin(this.request, allowance, waitedMs, this.topologyVersion), done);
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {
@@ -207,26 +207,31 @@ export class KeyPlan implements FetchPlan<ReadOutcome> {
 }
 
 function within<Request extends Timed>(request: Request, allowance: Allowance, waitedMs: number): Request {
-  return withFields(request, { allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) });
+  return withFields(request, { allowance, timeoutMs: timeLeftMs(request.timeoutMs, waitedMs) });
 }
 
 /** Like `within`, but names each field, because V8 adds fields to a copy slowly. */
-export function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
+export function readWithin(
+  request: ReadRequest,
+  allowance: Allowance,
+  waitedMs: number,
+  topologyVersion: number,
+): ReadRequest {
   const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode, seen } = request;
-  const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);
+  const timeoutMs = timeLeftMs(request.timeoutMs, waitedMs);
   return {
     bucket,
     key,
     sort,
     level,
-    deadlineMs,
+    timeoutMs,
     hedge,
     readRepair,
     isInParts,
     lateNode,
     seen,
     allowance,
-    checkedAtStep: step,
+    checkedAtVersion: topologyVersion,
   };
 }
 

@@ -39,18 +39,18 @@ const AFTER_STANDSTILL = mayBeLate(STOOD_STILL).withHeaders(["Retry-After", Stri
 /** Returns why a request must not destroy anything any more, or undefined while its caller seems to wait. */
 export type CallerWatch = () => Problem | undefined;
 
-/** `deadlineMs` is the time by the nodes' clocks at which the caller gives up, if it has said so. */
+/** `timeoutMs` is the time by the nodes' clocks at which the caller gives up, if it has said so. */
 export function watchCaller(
   edge: Pick<Edge, "standstills" | "wallMs" | "node">,
   { socket }: { readonly socket: Socket },
-  deadlineMs?: number,
+  timeoutMs?: number,
 ): CallerWatch {
   const readMs = performance.now();
   return () => {
     // A caller that has only ended its side may still read, but looks the same as one that has left.
     if (socket.destroyed || socket.readableEnded) return mayBeLate("the caller has ended its connection");
-    if (deadlineMs === undefined) return edge.standstills.mayHaveDelayed(readMs) ? AFTER_STANDSTILL : undefined;
-    const lateMs = Math.round(edge.wallMs() - deadlineMs);
+    if (timeoutMs === undefined) return edge.standstills.mayHaveDelayed(readMs) ? AFTER_STANDSTILL : undefined;
+    const lateMs = Math.round(edge.wallMs() - timeoutMs);
     return lateMs > 0
       ? mayBeLate(`the deadline has passed ${lateMs} ms ago by the clock of ${edge.node.self}`)
       : undefined;

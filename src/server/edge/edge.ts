@@ -48,7 +48,7 @@ import type { RequestSampler } from "./request-sampler.js";
 import { SiblingWarnings } from "./sibling-warnings.js";
 import { SlowLog } from "./slow-log.js";
 
-export interface EdgeParts {
+export interface EdgeDeps {
   readonly node: NodeApi;
   readonly reports: ReportSource;
   readonly config: ClusterConfig;
@@ -58,7 +58,7 @@ export interface EdgeParts {
   /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
   readonly wallMs?: () => number;
   /** The version of the cluster's topology, which rises with each change of members and each new bucket. */
-  readonly step?: () => number;
+  readonly topologyVersion?: () => number;
   /** Access control. Without it, requests need no token. */
   readonly access?: Access | undefined;
   /** The merge functions of users. */
@@ -80,7 +80,7 @@ export class Edge {
   readonly meter: Meter;
   readonly log: Log;
   readonly wallMs: () => number;
-  readonly step: (() => number) | undefined;
+  readonly topologyVersion: (() => number) | undefined;
   readonly access: Access | undefined;
   readonly admission: AdmissionControl;
   readonly standstills: StandstillWatch;
@@ -100,7 +100,18 @@ export class Edge {
   private requestsPending = 0;
   private bodyBytesPending = 0;
 
-  constructor({ node, reports, config, limits, meter, log, wallMs = Date.now, step, access, mergers }: EdgeParts) {
+  constructor({
+    node,
+    reports,
+    config,
+    limits,
+    meter,
+    log,
+    wallMs = Date.now,
+    topologyVersion,
+    access,
+    mergers,
+  }: EdgeDeps) {
     this.node = node;
     this.reports = reports;
     this.config = config;
@@ -108,7 +119,7 @@ export class Edge {
     this.meter = meter;
     this.log = log;
     this.wallMs = wallMs;
-    this.step = step;
+    this.topologyVersion = topologyVersion;
     this.access = access;
     if (access !== undefined) access.tableOf = (bucket) => this.bucket(bucket).dynamodb?.table;
 

@@ -28,7 +28,7 @@ const TIGHT_SHARE = 1 / 8;
 const SAMPLE_READS = 32;
 /** After a large read, so many further reads look up their sizes. */
 const WARY_READS = 256;
-/** The share that one connection may fill with answers that its client has not read. */
+/** The share that one connection may fill with responses that its client has not read. */
 const CLIENT_SHARE = 1 / 2;
 /** No request exceeds the budget while the others have this many times the budget. */
 const OVERDRAFT_FACTOR = 2;
@@ -47,7 +47,7 @@ export const NO_ROOM: NoRoom = {
 export interface PipelinedClient {
   /** The bytes of its responses that wait for the client, or for the responses before them. */
   readonly writableLength: number;
-  /** Whether the client has read all that was sent, and this request's answer is the next one. */
+  /** Whether the client has read all that was sent, and this request's response is the next one. */
   isWaitingFor(account: Account): boolean;
   /** How many of its requests wait for room. The budget keeps this up to date. */
   waitingRequests: number;
@@ -256,7 +256,7 @@ export class ReadBudget {
     private readonly limits: Pick<Limits, "readBytesPendingMax" | "requestsPendingMax">,
     private readonly meter: Pick<Meter, "count">,
     /** The responses that clients are reading; see `BackPressure`. */
-    private readonly answers: { readonly flowingBytes: number },
+    private readonly responses: { readonly flowingBytes: number },
   ) {}
 
   /** Opens the account of a request. The caller closes it when the response is with `BackPressure`. */
@@ -265,7 +265,7 @@ export class ReadBudget {
   }
 
   get usedBytes(): number {
-    return this.heldBytes + this.answers.flowingBytes;
+    return this.heldBytes + this.responses.flowingBytes;
   }
 
   get isTight(): boolean {
@@ -285,8 +285,8 @@ export class ReadBudget {
   }
 
   /** Whether the responses that clients are reading fill the budget by themselves. */
-  get isFullOfAnswers(): boolean {
-    return this.answers.flowingBytes >= this.limits.readBytesPendingMax;
+  get isFullOfResponses(): boolean {
+    return this.responses.flowingBytes >= this.limits.readBytesPendingMax;
   }
 
   /** Adds bytes to an account without asking for room, or takes them away. */
@@ -339,7 +339,7 @@ export class ReadBudget {
     const { usedBytes } = this;
     const { account } = claim;
     if (usedBytes - claim.bytes < readBytesPendingMax) return true;
-    if (this.isFullOfAnswers || account.bytes - claim.bytes >= OLDEST_BYTES_MAX) return false;
+    if (this.isFullOfResponses || account.bytes - claim.bytes >= OLDEST_BYTES_MAX) return false;
     if (usedBytes - account.bytes >= OVERDRAFT_FACTOR * Math.max(readBytesPendingMax, OLDEST_BYTES_MAX)) return false;
     const rank = rankOf(claim);
     for (const other of this.large) if (other.rank < rank && !this.isBacklogged(other)) return false;

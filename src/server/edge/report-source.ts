@@ -19,7 +19,7 @@ export interface ReportSource {
   owners(bucket: string, key: Uint8Array): reports.OwnersStatus;
   /** What each replica of a key holds. */
   replicas(
-    request: Pick<ReadRequest, "bucket" | "key" | "sort" | "deadlineMs">,
+    request: Pick<ReadRequest, "bucket" | "key" | "sort" | "timeoutMs">,
     done: (replicas: reports.ReplicasReport["replicas"]) => void,
   ): void;
   latency(): reports.LatencyReport;

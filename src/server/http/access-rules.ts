@@ -2,7 +2,7 @@
  * Which role a request needs, when requests need a token. For administrative routes, their declarations say it.
  *
  * The path of no route is answered with 404. A method that a path does not have needs the role admin, so that only
- * administrators learn more from the answer 405.
+ * administrators learn more from the response 405.
  */
 
 import { hasKeysInBody, isInsideBucket, splitTarget } from "../../api/address.js";

@@ -63,14 +63,14 @@ export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "
   {
     writes,
     keeping,
-    deadlineMs,
-  }: { readonly writes: readonly Write[]; readonly keeping: readonly Write[]; readonly deadlineMs: number },
+    timeoutMs,
+  }: { readonly writes: readonly Write[]; readonly keeping: readonly Write[]; readonly timeoutMs: number },
   onFailed: (failed: Failed) => void,
   onReady: (writes: readonly Write[], leftMs: number) => void,
 ): void {
   const replacing = keeping.filter(({ condition }) => condition?.kind === "versions");
-  if (replacing.length === 0) return onReady(writes, deadlineMs);
-  const untilMs = performance.now() + deadlineMs;
+  if (replacing.length === 0) return onReady(writes, timeoutMs);
+  const untilMs = performance.now() + timeoutMs;
   const ready = [...writes];
   let pending = replacing.length;
   let failed: Failed | undefined;
@@ -78,7 +78,7 @@ export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "
     const { bucket, key, sort } = write;
     const { hedge } = edge.bucket(bucket);
     // A weaker read could find an earlier version than the one that the write names.
-    edge.reads.read({ bucket, key, sort, level: "QUORUM", deadlineMs, hedge, readRepair: true }, (outcome) => {
+    edge.reads.read({ bucket, key, sort, level: "QUORUM", timeoutMs, hedge, readRepair: true }, (outcome) => {
       if (!outcome.ok) failed ??= outcome;
       else
         ready[writes.indexOf(write)] = {

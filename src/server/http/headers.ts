@@ -2,7 +2,7 @@
  * Headers of requests and answers about keys.
  *
  *     Murmur-Context   the causal context of the key, in base64url
- *     ETag             a hash of that context and of the form of the answer; in agreed buckets the context itself
+ *     ETag             a hash of that context and of the form of the response; in agreed buckets the context itself
  *     Murmur-Fence     in agreed buckets: the fencing token of this version, which rises with each change
  *     Server-Timing    the replicas that were asked, when, and how long they took
  *     Murmur-Began     when the client began this write, so that it can be repeated (core/coordinator/repeated-write.ts)
@@ -106,8 +106,8 @@ interface KeyHeaders {
 }
 
 /**
- * The headers of every answer about a key. `form` names the form of an answer that is not the plain value, such as the
- * envelope. Such an answer gets an ETag of its own, which is weak, because its bytes may differ each time.
+ * The headers of every response about a key. `form` names the form of a response that is not the plain value, such as
+ * the envelope. Such a response gets an ETag of its own, which is weak, because its bytes may differ each time.
  */
 export function keyHeaders(
   owner: ContextKey,
@@ -138,7 +138,7 @@ function agreedHeaders(text: string, context: Context, replicas: readonly Replic
   return { context: text, etag, list };
 }
 
-/** The headers of an answer in a session. */
+/** The headers of a response in a session. */
 export function sessionHeaders(seen: Seen | undefined, isReset: boolean | undefined): string[] {
   if (seen === undefined) return [];
   return ["Murmur-Seen", seenText(seen), ...(isReset === true ? ["Murmur-Reset", "true"] : [])];
@@ -187,8 +187,8 @@ function timing(asked: ReplicaCall): string {
   const ms = tookMs(asked);
   const start = begun === 0 ? "" : `;start=${decimal(begun)}`;
   const duration = ms === undefined ? "" : `;dur=${decimal(ms)}`;
-  const owner = asked.hintFor === undefined ? "" : `;for=${asked.hintFor}`;
-  return `${asked.node}${start}${duration};desc="${asked.role} ${asked.state}"${owner}`;
+  const replica = asked.hintFor === undefined ? "" : `;for=${asked.hintFor}`;
+  return `${asked.node}${start}${duration};desc="${asked.role} ${asked.state}"${replica}`;
 }
 
 /**

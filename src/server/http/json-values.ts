@@ -9,7 +9,7 @@ import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { sentText } from "../../util/sent-json.js";
 import { type Fields, refusal } from "./operations.js";
 
-/** How an answer carries JSON values. All other values are in base64 either way. */
+/** How a response carries JSON values. All other values are in base64 either way. */
 export type ValueForm = "base64" | "json";
 
 /** Some parsers stop at 64 levels. A deeper value would make the whole page around it unreadable for them. */
@@ -44,20 +44,22 @@ export function bytesOfJson(write: Fields, place: string): Uint8Array {
   throw refusal(`${place}.json`, `nested deeper than ${LEVELS_MAX} levels; send it as value, in base64`);
 }
 
-/** The text of an answer. Its values are the objects with a `contentType` and a `value` in base64, at any depth. */
-export function answerText(answer: unknown, form: ValueForm): string {
-  if (form === "base64" || typeof answer !== "object" || answer === null) return JSON.stringify(answer);
-  if (Array.isArray(answer)) return `[${answer.map((item) => answerText(item, form)).join(",")}]`;
+/** The text of a response. Its values are the objects with a `contentType` and a `value` in base64, at any depth. */
+export function responseText(response: unknown, form: ValueForm): string {
+  if (form === "base64" || typeof response !== "object" || response === null) return JSON.stringify(response);
+  if (Array.isArray(response)) return `[${response.map((item) => responseText(item, form)).join(",")}]`;
   const members: string[] = [];
-  for (const [name, member] of Object.entries(answer)) {
-    const json = name === "value" ? embeddedJson(answer as Fields) : undefined;
+  for (const [name, member] of Object.entries(response)) {
+    const json = name === "value" ? embeddedJson(response as Fields) : undefined;
     if (json !== undefined) members.push(`"json":${json}`);
-    else if (member !== undefined) members.push(`${JSON.stringify(name)}:${answerText(member, form)}`);
+    else if (member !== undefined) members.push(`${JSON.stringify(name)}:${responseText(member, form)}`);
   }
   return `{${members.join(",")}}`;
 }
 
-/** The text of a value that can stand in an answer. It is parsed first, because a PUT stores any bytes under any type. */
+/**
+ * The text of a value that can stand in a response. It is parsed first, because a PUT stores any bytes under any type.
+ */
 function embeddedJson({ contentType, value }: Fields): string | undefined {
   if (typeof contentType !== "string" || typeof value !== "string" || !isJsonType(contentType)) return undefined;
   const text = textOf(Buffer.from(value, "base64"));

@@ -4,21 +4,21 @@
  */
 
 import { ZodType } from "zod";
-import { ENVELOPE, PROBLEM } from "../../api/answers.js";
-import { ANSWER_HEADERS } from "../../api/headers.js";
+import { RESPONSE_HEADERS } from "../../api/headers.js";
 import { type Json, NAME_SCHEMA } from "../../api/json-schemas.js";
 import { PARAMETERS } from "../../api/parameters.js";
 import { PROBLEM_TYPE, PROBLEMS, type ProblemCode } from "../../api/problem.js";
 import { LEVEL_PARAMETER } from "../../api/query.js";
 import { EVENTS } from "../../api/reports/events.js";
 import { jsonSchemaOf } from "../../api/reports/fields.js";
+import { ENVELOPE, PROBLEM } from "../../api/responses.js";
 import { UNKNOWN_TYPE } from "../../api/value-json.js";
 import { INDEX_NAME } from "../../core/config/index-definition.js";
 import type { Limits } from "../../core/config/limits.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { ROUTES } from "./routes/admin.js";
 import { DATA_PATHS, type DataPath } from "./routes/data.js";
-import { type BodyTypes, BYTES_SCHEMA, type DataAnswer, type DataRoute } from "./routes/data-route.js";
+import { type BodyTypes, BYTES_SCHEMA, type DataResponse, type DataRoute } from "./routes/data-route.js";
 import { parametersOf, type Route } from "./routes/route.js";
 
 export function openApi(version: string, limits: Limits): Json {
@@ -36,7 +36,7 @@ export function openApi(version: string, limits: Limits): Json {
         ...Object.fromEntries([...NAMED].map(([schema, name]) => [name, jsonSchemaOf(schema)])),
         ...eventSchemas(),
       },
-      headers: ANSWER_HEADERS,
+      headers: RESPONSE_HEADERS,
     },
   };
 }
@@ -109,17 +109,17 @@ function dataOperation(route: DataRoute<unknown>, limits: Limits): Json {
     }),
   );
   const body = route.body?.(limits);
-  const answers = Object.entries(route.answers).map(([status, answer]) => [status, responseOf(answer)]);
+  const responses = Object.entries(route.answers).map(([status, response]) => [status, responseOf(response)]);
   return {
     summary,
     parameters: [...parameters, ...headers],
     ...(body && { requestBody: { required: true, description: body.description, content: contentOf(body.types) } }),
-    responses: { ...Object.fromEntries(answers), ...problems(route.problems) },
+    responses: { ...Object.fromEntries(responses), ...problems(route.problems) },
   };
 }
 
-function responseOf({ description, types, hasKeyHeaders }: DataAnswer): Json {
-  const headers = Object.keys(ANSWER_HEADERS).map((name) => [name, { $ref: `#/components/headers/${name}` }]);
+function responseOf({ description, types, hasKeyHeaders }: DataResponse): Json {
+  const headers = Object.keys(RESPONSE_HEADERS).map((name) => [name, { $ref: `#/components/headers/${name}` }]);
   return {
     description,
     ...(hasKeyHeaders && { headers: Object.fromEntries(headers) }),

@@ -103,7 +103,7 @@ export function typeRefusal(headers: IncomingHttpHeaders, what: string): Problem
 /** The operations that are sent by POST. */
 export type PostKind = "add" | "edit-set" | "edit-map";
 
-/** Whether an operation was sent by POST. Its answer has the new value. */
+/** Whether an operation was sent by POST. Its response has the new value. */
 export function isPostKind(kind: Op["kind"]): kind is PostKind {
   return Object.hasOwn(EXAMPLES, kind);
 }
@@ -299,7 +299,7 @@ const JSON_LEVELS_MAX = 32;
 /** An acknowledged write. */
 export type AcknowledgedWrite = Extract<WriteOutcome, { ok: true }>;
 
-/** The answers for a key without a value, such as an emptied set. A GET of it is 404. */
+/** The responses for a key without a value, such as an emptied set. A GET of it is 404. */
 const EMPTY: Readonly<Record<PostKind, Uint8Array>> = {
   add: utf8('{"value":0}'),
   "edit-set": utf8('{"value":[]}'),
@@ -312,7 +312,7 @@ export function changedValue(kind: PostKind, { view }: AcknowledgedWrite): Uint8
 }
 
 /**
- * The answer to a POST: the new value, and `context` as in Murmur-Context. Nothing is parsed, because a set may have
+ * The response to a POST: the new value, and `context` as in Murmur-Context. Nothing is parsed, because a set may have
  * 100,000 elements.
  */
 export function changedBody(kind: PostKind, outcome: AcknowledgedWrite, context: string): Uint8Array {

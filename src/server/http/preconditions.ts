@@ -1,7 +1,7 @@
 /**
  * Preconditions of requests: If-Match, If-None-Match and their like (RFC 9110, section 13).
  *
- * A read has them checked against the ETag of its answer. A write has them only in agreed buckets, and is refused
+ * A read has them checked against the ETag of its response. A write has them only in agreed buckets, and is refused
  * elsewhere: its client must not believe that it is conditional when it is not.
  */
 
@@ -22,8 +22,8 @@ export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 4
 }
 
 /**
- * Whether If-Match or If-None-Match, which has a list or `*`, names this ETag. In the strong comparison, two answers are equal only
- * if they are the same byte for byte. A weak tag does not promise that, so it equals none.
+ * Whether If-Match or If-None-Match, which has a list or `*`, names this ETag. In the strong comparison, two responses
+ * are equal only if they are the same byte for byte. A weak tag does not promise that, so it equals none.
  */
 function matchesEtag(header: string, etag: string, isStrong: boolean): boolean {
   if (header.trim() === "*") return true;

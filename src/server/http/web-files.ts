@@ -100,8 +100,10 @@ export function commandName({ PATH = "", npm_lifecycle_event }: NodeJS.ProcessEn
   return isOnPath && npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
 }
 
-/** The answer with a file. `headers` are names and values in turn. A browser asks each time whether its copy is good. */
-export function webAnswer(
+/**
+ * The response with a file. `headers` are names and values in turn. A browser asks each time whether its copy is good.
+ */
+export function webResponse(
   { type, body, etag }: WebFile,
   asked: IncomingHttpHeaders,
 ): { readonly status: number; readonly headers: string[]; readonly body?: Buffer } {

@@ -10,7 +10,7 @@ export class ChangeQueue {
   private last: Promise<unknown> = Promise.resolve();
   private added = 0;
   private ended = 0;
-  /** The answer for all changes up to the number `upTo` that have not begun. */
+  /** The response for all changes up to the number `upTo` that have not begun. */
   private refusal: { readonly upTo: number; readonly problem: Problem } | undefined;
 
   /** Runs `change` when all earlier ones have ended. */

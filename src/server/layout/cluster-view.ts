@@ -82,7 +82,7 @@ export function partitionBytesOf(view: ClusterView): number[] {
 
 const FIRST = 1;
 
-/** The generation of a bucket: the step of the topology at which it began. One that only writes have made counts too. */
+/** The generation of a bucket: the topology version at which it began. One that only writes have made counts too. */
 export function generationOf({ topology }: ClusterState, bucket: string): number {
   return topology.drops?.generations.get(bucket)?.step ?? FIRST;
 }

@@ -19,7 +19,9 @@ import { tableCommandRefusal } from "../edge/table-buckets.js";
 import { ChangeQueue } from "./change-queue.js";
 import type { ClusterView } from "./cluster-view.js";
 
-/** How often a request decides anew. Each lost attempt is another node's change, of which a whole queue may come first. */
+/**
+ * How often a request decides again. Each lost attempt is another node's change, of which a whole queue may come first.
+ */
 const ATTEMPTS_MAX = 1000;
 const NEW_NODES_RETRY_MS = 100;
 const SPREAD_MS_MAX = 2000;
@@ -89,7 +91,7 @@ export async function freshViewOf(call: AtNode): Promise<ClusterView | Problem> 
 
 /**
  * Gives new nodes that do not answer a moment. One that has just started fetches the cluster's state, and then connects
- * anew, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
+ * again, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
  */
 export async function awaitNewNodes(call: AtNode, ids: readonly NodeId[] = []): Promise<void> {
   const untilMs = performance.now() + call.edge.config.limits.startSettleMs;

@@ -98,7 +98,7 @@ function sumOf(shares: readonly DataAmount[]): DataAmount {
 }
 
 /**
- * Reports nodes that are down and needed. The change would wait for them for ever, while writes need more owners than
+ * Reports nodes that are down and needed. The change would wait for them for ever, while writes need more replicas than
  * before.
  */
 function missingNodes({ state, reports: up }: ClusterView, layout: Layout): string[] {
@@ -107,8 +107,8 @@ function missingNodes({ state, reports: up }: ClusterView, layout: Layout): stri
   const down = layout.members.flatMap(({ id }) =>
     up.has(id) || spared.includes(id) ? [] : `${id} is down: start it, or stage \`murmur layout remove ${id}\` too`,
   );
-  const isShort = (owners: readonly NodeId[]) =>
-    owners.filter((id) => up.has(id)).length < owners.length - quorumOf(owners.length) + 1;
+  const isShort = (replicas: readonly NodeId[]) =>
+    replicas.filter((id) => up.has(id)).length < replicas.length - quorumOf(replicas.length) + 1;
   const short = old.owners.flat().filter(isShort);
   if (short.length === 0 || down.length > 0) return down;
   const ids = [...new Set(short.flat().filter((id) => !up.has(id)))].sort().join(", ");

@@ -118,7 +118,7 @@ function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutR
   };
 }
 
-/** The share of the copying that is done. Only new owners have much to fetch, so only their partitions count. */
+/** The share of the copying that is done. Only new replicas have much to fetch, so only their partitions count. */
 function copiedShare({ state: { topology }, reports }: ClusterView, coming: Layout): number {
   let all = 0;
   let left = 0;

@@ -69,7 +69,7 @@ export function wrongClocks(view: ClusterView, nodes: readonly NodeId[]): string
   return nodes.flatMap((id) => {
     const { refusing, clockMs = nowMs } = factsOf(view, id);
     if (refusing !== undefined) return refusing;
-    // The node has read its clock at some moment between the question and the answer.
+    // The node has read its clock at some moment between the question and the response.
     const offMs = Math.round(Math.max(askedMs - clockMs, clockMs - nowMs));
     if (isOwnClockOff || offMs <= config.limits.clockSkewMsMax) return [];
     const side = clockMs > nowMs ? "ahead of" : "behind";

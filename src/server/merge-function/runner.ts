@@ -23,7 +23,7 @@ interface MergerHost {
 
 type OnMerged = (content: Content | undefined) => void;
 
-interface Call {
+interface MergeCall {
   readonly order: MergeRequest;
   readonly onMerged: OnMerged;
   /** Ends the wait in the queue. */
@@ -52,8 +52,8 @@ class Merger {
   });
   /** Whether the last attempt to start a thread gave one. */
   private couldStart = true;
-  private running: Call | undefined;
-  private readonly queue: Call[] = [];
+  private running: MergeCall | undefined;
+  private readonly queue: MergeCall[] = [];
   /** The pause before the next start. */
   private startTimer: NodeJS.Timeout | undefined;
   private restarts = 0;
@@ -75,7 +75,7 @@ class Merger {
   merge(order: MergeRequest, onMerged: OnMerged): void {
     const { limits } = this.host;
     if (!this.thread.isStarted || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
-    const call: Call = { order, onMerged, timer: setTimeout(() => this.onWaited(call), limits.mergeMsMax) };
+    const call: MergeCall = { order, onMerged, timer: setTimeout(() => this.onWaited(call), limits.mergeMsMax) };
     this.queue.push(call);
     this.next();
   }
@@ -139,7 +139,7 @@ class Merger {
   }
 
   /** Ends a call that has waited too long in the queue. */
-  private onWaited(call: Call): void {
+  private onWaited(call: MergeCall): void {
     this.queue.splice(this.queue.indexOf(call), 1);
     this.endCall(call, "busy");
   }
@@ -168,13 +168,13 @@ class Merger {
     onOpened?.(refusal);
   }
 
-  private takeRunning(): Call[] {
+  private takeRunning(): MergeCall[] {
     const calls = this.running === undefined ? [] : [this.running];
     this.running = undefined;
     return calls;
   }
 
-  private endCall({ timer, onMerged }: Call, result: Result, content?: Content): void {
+  private endCall({ timer, onMerged }: MergeCall, result: Result, content?: Content): void {
     clearTimeout(timer);
     this.end(onMerged, result, content);
   }

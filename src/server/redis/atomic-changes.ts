@@ -95,8 +95,8 @@ export class AtomicChanges {
   make(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
     if (!changes.some(mayWrite)) return this.tryOnce(changes, claims);
     const turn = this.changes.turns.begin(keysOfAll(changes).map(({ id }) => id));
-    const deadlineMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
+    const timeoutMs = this.edge.limits.requestDeadlineMs;
+    return retryConflicts({ turn, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
       this.tryOnce(changes, claims),
     );
   }

@@ -25,7 +25,7 @@ interface Member extends QueuedChange, GroupMember {
   readonly resolve: (replies: Reply[] | undefined) => void;
 }
 
-interface GroupParts {
+interface GroupDeps {
   readonly maker: Pick<AtomicChanges, "make">;
   readonly limits: Pick<Limits, "requestDeadlineMs">;
   /** The commands that wait for a key. */
@@ -36,7 +36,7 @@ export class ChangeGroup extends WaitingGroup<Member> {
   readonly sessions: Set<number> = new Set();
 
   constructor(
-    private readonly parts: GroupParts,
+    private readonly deps: GroupDeps,
     number: number,
     readonly account: Account,
     /** Whether the group only reads, so that it may run beside others that do. */
@@ -47,7 +47,7 @@ export class ChangeGroup extends WaitingGroup<Member> {
 
   add(change: QueuedChange): Promise<Reply[] | undefined> {
     // Reads may rightly wait for longer, until their client has taken its earlier replies.
-    const untilMs = this.isShared ? Number.POSITIVE_INFINITY : performance.now() + this.parts.limits.requestDeadlineMs;
+    const untilMs = this.isShared ? Number.POSITIVE_INFINITY : performance.now() + this.deps.limits.requestDeadlineMs;
     this.sessions.add(change.session);
     this.bytes += change.bytes;
     return new Promise((resolve, reject) => this.members.push({ ...change, untilMs, resolve, reject }));
@@ -63,15 +63,13 @@ export class ChangeGroup extends WaitingGroup<Member> {
 
   /** Each member leaves the group when it has ended, so that its replies are not kept. */
   protected async runFirst(count: number): Promise<void> {
-    const { members, parts } = this;
+    const { members, deps } = this;
     const changes = members.slice(0, count);
     const { account } = changes[0] as Member;
-    const blocked = [members, ...Array.from(this.ids, parts.queueOf)];
-    const claims = keysOfAll(changes).map(
-      ({ id }) => new Claim(account, this.isShared ? [parts.queueOf(id)] : blocked),
-    );
+    const blocked = [members, ...Array.from(this.ids, deps.queueOf)];
+    const claims = keysOfAll(changes).map(({ id }) => new Claim(account, this.isShared ? [deps.queueOf(id)] : blocked));
     try {
-      const replies = await parts.maker.make(changes, claims);
+      const replies = await deps.maker.make(changes, claims);
       const readBytes = Math.ceil(release(claims) / replies.length);
       for (const [index, member] of members.splice(0, replies.length).entries()) {
         new Claim(member.account).hold(memoryOf(replies[index], readBytes));

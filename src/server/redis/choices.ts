@@ -1,7 +1,7 @@
 /**
  * The choices of a connection that were refused: of its database, or of its levels.
  *
- * Many clients do not look at the answer to SELECT, and go on. Their commands would then work on the keys of another
+ * Many clients do not look at the response to SELECT, and go on. Their commands would then work on the keys of another
  * database, or at another level than the program has asked for. So no key is touched until the same choice has succeeded.
  */
 import { DatabaseNotReady } from "./keyspace.js";

@@ -126,7 +126,7 @@ export type Commands = Readonly<Record<string, Command>>;
 export type Lane = "keys" | "messages" | "alone" | "any";
 
 /** A request whose command is known. */
-export interface Call {
+export interface CommandCall {
   readonly name: string;
   readonly command: Command;
   readonly args: Args;
@@ -144,7 +144,7 @@ export const LISTINGS: ReadonlySet<string> = new Set(["SCAN", "KEYS", "DBSIZE", 
 /** The most keys of one command that are under way at once. */
 export const STEPS_MAX = 256;
 
-export function laneOf({ command, args }: Call): Lane {
+export function laneOf({ command, args }: CommandCall): Lane {
   // Later commands would overtake the keys that have not begun.
   if ("plan" in command) return args.length > STEPS_MAX ? "alone" : (command.lane ?? "keys");
   return command.lane ?? "any";

@@ -7,7 +7,7 @@
 
 import type { Socket } from "node:net";
 import type { Edge } from "../edge/edge.js";
-import { type Call, type Lane, LISTINGS, laneOf } from "./command.js";
+import { type CommandCall, type Lane, LISTINGS, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
 import { codeOf, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
 import { ReplyQueue } from "./reply-queue.js";
@@ -35,7 +35,7 @@ export class Connection {
   private readonly session: Session;
   private readonly replies: ReplyQueue;
   /** A command that waits for those before it. */
-  private next: Call | undefined;
+  private next: CommandCall | undefined;
   private underWay = 0;
   private lane: Lane = "any";
   private isLeaving = false;
@@ -144,7 +144,7 @@ export class Connection {
     if (this.underWay > 0 && this.lane === "alone") return "waits";
     const call = this.next ?? this.parse();
     if (call === undefined) return "starved";
-    if (call instanceof Refusal) return this.answer(call);
+    if (call instanceof Refusal) return this.respond(call);
     const lane = this.session.queues(call) ? "any" : laneOf(call);
     this.next = call;
     if (this.underWay > 0 && lane !== "any" && lane !== this.lane) return "waits";
@@ -160,7 +160,7 @@ export class Connection {
       this.edge.admission.countShed(requestKindOf(call));
       if (call.name === "EXEC") this.session.abortTransaction(refusal);
       logIfSlow(this.session, call, refusal, startedMs, nowMs);
-      return this.answer(refusal);
+      return this.respond(refusal);
     }
     this.lastCommand = call.name;
     this.lastCommandMs = nowMs;
@@ -173,10 +173,10 @@ export class Connection {
     }
     if (isWork) this.exit(call);
     this.record(call, reply, nowMs, startedMs);
-    return this.answer(reply);
+    return this.respond(reply);
   }
 
-  private run(call: Call): Reply | Promise<Reply> {
+  private run(call: CommandCall): Reply | Promise<Reply> {
     try {
       return this.session.run(call);
     } catch (thrown) {
@@ -194,7 +194,7 @@ export class Connection {
     return new Refusal(`ERR ${detail}`);
   }
 
-  private parse(): Call | Refusal | undefined {
+  private parse(): CommandCall | Refusal | undefined {
     try {
       const request = this.parser.next(this.session.requestBytesMax);
       return request && this.session.prepare(request);
@@ -205,7 +205,7 @@ export class Connection {
   }
 
   /** Passes the admission control that all clients of the node share. Unless it refuses, `exit` must follow. */
-  private enter(call: Call): Refusal | undefined {
+  private enter(call: CommandCall): Refusal | undefined {
     const { edge } = this;
     // Without a queue, a pipeline would take again all room that it frees, and other connections would get none.
     if ((this.firstInQueue() ?? this.wake) !== this.wake) return OVERLOADED;
@@ -223,7 +223,7 @@ export class Connection {
    * Schedules another try at admission, or returns false if the time is up. Few clients repeat a refused command, so a
    * command waits for as long as a request may take.
    */
-  private triesAgain(call: Call): boolean {
+  private triesAgain(call: CommandCall): boolean {
     this.refusedSinceMs ??= performance.now();
     if (performance.now() - this.refusedSinceMs > this.edge.limits.requestDeadlineMs) return false;
     // A listing or a command on many keys needs more room than others, and would hold up those behind it.
@@ -240,7 +240,7 @@ export class Connection {
   }
 
   /** Whether a command may have many keys, while the node has too many under way. Pipelines yield to other clients. */
-  private hasTooManyKeys({ name, args }: Call): boolean {
+  private hasTooManyKeys({ name, args }: CommandCall): boolean {
     const { queue } = this.session.node;
     return (args.length > FEW_ARGUMENTS || name === "EXEC") && (this.underWay > 0 ? queue.isCrowded : queue.isFull);
   }
@@ -254,18 +254,23 @@ export class Connection {
     if (this.admissionQueue.delete(this.wake)) this.firstInQueue()?.();
   }
 
-  private exit({ bytes }: Call): void {
+  private exit({ bytes }: CommandCall): void {
     this.edge.leave(bytes);
     this.edge.admission.leave();
     this.firstInQueue()?.();
   }
 
-  private answer(reply: Reply): "begun" {
+  private respond(reply: Reply): "begun" {
     this.replies.add(this.encoded(reply));
     return "begun";
   }
 
-  private async answerLater(reply: Promise<Reply>, call: Call, isAdmitted: boolean, startedMs: number): Promise<void> {
+  private async answerLater(
+    reply: Promise<Reply>,
+    call: CommandCall,
+    isAdmitted: boolean,
+    startedMs: number,
+  ): Promise<void> {
     const { account } = this.session;
     const pending = this.replies.reserve(account);
     this.underWay++;
@@ -287,9 +292,9 @@ export class Connection {
   }
 
   /** Records a command that has run since `begunMs`, after it has waited for admission since `startedMs`. */
-  private record(call: Call, reply: Reply, begunMs: number, startedMs: number): void {
+  private record(call: CommandCall, reply: Reply, begunMs: number, startedMs: number): void {
     const nowMs = performance.now();
-    this.session.node.counts.countAnswer(call.name, nowMs - begunMs);
+    this.session.node.counts.countResponse(call.name, nowMs - begunMs);
     logIfSlow(this.session, call, reply, startedMs, nowMs);
     if (call.name === "EXEC" && Array.isArray(reply)) for (const each of reply) this.countError(each);
   }
@@ -327,6 +332,6 @@ export class Connection {
   }
 }
 
-function requestKindOf({ name }: Call): "write" | "many" {
+function requestKindOf({ name }: CommandCall): "write" | "many" {
   return LISTINGS.has(name) ? "many" : "write";
 }

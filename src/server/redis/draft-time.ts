@@ -6,7 +6,7 @@ import type { Content } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import type { Target } from "./keyspace.js";
 
-interface DraftTimeParts {
+interface DraftTimeDeps {
   readonly wallMs: () => number;
   readonly node: Pick<NodeApi, "expiryRefusal">;
 }
@@ -15,7 +15,7 @@ interface DraftTimeParts {
  * An agreed key that a read has found has not expired, whatever this node's clock says, so the time stays before its
  * expiry. While a member of an earlier release may be the key's proposer, only the clock can tell.
  */
-export function timeOfDraft(edge: DraftTimeParts, kind: Target["kind"], content: Content | undefined): number {
+export function timeOfDraft(edge: DraftTimeDeps, kind: Target["kind"], content: Content | undefined): number {
   const nowMs = Math.floor(edge.wallMs());
   const dueMs = kind === "agreed" && content !== undefined ? dueAtMs(content) : undefined;
   return dueMs !== undefined && dueMs <= nowMs && edge.node.expiryRefusal() === undefined ? dueMs - 1 : nowMs;

@@ -5,8 +5,8 @@ import { type AnyEdit, type DependentEdit, resolveEdit } from "../../core/crdt/r
 import {
   applyEdit,
   type Edit,
-  type EditAnswer,
   type Editable,
+  type EditResponse,
   type ReadonlyEntries,
   type Value,
   type ValueType,
@@ -25,10 +25,10 @@ export type DeferredReply = Reply | (() => Reply);
 export class Draft implements Editable {
   readonly edits: AnyEdit[] = [];
   /**
-   * One answer for each edit. They are first computed here, and later replaced by those of the replica that has applied
-   * the edits.
+   * One response for each edit. They are first computed here, and later replaced by those of the replica that has
+   * applied the edits.
    */
-  answers: readonly EditAnswer[];
+  answers: readonly EditResponse[];
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
   /**
@@ -36,22 +36,22 @@ export class Draft implements Editable {
    * an expiry. A value that is only changed or moved keeps its lack of one, and so does a new one after PERSIST.
    */
   isNew = false;
-  private readonly ownAnswers: EditAnswer[] = [];
+  private readonly ownResponses: EditResponse[] = [];
   /** How many of the edits have looked at the value as it was read, and found nothing to change. */
   private needless = 0;
 
   /**
    * `value`: undefined too if the key was not read, because no command looks at it.
-   * `ownerLooks`: the key is merged, so it may change between the read and the write, and its owners know the edits
+   * `replicaLooks`: the key is merged, so it may change between the read and the write, and its replicas know the edits
    * that look at the value themselves.
    */
   constructor(
     public value: Value | undefined,
     readonly nowMs: number,
     readonly valueBytesMax: number,
-    private readonly ownerLooks: boolean,
+    private readonly replicaLooks: boolean,
   ) {
-    this.answers = this.ownAnswers;
+    this.answers = this.ownResponses;
   }
 
   /** The entries of the value, which are empty if the key has none. Throws a refusal if the value has another type. */
@@ -65,7 +65,7 @@ export class Draft implements Editable {
   }
 
   /**
-   * Adds an edit. `toReply` makes the reply from the text of the edit's answer, which by default is read as a count.
+   * Adds an edit. `toReply` makes the reply from the text of the edit's response, which by default is read as a count.
    */
   edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): () => Reply {
     if (edit.kind === "set") checkLength(edit.text.length, this.valueBytesMax);
@@ -89,16 +89,16 @@ export class Draft implements Editable {
 
   /** Adds an edit whose effect depends on the present value. `toReply` is as in `edit`. */
   lookAndEdit(edit: DependentEdit, toReply: (text: string | undefined) => Reply): DeferredReply {
-    const { plain, answer } = resolveEdit(this.value, edit);
-    if (this.ownerLooks) {
+    const { plain, answer: response } = resolveEdit(this.value, edit);
+    if (this.replicaLooks) {
       if (plain === undefined) this.needless++;
       else this.apply(plain);
-      return this.add(edit, answer, toReply);
+      return this.add(edit, response, toReply);
     }
-    if (answer.status !== "done") throw WRONG_TYPE;
-    if (plain === undefined) return toReply(answer.text);
-    // The answer to a plain removal is the right count too, even if a member has gone since the read.
-    return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(answer.text));
+    if (response.status !== "done") throw WRONG_TYPE;
+    if (plain === undefined) return toReply(response.text);
+    // The response to a plain removal is the right count too, even if a member has gone since the read.
+    return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(response.text));
   }
 
   /** Takes the value that a script has made. An agreed key is written whole, so the edits need only show a change. */
@@ -116,7 +116,7 @@ export class Draft implements Editable {
     return this.edits.length > this.needless;
   }
 
-  private apply(edit: Edit): EditAnswer {
+  private apply(edit: Edit): EditResponse {
     const isReplacing = this.value === undefined || (edit.kind === "set" && !edit.keepsExpiry);
     const own = applyEdit(this, edit, this.nowMs);
     if (own.status === "done" && isReplacing) this.isNew = true;
@@ -126,11 +126,11 @@ export class Draft implements Editable {
     return own;
   }
 
-  private add(edit: AnyEdit, own: EditAnswer, toReply: (text: string | undefined) => Reply): () => Reply {
+  private add(edit: AnyEdit, own: EditResponse, toReply: (text: string | undefined) => Reply): () => Reply {
     const index = this.edits.push(edit) - 1;
-    this.ownAnswers.push(own);
+    this.ownResponses.push(own);
     return () => {
-      const { status, text } = this.answers[index] as EditAnswer;
+      const { status, text } = this.answers[index] as EditResponse;
       return status === "done" ? toReply(text) : editRefusal(status, edit);
     };
   }
@@ -140,7 +140,7 @@ export function checkLength(bytes: number, bytesMax: number): void {
   if (bytes > bytesMax) throw unsupported(`string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
 }
 
-function editRefusal(status: EditAnswer["status"], edit: AnyEdit): Refusal {
+function editRefusal(status: EditResponse["status"], edit: AnyEdit): Refusal {
   const type = "type" in edit ? edit.type : undefined;
   if (status === "wrong-type") return WRONG_TYPE;
   if (type === "zset") return new Refusal("ERR resulting score is not a number (NaN)");

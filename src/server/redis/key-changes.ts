@@ -1,7 +1,7 @@
 /**
  * Runs the commands of one key against its bucket: reads it if they look at it, lets them work on a draft, and stores that.
  *
- *   redis      the edits go to an owner, which makes them and answers each. A plain SET is a put
+ *   redis      the edits go to a replica, which makes them and answers each. A plain SET is a put
  *   agreed     the new value is written if the key is still as it was read; otherwise all begins again
  *   register   the new value is written; a new expiry alone loses to any newer value
  */
@@ -86,8 +86,8 @@ export class KeyChanges {
   make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
     if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryOnce(target, jobs);
     const turn = this.turns.begin([target.id]);
-    const deadlineMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
+    const timeoutMs = this.edge.limits.requestDeadlineMs;
+    return retryConflicts({ turn, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
   }
 
   private async tryOnce(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
@@ -143,8 +143,8 @@ export class KeyChanges {
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
-    const ownerLooks = kind === "redis" && this.edge.node.redisPeers.knowLookingEdits();
-    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, ownerLooks);
+    const replicaLooks = kind === "redis" && this.edge.node.redisPeers.knowLookingEdits();
+    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, replicaLooks);
   }
 
   private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
@@ -163,9 +163,13 @@ export class KeyChanges {
       isPlain && last?.kind === "set"
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
-    const { answers = draft.answers } = await this.requests.write(target, level, { op, context: EMPTY_CONTEXT });
-    if (answers.length !== edits.length) throw new Refusal("INCOMPLETE a replica has answered other edits than these");
-    draft.answers = withRepeats(edits, answers);
+    const { answers: responses = draft.answers } = await this.requests.write(target, level, {
+      op,
+      context: EMPTY_CONTEXT,
+    });
+    if (responses.length !== edits.length)
+      throw new Refusal("INCOMPLETE a replica has answered other edits than these");
+    draft.answers = withRepeats(edits, responses);
   }
 
   /** Writes an agreed key if it is still as it was read. */

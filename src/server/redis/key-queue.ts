@@ -95,8 +95,8 @@ export class KeyQueue {
   }
 
   private newGroup(change: QueuedChange, maker: Pick<AtomicChanges, "make">): ChangeGroup {
-    const parts = { maker, limits: this.limits, queueOf: (id: string) => this.queues.waitingFor(id) };
-    return new ChangeGroup(parts, this.groups++, change.account, !mayWrite(change));
+    const deps = { maker, limits: this.limits, queueOf: (id: string) => this.queues.waitingFor(id) };
+    return new ChangeGroup(deps, this.groups++, change.account, !mayWrite(change));
   }
 
   versionOf(target: Target): Promise<string> {
@@ -126,7 +126,7 @@ export class KeyQueue {
       const { job } = waiting;
       const hasSameLevels = job.read === first.read && job.write === first.write;
       const isAlike =
-        hasSameLevels && waiting.target.checkedAtStep === target.checkedAtStep && !passed.has(job.session);
+        hasSameLevels && waiting.target.checkedAtVersion === target.checkedAtVersion && !passed.has(job.session);
       if (job === first || (isAlike && bytes + job.bytes <= this.limits.valueBytesMax)) {
         taken.push(waiting);
         bytes += job.bytes;

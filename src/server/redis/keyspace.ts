@@ -34,8 +34,8 @@ export interface Target {
   readonly key: Uint8Array;
   /** A text that identifies the bucket and the key together. */
   readonly id: string;
-  /** The step of the topology at which the bucket had this kind and these settings: see `Checked`. */
-  readonly checkedAtStep: number;
+  /** The topology version at which the bucket had this kind and these settings: see `Checked`. */
+  readonly checkedAtVersion: number;
 }
 
 const NO_DATABASE = "ERR DB index is out of range";
@@ -160,7 +160,7 @@ export class Keyspace {
       settings: this.edge.bucket(bucket),
       key,
       id: `${bucket}/${stored}`,
-      checkedAtStep: this.edge.node.step,
+      checkedAtVersion: this.edge.node.topologyVersion,
     };
   }
 

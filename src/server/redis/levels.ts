@@ -2,7 +2,7 @@
  * Consistency levels that a connection or one command chooses, as in `MURMUR.WITH w=ALL SET k v`.
  */
 
-import { type BucketConfig, ownersCount } from "../../core/config/cluster.js";
+import { type BucketConfig, replicationFactor } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import type { Edge } from "../edge/edge.js";
@@ -46,13 +46,13 @@ export function levelBeforeWrite(read: Level, write: Level): Level {
 
 /** The fewest replicas that have a write at this level once it is acknowledged. */
 export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig): number {
-  const owners = ownersCount(replication);
-  if (isAgreed || level === "QUORUM") return quorumOf(owners);
+  const replicas = replicationFactor(replication);
+  if (isAgreed || level === "QUORUM") return quorumOf(replicas);
   if (typeof level === "number") return level;
   if (level === "LOCAL_QUORUM" || level === "EACH_QUORUM") {
-    return quorumOf(typeof replication === "number" ? owners : Math.min(...Object.values(replication)));
+    return quorumOf(typeof replication === "number" ? replicas : Math.min(...Object.values(replication)));
   }
-  return { ALL: owners, THREE: 3, TWO: 2, ONE: 1, LOCAL_ONE: 1, ANY: 1 }[level];
+  return { ALL: replicas, THREE: 3, TWO: 2, ONE: 1, LOCAL_ONE: 1, ANY: 1 }[level];
 }
 
 /** Whether a level is QUORUM in this bucket, or means the same because all its replicas are in this node's datacenter. */

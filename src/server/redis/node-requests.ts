@@ -105,7 +105,7 @@ class BatchedKeyPlan extends KeyPlan {
   }
 
   override run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    const request = readWithin(this.request, allowance, 0, this.step);
+    const request = readWithin(this.request, allowance, 0, this.topologyVersion);
     // Values that have waited for room would overfill a batch.
     if (waitedMs > 0) return this.node.read(request, done);
     this.reads.add(request, (outcome) => {
@@ -132,7 +132,7 @@ export class NodeRequests {
     const { node, batchItemsMax } = edge;
     const batch = (request: Partial<BatchRequest>, done: (outcome: BatchOutcome) => void) =>
       node.batch({ reads: [], writes: [], ...request }, done);
-    const gatherWrites = () =>
+    const batchWrites = () =>
       new Batcher<WriteRequest, WriteOutcome>(
         batchItemsMax,
         (request, done) => node.write(request, done),
@@ -143,17 +143,17 @@ export class NodeRequests {
       (request, done) => node.read(request, done),
       (reads, done) => batch({ reads }, (outcome) => done(outcome.reads)),
     );
-    this.puts = gatherWrites();
-    this.updates = gatherWrites();
+    this.puts = batchWrites();
+    this.updates = batchWrites();
   }
 
   /** Reads a key. Its value counts toward `claim`; a caller that drops the value at once needs none. */
   async read(target: Target, level: Level, claim?: Claim): Promise<View> {
     const { edge } = this;
-    const { bucket, key, checkedAtStep } = target;
+    const { bucket, key, checkedAtVersion } = target;
     const { hedge } = target.settings;
-    const deadlineMs = edge.limits.requestDeadlineMs;
-    const request = { bucket, key, level, deadlineMs, hedge, readRepair: true, isInParts: true, checkedAtStep };
+    const timeoutMs = edge.limits.requestDeadlineMs;
+    const request = { bucket, key, level, timeoutMs, hedge, readRepair: true, isInParts: true, checkedAtVersion };
 
     const paying = claim ?? new Claim(edge.readBudget.open());
     const fetch: NodeApi["read"] = (asked, done) =>
@@ -169,9 +169,9 @@ export class NodeRequests {
   /** Writes a key. The caller makes sure that no other write of this key is under way through this object. */
   async write(target: Target, level: Level, change: KeyWrite): Promise<Extract<WriteOutcome, { ok: true }>> {
     const { edge } = this;
-    const { bucket, key, kind, checkedAtStep } = target;
+    const { bucket, key, kind, checkedAtVersion } = target;
     const { op, context, condition, stampUs } = change;
-    const deadlineMs = edge.limits.requestDeadlineMs;
+    const timeoutMs = edge.limits.requestDeadlineMs;
     const request = {
       bucket,
       key,
@@ -181,8 +181,8 @@ export class NodeRequests {
       stampUs,
       takesLatest: true,
       level,
-      deadlineMs,
-      checkedAtStep,
+      timeoutMs,
+      checkedAtVersion,
     };
     const writer = kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts;
     const outcome = await new Promise<WriteOutcome>((done, fail) => edge.write(request, done, { fail }, writer.add));
@@ -195,7 +195,7 @@ export class NodeRequests {
     const { node, limits } = this.edge;
     const startedMs = performance.now();
     const keys = targets.map(({ bucket, key }) => ({ bucket, key }));
-    const request = { keys, deadlineMs: limits.requestDeadlineMs, checkedAtStep: earliestStepOf(targets) };
+    const request = { keys, timeoutMs: limits.requestDeadlineMs, checkedAtVersion: earliestVersionOf(targets) };
     const plan: FetchPlan<ReadTogetherOutcome> = {
       waitMs: roomWaitMs(limits),
       run: (allowance, _waitedMs, done) => node.readTogether({ ...request, allowance }, done),
@@ -216,7 +216,12 @@ export class NodeRequests {
   ): Promise<void> {
     const { node, limits } = this.edge;
     const startedMs = performance.now();
-    const request = { writes, checks, deadlineMs: limits.requestDeadlineMs, checkedAtStep: earliestStepOf(targets) };
+    const request = {
+      writes,
+      checks,
+      timeoutMs: limits.requestDeadlineMs,
+      checkedAtVersion: earliestVersionOf(targets),
+    };
     const outcome = await new Promise<TransactOutcome>((done) => node.transact(request, done));
     this.edge.recordTogether({ writes }, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
@@ -232,7 +237,7 @@ export class NodeRequests {
     const { hedge, consistency } = edge.bucket(bucket);
     const startedMs = performance.now();
     const level = chosen ?? consistency.read;
-    const request = { bucket, after, keysMax, level, hedge, deadlineMs: edge.limits.requestDeadlineMs };
+    const request = { bucket, after, keysMax, level, hedge, timeoutMs: edge.limits.requestDeadlineMs };
     const outcome = await new Promise<ListOutcome>((done) => edge.reads.list(request, done));
     edge.recordPage("list", bucket, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
@@ -240,6 +245,6 @@ export class NodeRequests {
   }
 }
 
-function earliestStepOf(targets: readonly Target[]): number {
-  return Math.min(...targets.map(({ checkedAtStep }) => checkedAtStep));
+function earliestVersionOf(targets: readonly Target[]): number {
+  return Math.min(...targets.map(({ checkedAtVersion }) => checkedAtVersion));
 }

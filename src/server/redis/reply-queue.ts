@@ -1,5 +1,5 @@
 /**
- * The replies of one connection, which leave in the order of their commands. They count as unread answers
+ * The replies of one connection, which leave in the order of their commands. They count as unread responses
  * (`BackPressure`) from the moment when they are known.
  *
  * A long reply waits as bytes, outside the heap: as a text that was joined from many pieces it would take several times
@@ -119,7 +119,7 @@ export class ReplyQueue implements PipelinedClient {
 
   private mayCopy(): boolean {
     const { socket, edge } = this;
-    return !socket.writable || (socket.writableLength <= UNREAD_BYTES_MAX && !edge.readBudget.isFullOfAnswers);
+    return !socket.writable || (socket.writableLength <= UNREAD_BYTES_MAX && !edge.readBudget.isFullOfResponses);
   }
 
   private write(data: string | Buffer): void {

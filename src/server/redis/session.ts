@@ -12,7 +12,7 @@ import type { RequiredRole } from "../edge/tokens.js";
 import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, type Watched } from "./atomic-changes.js";
 import { RefusedChoices } from "./choices.js";
 import {
-  type Call,
+  type CommandCall,
   type CommandStep,
   joinReplies,
   type KeyUse,
@@ -130,7 +130,7 @@ export class Session {
   }
 
   /** Finds the command of a request. What this session may not send now is refused. */
-  prepare(request: Request): Call | Refusal {
+  prepare(request: Request): CommandCall | Refusal {
     try {
       const call = this.callOf(request);
       const { command, name } = call;
@@ -146,7 +146,7 @@ export class Session {
     }
   }
 
-  private callOf({ words: all, bytes }: Request): Call {
+  private callOf({ words: all, bytes }: Request): CommandCall {
     if (all.length === 0) {
       this.allow("token");
       throw unsupported(`a command has at most ${this.requestBytesMax} bytes (batchBytesMax)`);
@@ -180,12 +180,12 @@ export class Session {
   }
 
   /** Whether this call only joins the transaction. */
-  queues({ command }: Call): boolean {
+  queues({ command }: CommandCall): boolean {
     return this.transaction !== undefined && !("run" in command && command.inMulti === "runs");
   }
 
   /** Runs a call, or queues it. Never throws or rejects with a refusal. */
-  run(call: Call): Reply | Promise<Reply> {
+  run(call: CommandCall): Reply | Promise<Reply> {
     if (!this.queues(call)) return this.runNow(call);
     try {
       this.transaction?.add(call);
@@ -195,7 +195,7 @@ export class Session {
     }
   }
 
-  runNow(call: Call): Reply | Promise<Reply> {
+  runNow(call: CommandCall): Reply | Promise<Reply> {
     const { command, args, name } = call;
     this.node.counts.commands++;
     this.node.edge.meter.count("murmur_redis_commands_total", { command: name });
@@ -214,13 +214,13 @@ export class Session {
     }
   }
 
-  private runPlan(plan: Plan, call: Call): Promise<Reply> {
+  private runPlan(plan: Plan, call: CommandCall): Promise<Reply> {
     const reply = plan.steps.length > 1 ? performOnSeveral(this, plan, call) : this.perform(plan, call);
     return reply.catch((thrown) => (thrown instanceof NewPlan ? this.runPlan(thrown.plan, call) : asRefusal(thrown)));
   }
 
   /** Finds the key of each step. Throws a refusal if any step is not allowed. */
-  targetsOf(plan: Plan, call: Pick<Call, "name" | "db" | "targets">): Target[] {
+  targetsOf(plan: Plan, call: Pick<CommandCall, "name" | "db" | "targets">): Target[] {
     const { name, db } = call;
     const targets = plan.steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
     for (const step of plan.steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
@@ -229,7 +229,7 @@ export class Session {
   }
 
   /** Runs the steps of one command, key by key. No step runs if any of them is not allowed. */
-  async perform(plan: Plan, call: Omit<Call, "command" | "args">): Promise<Reply> {
+  async perform(plan: Plan, call: Omit<CommandCall, "command" | "args">): Promise<Reply> {
     const { levels, bytes } = call;
     const steps = withReplyLimit(plan.steps);
     const targets = this.targetsOf(plan, call);
@@ -277,7 +277,7 @@ export class Session {
   submit(
     target: Target,
     steps: readonly CommandStep[],
-    { levels, bytes }: Pick<Call, "levels" | "bytes">,
+    { levels, bytes }: Pick<CommandCall, "levels" | "bytes">,
     watched?: string,
   ): Promise<Reply[] | undefined> {
     const { kind, settings } = target;
@@ -299,7 +299,10 @@ export class Session {
    * Runs steps as one atomic change. If there are several keys, all must be agreed. Resolves to the reply of each step,
    * or to undefined if a watched key has changed.
    */
-  async changeAtomically(change: AtomicChange, call: Pick<Call, "levels" | "bytes">): Promise<Reply[] | undefined> {
+  async changeAtomically(
+    change: AtomicChange,
+    call: Pick<CommandCall, "levels" | "bytes">,
+  ): Promise<Reply[] | undefined> {
     const keys = keysOf(change);
     if (keys[0] === undefined) return [];
     if (keys.length === 1) return this.submit(keys[0], withReplyLimit(change.steps), call, change.watched[0]?.version);

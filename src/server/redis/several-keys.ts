@@ -3,13 +3,13 @@
  */
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
-import { type Call, joinReplies, type Plan } from "./command.js";
+import { type CommandCall, joinReplies, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";
 import { isQuorum, type Levels, levelBeforeWrite } from "./levels.js";
 import { asRefusal, Refusal, type Reply } from "./reply.js";
 import type { Session } from "./session.js";
 
-export async function performOnSeveral(session: Session, plan: Plan, call: Call): Promise<Reply> {
+export async function performOnSeveral(session: Session, plan: Plan, call: CommandCall): Promise<Reply> {
   if (!plan.isAtomic && !session.node.keyspace.isExact) return session.perform(plan, call);
   const change: AtomicChange = { steps: plan.steps, targets: session.targetsOf(plan, call), watched: [] };
   const isAgreed = change.targets.every(({ kind }) => kind === "agreed");
@@ -20,7 +20,7 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Call)
 }
 
 /** Whether a command that could also run key by key, such as MSET or MGET, is atomic on these exact keys. */
-function isMadeAtomic({ node }: Session, change: AtomicChange, { name, bytes, levels }: Call): boolean {
+function isMadeAtomic({ node }: Session, change: AtomicChange, { name, bytes, levels }: CommandCall): boolean {
   const fits = keysOf(change).length <= TRANSACTION_KEYS_MAX && bytes <= TRANSACTION_BYTES_MAX;
   // A client that has chosen another level for its reads gets that level.
   if (!mayWrite(change))
@@ -36,7 +36,7 @@ function levelsOfStep({ kind, settings: { consistency } }: Target, levels: Level
 }
 
 /** Runs each step when the one before it is stored, and stops at the first that fails. */
-async function stepByStep(session: Session, plan: Plan, targets: readonly Target[], call: Call): Promise<Reply> {
+async function stepByStep(session: Session, plan: Plan, targets: readonly Target[], call: CommandCall): Promise<Reply> {
   // A step may carry a whole value, so it shares its message with no other command.
   const bytes = session.node.edge.limits.valueBytesMax;
   const replies: Reply[] = [];

@@ -2,11 +2,11 @@
  * Describes slow commands for the node's log of slow requests. Of their arguments, only keys are kept.
  */
 import type { RequestScope } from "../../core/node/request-scope.js";
-import { type Call, LISTINGS } from "./command.js";
+import { type CommandCall, LISTINGS } from "./command.js";
 import { codeOf, Refusal, type Reply } from "./reply.js";
 import type { Session } from "./session.js";
 
-export function logIfSlow(session: Session, call: Call, reply: Reply, startedMs: number, nowMs: number): void {
+export function logIfSlow(session: Session, call: CommandCall, reply: Reply, startedMs: number, nowMs: number): void {
   const { slowLog } = session.node.edge;
   // The refusal of a wrong password is delayed on purpose, and strangers must not be able to fill the log.
   if (call.name === "AUTH" || call.name === "HELLO" || !slowLog.takes(nowMs - startedMs)) return;
@@ -19,7 +19,7 @@ export function logIfSlow(session: Session, call: Call, reply: Reply, startedMs:
   });
 }
 
-function scopeOf({ watch, node }: Session, { name, db, targets = [] }: Call): RequestScope {
+function scopeOf({ watch, node }: Session, { name, db, targets = [] }: CommandCall): RequestScope {
   if (name === "PUBLISH") return { work: "publish" };
   if (name === "WATCH" && typeof watch === "object") return { keys: watch.map(({ target }) => target) };
   if (!LISTINGS.has(name)) return { keys: targets };

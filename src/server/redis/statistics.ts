@@ -28,7 +28,7 @@ export class Statistics {
     }
   }
 
-  countAnswer(name: string, durationMs: number): void {
+  countResponse(name: string, durationMs: number): void {
     const known = this.byCommand.get(name);
     if (known === undefined) this.byCommand.set(name, { calls: 1, totalMs: durationMs });
     else {

@@ -2,13 +2,13 @@
  * A transaction, from MULTI to EXEC: the commands that are queued, and the rules that they must keep together.
  *
  * What cannot run is refused when it is queued, and again by EXEC. EXEC alone would be too late: PHP's client takes any
- * answer to it for a list of replies, and waits for these until its socket times out.
+ * response to it for a list of replies, and waits for these until its socket times out.
  */
 
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { BEFORE_EXACT, EXACT_LINE } from "../../core/config/cluster.js";
 import { TOO_LARGE } from "./atomic-changes.js";
-import { type Call, type CommandStep, DECIDES, type Plan } from "./command.js";
+import { type CommandCall, type CommandStep, DECIDES, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";
 import { asRefusal, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
@@ -22,7 +22,7 @@ const SEVERAL_KEYS = new Refusal(
 export const ABORTED: Refusal = new Refusal("EXECABORT Transaction discarded because of previous errors.");
 
 interface Queued {
-  readonly call: Call;
+  readonly call: CommandCall;
   /**
    * The command's plan, or undefined if it has no keys. Wrong arguments give a refusal, which fails this command alone,
    * as in Redis.
@@ -33,7 +33,7 @@ interface Queued {
 export class Transaction {
   readonly queued: Queued[] = [];
   bytes = 0;
-  /** The answer to EXEC, once a command could not be queued. */
+  /** The response to EXEC, once a command could not be queued. */
   refusal: Refusal | undefined;
   /** The database of the next command. */
   db: number;
@@ -59,7 +59,7 @@ export class Transaction {
   }
 
   /** Queues a call, or throws a refusal. */
-  add(call: Call): void {
+  add(call: CommandCall): void {
     const { keyspace, edge } = this.session.node;
     const { command, name, args } = call;
     if ("run" in command && command.inMulti !== "queued") {
@@ -110,7 +110,7 @@ export class Transaction {
   }
 }
 
-function planOf({ command, args, name }: Call): Queued["plan"] {
+function planOf({ command, args, name }: CommandCall): Queued["plan"] {
   try {
     return "plan" in command ? command.plan(args, name) : undefined;
   } catch (thrown) {

@@ -2,17 +2,17 @@
  * Whether the backups of single nodes, the *parts*, give a whole cluster together.
  *
  * A restored cluster goes on with the newest state of the cluster log among its parts, and reads each partition from
- * the owners that this state names. If the part of such an owner is from a time at which it did not own the partition,
- * it lacks the rows, and the former owners may have dropped them. Only owners are compared, because many steps of the cluster
- * log move no row.
+ * the replicas that this state names. If the part of such a replica is from a time at which it did not own the
+ * partition, it lacks the rows, and the former replicas may have dropped them. Only replicas are compared, because many
+ * steps of the cluster log move no row.
  */
 import { readStateRecord, type StateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/state.js";
 import { isBarred } from "../../core/membership/shared-settings.js";
 import type { Ability, NodeId } from "../../core/ports.js";
 import { formatFor, requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
-import { type Layout, ownersIn } from "../../core/ring/layout.js";
-import { FIRST_STEP, layoutForReads } from "../../core/ring/topology.js";
+import { type Layout, replicasIn } from "../../core/ring/layout.js";
+import { FIRST_TOPOLOGY_VERSION, layoutForReads } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
 import type { Backup } from "./backup-folder.js";
 import { withBackup } from "./backup-rows.js";
@@ -50,7 +50,9 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
 export function backupFormatOf(parts: readonly Part[]): Backup["format"] {
   const formats = parts.flatMap(({ abilities }) => abilities.map(formatFor));
   if (formats.length > 0) return formats.reduce((a, b) => (a > b ? a : b));
-  return parts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP) ? 2 : 1;
+  return parts.some(({ record }) => (record?.state.topology.step ?? FIRST_TOPOLOGY_VERSION) > FIRST_TOPOLOGY_VERSION)
+    ? 2
+    : 1;
 }
 
 /**
@@ -68,20 +70,20 @@ export function newestPart(parts: readonly Part[]): (Part & { readonly record: S
 }
 
 /**
- * Lists the rows that the parts may lack; the list is empty if they fit together. Owners that have no part among them
+ * Lists the rows that the parts may lack; the list is empty if they fit together. Replicas that have no part among them
  * are not judged.
  */
 export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
   const state = newestPart(parts)?.record.state;
-  if (state === undefined || state.topology.step === FIRST_STEP) return [];
-  const { owners } = layoutForReads(state.topology);
+  if (state === undefined || state.topology.step === FIRST_TOPOLOGY_VERSION) return [];
+  const { owners: replicas } = layoutForReads(state.topology);
   return parts.flatMap((part) => {
     const { node, time } = part;
     const layout = isRefused(part, state) ? undefined : part.layout;
     const missing = new Set<number>();
-    for (const [placement, partitions] of owners.entries()) {
+    for (const [placement, partitions] of replicas.entries()) {
       for (const [partition, nodes] of partitions.entries()) {
-        const hadRows = layout !== undefined && ownersIn(layout, placement, partition).includes(node);
+        const hadRows = layout !== undefined && replicasIn(layout, placement, partition).includes(node);
         if (nodes.includes(node) && !hadRows) missing.add(partition);
       }
     }
@@ -96,5 +98,5 @@ export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
 export function isRefused({ node, record }: Part, { departures, topology }: ClusterState): boolean {
   const step = record?.state.topology.step ?? 0;
   const departure = Object.hasOwn(departures, node) ? departures[node] : undefined;
-  return step > topology.step || isBarred(departure, { step, bornStep: record?.bornStep ?? FIRST_STEP });
+  return step > topology.step || isBarred(departure, { step, bornStep: record?.bornStep ?? FIRST_TOPOLOGY_VERSION });
 }

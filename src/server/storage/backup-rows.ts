@@ -9,11 +9,12 @@
  *     the state   a=1 b=5       d=4
  *
  * All files are in the order of the keys, so they are read side by side, a slice of each in memory. Only keys and
- * digests are compared. Hash trees are left out, because a node builds them anew. So are the records of the store's
+ * digests are compared. Hash trees are left out, because a node builds them again. So are the records of the store's
  * identity: a restored store must begin a new incarnation, and may belong to another cluster.
  *
  * Records of agreement are in a backup, because an acknowledged change of an agreed bucket may be in no row yet. They
- * are restored as records: only a majority of the owners can tell whether their state was decided (core/replica/acceptor.ts).
+ * are restored as records: only a majority of the replicas can tell whether their state was decided
+ * (core/replica/acceptor.ts).
  */
 import { type Row, type Storage, StorageDamage } from "../../core/ports.js";
 import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, positionAfter, SPACE } from "../../core/replica/rows.js";
@@ -312,7 +313,7 @@ class CheckedWriter {
       if (isOfBucket(key)) this.written++;
       return;
     }
-    // A damaged hint is dropped, as a node does. So is a record of agreement: the other owners have theirs.
+    // A damaged hint is dropped, as a node does. So is a record of agreement: the other replicas have theirs.
     if (!isOfBucket(key)) return;
     this.damaged++;
     if (this.firstDamaged.length === DAMAGED_LISTED_MAX) return;

@@ -12,7 +12,7 @@
  * its own, because an exclusive lock of store.db would block this node's second connection too.
  *
  * SQLite reads the WAL that a killed process left as committed, though it may never have been synced. So the WAL is
- * synced here, before any answer depends on it. The directory is synced too, so that no file loses its name.
+ * synced here, before any response depends on it. The directory is synced too, so that no file loses its name.
  */
 import {
   accessSync,
@@ -108,7 +108,7 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
     return { file, lock, writer, walFile, databaseFile, indexFile, identity: identityOf(file), pageBytes };
   } catch (error) {
     if (isFailedSync(error)) markSuspect(file);
-    for (const step of undo.reverse()) step();
+    for (const callback of undo.reverse()) callback();
     throw openErrorOf(path, error);
   }
 }
@@ -160,7 +160,7 @@ export function openLock(file: string): Connection {
  * Opens a connection to a store.
  *
  * `synchronous = NORMAL`: SQLite syncs only where a power cut could damage the database, that is around a checkpoint
- * and when the WAL starts anew (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
+ * and when the WAL starts again (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
  * checkpoints are off, because they would block the event loop. `fullfsync` is for macOS, where a plain sync leaves the
  * data in the cache of the drive.
  */
@@ -230,7 +230,7 @@ function prepare(writer: Connection, file: string): void {
  * Writes a complete new store, and syncs it.
  *
  * A WAL would need space for all rows once more, and a journal on disk is of no use: after an error the file is written
- * anew. `mode`: WAL for a store that a node opens, and DELETE for a backup, which may lie on a disk that is only read.
+ * again. `mode`: WAL for a store that a node opens, and DELETE for a backup, which may lie on a disk that is only read.
  */
 export function writeStore<Result>(
   file: string,

@@ -72,7 +72,7 @@ interface CopyOptions {
   readonly pageBytes: number;
   /**
    * Replaces an unreadable page with an empty one. In the database the store finds that as damage, and gets the rows
-   * from other owners. In the WAL it would look like the end, so there an unreadable page is an error.
+   * from other replicas. In the WAL it would look like the end, so there an unreadable page is an error.
    */
   readonly mayLackPages: boolean;
 }

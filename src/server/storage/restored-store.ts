@@ -32,7 +32,7 @@ export class RestoredStore {
     } catch (error) {
       throw openErrorOf(this.dir, error);
     }
-    if (isNew) changeOwner(statSync(dirname(this.dir)), this.dir);
+    if (isNew) changeReplica(statSync(dirname(this.dir)), this.dir);
     this.hasData = existsSync(this.file);
     removeCopy(this.file);
   }
@@ -62,15 +62,15 @@ export class RestoredStore {
       if (process.platform === "win32") this.lock.close();
       renameSync(dir, aside);
       mkdirSync(dir, { mode });
-      changeOwner({ uid, gid }, dir);
+      changeReplica({ uid, gid }, dir);
       renameSync(join(aside, "store.db.salvaged"), file);
     } else {
       // A WAL or a name that was left without its store does not belong to the new one.
       for (const suffix of ["-wal", "-shm", "-name"]) rmSync(file + suffix, { force: true });
-      changeOwner(statSync(dir), join(dir, "lock.db"));
+      changeReplica(statSync(dir), join(dir, "lock.db"));
       renameSync(target, file);
     }
-    changeOwner(statSync(dir), file);
+    changeReplica(statSync(dir), file);
     syncDirectory(dir);
     syncDirectory(dirname(dir));
     this.lock.close();
@@ -83,7 +83,10 @@ export class RestoredStore {
   }
 }
 
-/** An operator may restore as root what a node reads as another user. Only root can change the owner of a file. */
-function changeOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, ...paths: readonly string[]): void {
+/** An operator may restore as root what a node reads as another user. Only root can change the replica of a file. */
+function changeReplica(
+  { uid, gid }: { readonly uid: number; readonly gid: number },
+  ...paths: readonly string[]
+): void {
   if (process.geteuid?.() === 0) for (const path of paths) chownSync(path, uid, gid);
 }

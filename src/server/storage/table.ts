@@ -71,7 +71,7 @@ export class Table {
     const size = this.large === undefined ? "length(value)" : JOINED_SIZE;
     this.getSize = connection.prepare<[Uint8Array], number | null>(`SELECT ${size} FROM rows WHERE key = ?`).pluck();
     const range = `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key`;
-    // With a bare parameter as its limit, SQLite compiles the statement anew for each scan. That takes about 40 us.
+    // With a bare parameter as its limit, SQLite compiles the statement again for each scan. That takes about 40 us.
     this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} LIMIT +?`);
     this.getReverseRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} DESC LIMIT +?`);
     this.replace = connection.prepare<[Uint8Array, Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, ?)");

@@ -17,7 +17,7 @@ import {
   VITALS,
   type Vitals,
 } from "../../api/reports/survey-reports.js";
-import type { PeerAnswer, PeerQuestion } from "../../core/node/node-api.js";
+import type { PeerQuestion, PeerResponse } from "../../core/node/node-api.js";
 import { addSize, type BucketSize } from "../../core/replica/size-sampler.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import type { Edge } from "../edge/edge.js";
@@ -52,14 +52,14 @@ export class Survey {
     this.history = new History(edge, meter);
   }
 
-  /** This node's answer to the question of a peer, as JSON. */
+  /** This node's response to the question of a peer, as JSON. */
   answerPeer(question: PeerQuestion): string {
     return JSON.stringify(this.own(question)) ?? "";
   }
 
   /** All that the first screen of the dashboard shows, with so many seconds of each node. */
   async overview(secondsMax: number): Promise<Overview> {
-    const { reports: vitals, missing } = await this.gather("vitals", secondsMax);
+    const { reports: vitals, missing } = await this.addToBatch("vitals", secondsMax);
     const { reports, wallMs } = this.edge;
     const cluster = reports.cluster();
     const ring = cluster.nodes.some(({ state }) => state === "down") ? reports.ring() : undefined;
@@ -69,13 +69,13 @@ export class Survey {
   }
 
   async top(): Promise<ClusterTop> {
-    const { reports, missing } = await this.gather("top", TOP_KEYS);
+    const { reports, missing } = await this.addToBatch("top", TOP_KEYS);
     const keys = sumHotKeys(reports).slice(0, TOP_KEYS);
     return { node: this.edge.node.self, keys, missing };
   }
 
   async sizes(): Promise<ClusterSizes> {
-    const { reports, missing } = await this.gather("sizes", 0);
+    const { reports, missing } = await this.addToBatch("sizes", 0);
     const sums = new Map<string, BucketSize>();
     for (const size of reports.flatMap(({ sizes }) => sizes?.buckets ?? [])) addSize(sums, size);
     return {
@@ -88,42 +88,47 @@ export class Survey {
   }
 
   async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
-    const { reports, missing } = await this.gather("conflicts", itemsMax, bucket);
+    const { reports, missing } = await this.addToBatch("conflicts", itemsMax, bucket);
     const all = reports.flatMap(({ node, conflicts }) => conflicts.map((each) => ({ ...each, noticedBy: node })));
     const conflicts = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at)).slice(0, itemsMax);
     return { node: this.edge.node.self, conflicts, missing };
   }
 
   async indexes(bucket: string | undefined): Promise<IndexesReport> {
-    const { reports, missing } = await this.gather("indexes", 0, bucket);
+    const { reports, missing } = await this.addToBatch("indexes", 0, bucket);
     const indexes = joinIndexes(this.edge, reports).filter((index) => bucket === undefined || index.bucket === bucket);
     return { node: this.edge.node.self, indexes, missing };
   }
 
   /** The latest slow requests, `itemsMax` of each node at most. */
   async slow(bucket: string | undefined, itemsMax: number): Promise<SlowReport> {
-    const { reports, missing } = await this.gather("slow", itemsMax, bucket);
+    const { reports, missing } = await this.addToBatch("slow", itemsMax, bucket);
     const all = reports.flatMap((report) => report.requests);
     const requests = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at));
     const skipped = reports.reduce((sum, report) => sum + report.skipped, 0);
     return { node: this.edge.node.self, thresholdMs: this.edge.limits.slowRequestMs, requests, skipped, missing };
   }
 
-  private async gather<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
+  private async addToBatch<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
     const { self, peers } = this.edge.node;
     const question = { subject, bucket, itemsMax };
     const others = peers.members().filter(({ node }) => node !== self);
-    const answers = await Promise.all(
-      others.map(({ node }) => new Promise<PeerAnswer>((done) => peers.ask(node, question, PEER_TIMEOUT_MS, done))),
+    const responses = await Promise.all(
+      others.map(({ node }) => new Promise<PeerResponse>((done) => peers.ask(node, question, PEER_TIMEOUT_MS, done))),
     );
     const reports = [this.own(question) as ReportOf<Of>];
     const missing: Missing[] = [];
     for (const [index, { node }] of others.entries()) {
-      const answer = answers[index] as PeerAnswer;
+      const response = responses[index] as PeerResponse;
       // A peer may have no such report, or one of another form.
-      const report = "json" in answer ? SUBJECTS[subject].safeParse(tryParseJson(answer.json)).data : undefined;
+      const report = "json" in response ? SUBJECTS[subject].safeParse(tryParseJson(response.json)).data : undefined;
       if (report !== undefined) reports.push(report as ReportOf<Of>);
-      else missing.push({ node, why: "json" in answer ? "unable" : answer.missing, downMs: this.history.downMs(node) });
+      else
+        missing.push({
+          node,
+          why: "json" in response ? "unable" : response.missing,
+          downMs: this.history.downMs(node),
+        });
     }
     return { reports, missing };
   }

@@ -141,13 +141,13 @@ function downOf(
   placements: RingStatus["placements"] | undefined,
 ): Finding[] {
   if (down.length === 0) return [];
-  // A partition has owners for each replication, and in a change for both layouts. It counts once.
+  // A partition has replicas for each replication, and in a change for both layouts. It counts once.
   const partitions = placements?.[0]?.owners.map((_, partition) =>
-    placements.map(({ owners }) => owners[partition] ?? []),
+    placements.map(({ owners: replicas }) => replicas[partition] ?? []),
   );
   const withoutQuorum = (away: readonly string[]) => {
-    const lacksQuorum = (owners: readonly string[]) =>
-      2 * owners.filter((id) => !away.includes(id)).length <= owners.length;
+    const lacksQuorum = (replicas: readonly string[]) =>
+      2 * replicas.filter((id) => !away.includes(id)).length <= replicas.length;
     return partitions?.filter((sets) => sets.some(lacksQuorum)).length ?? 0;
   };
   const short = withoutQuorum(down);

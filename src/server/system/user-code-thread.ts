@@ -1,6 +1,6 @@
 /**
  * A thread that runs code of users: a merge function, or Lua scripts. Such code may never return, and only the end of
- * its thread stops it. So the thread has a deadline, and can be started anew.
+ * its thread stops it. So the thread has a deadline, and can be started again.
  */
 import type { Worker, WorkerOptions } from "node:worker_threads";
 import type { ThreadFile } from "./threads.js";
@@ -60,7 +60,7 @@ export class UserCodeThread<Request, Reply> {
   /** Stops the thread for this reason unless a message comes in time. A deadline that is running already stays. */
   expectMessage(withinMs: number, reason: string): void {
     if (this.deadline !== undefined) return;
-    // If the node itself has stood still, the thread's answer is there already, and is read before the immediate.
+    // If the node itself has stood still, the thread's response is there already, and is read before the immediate.
     const timer = setTimeout(() => setImmediate(() => this.deadline === timer && this.break(reason, true)), withinMs);
     this.deadline = timer;
   }

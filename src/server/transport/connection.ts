@@ -8,8 +8,8 @@
  * counted in ticks, not in milliseconds, so that a pause of this process does not count as silence of the peer.
  *
  * So many heartbeats would be most of what an idle node of a large cluster sends. If both ends have the ability `quiet`,
- * an end sends one only as the answer to whatever is not a single heartbeat, or after `QUIET_FACTOR` ticks without any.
- * An end that waits for no answer is that many times more patient.
+ * an end sends one only as the response to whatever is not a single heartbeat, or after `QUIET_FACTOR` ticks without
+ * any. An end that waits for no response is that many times more patient.
  *
  * Invariants:
  * - Before the peer has proved that it knows the secret, at most one small message is kept in memory.
@@ -25,7 +25,7 @@ import { FrameParser, packFrames, writeFrames } from "../../util/frames.js";
 import type { AcceptedEnd, Handshake, HandshakeEnd, RefusedEnd } from "./handshake.js";
 
 const HEARTBEAT = Buffer.concat(packFrames([new Uint8Array(0)]));
-/** Two heartbeats, which ask for an answer. Unlike other frames, they may be sent by either end. */
+/** Two heartbeats, which ask for a response. Unlike other frames, they may be sent by either end. */
 const QUESTION = Buffer.concat([HEARTBEAT, HEARTBEAT]);
 const QUIET_FACTOR = 20;
 
@@ -46,11 +46,11 @@ export class Connection {
   private phase: "handshake" | "accepted" | "ending" = "handshake";
   private malformed: string | undefined;
   private isQuiet = false;
-  /** The ticks since this end has received anything, or has begun to wait for an answer. */
+  /** The ticks since this end has received anything, or has begun to wait for a response. */
   private silentTicks = 0;
   private ticksSinceWrite = 0;
-  private awaitsAnswer = false;
-  private owesAnswer = false;
+  private awaitsResponse = false;
+  private owesResponse = false;
 
   constructor(
     private readonly socket: Socket,
@@ -86,14 +86,14 @@ export class Connection {
 
   /** Closes the connection within `peerSilenceMsMax`, unless the other end is still there. */
   probe(): void {
-    if (!this.isQuiet || this.awaitsAnswer || this.phase !== "accepted") return;
+    if (!this.isQuiet || this.awaitsResponse || this.phase !== "accepted") return;
     this.socket.write(QUESTION);
     this.onAsked();
   }
 
   private onAsked(): void {
-    if (this.isQuiet && !this.awaitsAnswer) this.silentTicks = 0;
-    this.awaitsAnswer = true;
+    if (this.isQuiet && !this.awaitsResponse) this.silentTicks = 0;
+    this.awaitsResponse = true;
     this.ticksSinceWrite = 0;
   }
 
@@ -101,10 +101,10 @@ export class Connection {
   tick(): void {
     if (this.phase !== "accepted") return;
     const { pingIntervalMs, peerSilenceMsMax } = this.limits;
-    const isIdle = this.isQuiet && !this.awaitsAnswer && this.waitingBytes === 0;
+    const isIdle = this.isQuiet && !this.awaitsResponse && this.waitingBytes === 0;
     if (++this.silentTicks * pingIntervalMs > peerSilenceMsMax * (isIdle ? QUIET_FACTOR : 1)) return this.destroy();
-    if (this.isQuiet && !this.owesAnswer && ++this.ticksSinceWrite < QUIET_FACTOR) return;
-    this.owesAnswer = false;
+    if (this.isQuiet && !this.owesResponse && ++this.ticksSinceWrite < QUIET_FACTOR) return;
+    this.owesResponse = false;
     this.ticksSinceWrite = 0;
     this.socket.write(HEARTBEAT);
   }
@@ -126,8 +126,8 @@ export class Connection {
   private onData(chunk: Buffer): void {
     if (this.phase === "ending") return;
     this.silentTicks = 0;
-    this.awaitsAnswer = false;
-    this.owesAnswer ||= !equalBytes(chunk, HEARTBEAT);
+    this.awaitsResponse = false;
+    this.owesResponse ||= !equalBytes(chunk, HEARTBEAT);
     const { payloads, malformed } = this.parser.push(chunk);
     let next = 0;
     while (this.phase === "handshake" && next < payloads.length) this.onHandshake(payloads[next++] as Uint8Array);

@@ -39,10 +39,10 @@ export class Appends implements AgreedLoad {
     });
   }
 
-  whyUnreadable(node: NodeId, deadlineMs: number, level: Level = "QUORUM"): string | undefined {
+  whyUnreadable(node: NodeId, timeoutMs: number, level: Level = "QUORUM"): string | undefined {
     const before = this.history.longest;
     const name = `last agreed read of ${level} at ${node}`;
-    const outcome = this.host.cluster.read(node, { ...requestFor(KEY, deadlineMs), level });
+    const outcome = this.host.cluster.read(node, { ...requestFor(KEY, timeoutMs), level });
     if (!outcome.ok) return failureText(name, outcome);
     this.check(name, textIn(outcome.view), before);
     return undefined;

@@ -1,6 +1,6 @@
 /**
  * The check of an agreed key to which each change appends a word and a space. So the value is the key's history, and
- * every answer must continue all answers that were given before its request began.
+ * every response must continue all responses that were given before its request began.
  */
 export class History {
   /** The longest history that was answered. */

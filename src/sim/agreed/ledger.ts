@@ -25,7 +25,7 @@ export interface Found {
 /** An account that a call does not write, and the value that it must still have. */
 type Checked = Pick<Found, "key" | "text">;
 
-interface Call {
+interface LedgerCall {
   readonly keys: readonly string[];
   readonly checked: readonly Checked[];
   readonly isOutdated: boolean;
@@ -40,7 +40,7 @@ export function bookingText(call: number, amount: number): string {
 
 export class Ledger {
   private readonly accounts: ReadonlyMap<string, History>;
-  private readonly calls: Call[] = [];
+  private readonly calls: LedgerCall[] = [];
 
   constructor(
     private readonly host: Pick<ClientHost, "violations" | "checks" | "noted">,
@@ -69,7 +69,7 @@ export class Ledger {
   }
 
   onRefused(name: string, number: number): void {
-    const call = this.calls[number] as Call;
+    const call = this.calls[number] as LedgerCall;
     this.host.noted.add(LEDGER_PROBES.refused);
     call.isRefused = true;
     if (call.isMade) this.host.violations.push(`${name}: a transaction that had committed was refused`);
@@ -90,13 +90,13 @@ export class Ledger {
     const booked = new Map(found.map(({ key, text }) => [key, bookingsIn(text)]));
     for (const number of new Set([...booked.values()].flatMap((bookings) => [...bookings.keys()]))) {
       if (found.length > 1) this.host.checks.count("transactionWhole");
-      const lacking = (this.calls[number] as Call).keys.find((key) => booked.get(key)?.has(number) === false);
+      const lacking = (this.calls[number] as LedgerCall).keys.find((key) => booked.get(key)?.has(number) === false);
       if (lacking !== undefined)
         this.host.violations.push(`${name}: a part of a transaction is missing (call ${number} in ${lacking})`);
     }
   }
 
-  private checkChecked(name: string, call: Call, number: number): void {
+  private checkChecked(name: string, call: LedgerCall, number: number): void {
     const { violations, checks } = this.host;
     checks.count("transactionChecks");
     if (call.isOutdated)
@@ -111,7 +111,7 @@ export class Ledger {
     const { violations } = this.host;
     const numbers = [...bookingsIn(text).keys()];
     for (const number of numbers) {
-      const call = this.calls[number] as Call;
+      const call = this.calls[number] as LedgerCall;
       if (!call.isMade && call.checked.length > 0) this.checkChecked(name, call, number);
       call.isMade = true;
       if (call.isRefused) violations.push(`${name}: a refused transaction has committed (call ${number})`);
@@ -124,7 +124,7 @@ export class Ledger {
 }
 
 /** Whether a call has checked an account as it was before the writer with this number. */
-function hasMissed({ checked }: Call, writer: Call, number: number): boolean {
+function hasMissed({ checked }: LedgerCall, writer: LedgerCall, number: number): boolean {
   return checked.some(({ key, text }) => writer.keys.includes(key) && !bookingsIn(text).has(number));
 }
 

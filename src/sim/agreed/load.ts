@@ -17,17 +17,17 @@ export interface AgreedLoad {
   /** Begins one client. */
   begin(node: NodeId): void;
   /** Reads and checks all keys while virtual time passes. Returns why that has failed, if it has. */
-  whyUnreadable(node: NodeId, deadlineMs: number): string | undefined;
+  whyUnreadable(node: NodeId, timeoutMs: number): string | undefined;
 }
 
-export const DEADLINE_MS = 1000;
+export const TIMEOUT_MS = 1000;
 
 export function cellNamed(key: string): Pick<ReadRequest, "bucket" | "key"> {
   return { bucket: AGREED_BUCKET, key: utf8(key) };
 }
 
-export function requestFor(key: string, deadlineMs = DEADLINE_MS): ReadRequest {
-  return { ...cellNamed(key), level: "QUORUM", deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true };
+export function requestFor(key: string, timeoutMs = TIMEOUT_MS): ReadRequest {
+  return { ...cellNamed(key), level: "QUORUM", timeoutMs, hedge: DEFAULT_HEDGE, readRepair: true };
 }
 
 export function putOf(text: string, expiresAtMs?: number): Put {

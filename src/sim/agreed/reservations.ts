@@ -46,11 +46,11 @@ export class Reservations implements AgreedLoad {
     });
   }
 
-  whyUnreadable(node: NodeId, deadlineMs: number): string | undefined {
+  whyUnreadable(node: NodeId, timeoutMs: number): string | undefined {
     for (const key of this.keys) {
       const name = `last read of ${key} at ${node}`;
       const check = this.beginRead(name, key);
-      const outcome = this.host.cluster.read(node, requestFor(key, deadlineMs));
+      const outcome = this.host.cluster.read(node, requestFor(key, timeoutMs));
       if (!outcome.ok) return failureText(name, outcome);
       check(outcome.view);
     }

@@ -23,7 +23,7 @@ interface SeatHost extends Pick<ClientHost, "violations" | "checks" | "noted" | 
 }
 
 export class Seat {
-  /** The latest value that an answer has shown. */
+  /** The latest value that a response has shown. */
   private latest: Reservation | undefined;
   /** The version of the latest value that is known to be gone. */
   private goneUs = 0;

@@ -33,13 +33,13 @@ export const TRANSFER_PROBES = {
 
 const NOTICES: readonly string[] = ["notice 1", "notice 2"];
 /** The short deadline ends some transactions half-way. */
-const DEADLINES_MS: readonly number[] = [100, 2000, 2000, 2000];
+const TIMEOUTS_MS: readonly number[] = [100, 2000, 2000, 2000];
 const REPEAT_AFTER_MS: readonly number[] = [5, 300, 2000];
 const RECEIPT_CHANCE = 0.6;
 /** The last read takes all keys in one request. */
 const KEYS_MAX = 40;
 const SENDS_MAX = 3;
-const LOST_ANSWER_CHANCE = 0.25;
+const LOST_RESPONSE_CHANCE = 0.25;
 
 interface Write extends Pick<TransactionWrite, "condition"> {
   readonly key: string;
@@ -70,11 +70,11 @@ export class Transfers implements AgreedLoad {
     else this.read(node, kind === "audit" ? [...this.accounts, ...NOTICES] : [pick(random, this.accounts)], () => {});
   }
 
-  whyUnreadable(node: NodeId, deadlineMs: number): string | undefined {
+  whyUnreadable(node: NodeId, timeoutMs: number): string | undefined {
     const name = `last read of all accounts at ${node}`;
     const check = this.beginRead(name, this.keys);
     const { cluster } = this.host;
-    const request = { keys: this.keys.map(cellNamed), deadlineMs };
+    const request = { keys: this.keys.map(cellNamed), timeoutMs };
     const outcome = cluster.outcomeOf<ReadTogetherOutcome>((done) => cluster.member(node).readTogether(request, done));
     if (!outcome.ok) return failureText(name, outcome);
     check(outcome.views);
@@ -84,7 +84,7 @@ export class Transfers implements AgreedLoad {
   private read(node: NodeId, keys: readonly string[], onViews: (views: readonly View[]) => void): void {
     const { cluster, random } = this.host;
     const check = this.beginRead(`read ${++this.reads} of accounts at ${node}`, keys);
-    const request = { keys: keys.map(cellNamed), deadlineMs: pick(random, DEADLINES_MS) };
+    const request = { keys: keys.map(cellNamed), timeoutMs: pick(random, TIMEOUTS_MS) };
     cluster.member(node).readTogether(request, (outcome) => {
       if (!outcome.ok) return;
       check(outcome.views);
@@ -150,7 +150,9 @@ export class Transfers implements AgreedLoad {
     this.call(node, number, signed(NOTICES, number));
   }
 
-  /** Sends a call until its client knows the outcome, or gives up. Commits are checked even if their answer is lost. */
+  /**
+   * Sends a call until its client knows the outcome, or gives up. Commits are checked even if their response is lost.
+   */
   private call(
     first: NodeId,
     number: number,
@@ -184,7 +186,7 @@ export class Transfers implements AgreedLoad {
       this.host.say(`${name} is sent to ${node}: ${writes.map(({ key }) => key).join(", ")}`);
       cluster.member(node).transact({ ...request, checks, isFirst: attempt === 1 }, (outcome) => {
         this.host.say(`${name} at ${node}: ${outcome.ok ? "committed" : outcome.failure.kind}`);
-        onOutcome(outcome, attempt === sends && !happens(random, LOST_ANSWER_CHANCE));
+        onOutcome(outcome, attempt === sends && !happens(random, LOST_RESPONSE_CHANCE));
       });
       cluster.clock.after(pick(random, REPEAT_AFTER_MS), () => send(pick(random, cluster.members)));
     };
@@ -198,7 +200,7 @@ export class Transfers implements AgreedLoad {
       id: { id: utf8(`${number}`.padEnd(ID_BYTES)), body: new Uint8Array(BODY_BYTES) },
       // A real client copies the clock of a node too.
       beganMs: cluster.member(node).describe().clockMs,
-      deadlineMs: pick(random, DEADLINES_MS),
+      timeoutMs: pick(random, TIMEOUTS_MS),
     };
   }
 }

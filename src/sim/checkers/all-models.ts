@@ -11,7 +11,7 @@ import { failureText } from "../trace.js";
 import { CounterModel } from "./counter-model.js";
 import { MapModel, PAIR } from "./map-model.js";
 import type { ClientOperation, Model, ModelWorld } from "./model.js";
-import type { Owners } from "./owners.js";
+import type { Ownership } from "./ownership.js";
 import { SetModel } from "./set-model.js";
 import { SiblingsModel } from "./siblings-model.js";
 
@@ -37,9 +37,9 @@ export class ModelledKeys {
   constructor(
     script: Script,
     private readonly cluster: SimCluster,
-    private readonly owners: Owners,
+    private readonly ownership: Ownership,
     private readonly models: Models,
-    private readonly deadlineMs: number,
+    private readonly timeoutMs: number,
   ) {
     this.types = new Map(
       script.steps.flatMap(({ deed }) => ("change" in deed ? [[deed.change.key, deed.change.type]] : [])),
@@ -56,7 +56,7 @@ export class ModelledKeys {
     for (const [key, type] of this.types) {
       const asked = this.operationOf(`last read of ${type} ${key}`, key);
       const onView = this.models[type].read(asked, true);
-      const request = { ...addressOf(key, type), level: "ALL", deadlineMs: this.deadlineMs } as const;
+      const request = { ...addressOf(key, type), level: "ALL", timeoutMs: this.timeoutMs } as const;
       const outcome = this.cluster.read(this.cluster.memberFor(key), { ...request, hedge, readRepair: true });
       if (outcome.ok) onView(outcome.view);
       else failure ??= failureText(asked.name, outcome);
@@ -74,7 +74,7 @@ export class ModelledKeys {
       const outcome = this.cluster.write(this.cluster.memberFor(key), {
         ...request,
         level: "ALL",
-        deadlineMs: this.deadlineMs,
+        timeoutMs: this.timeoutMs,
       });
       if (!outcome.ok) return failureText(asked.name, outcome);
       attempt.onAcknowledged(outcome.context, outcome.view);
@@ -84,13 +84,13 @@ export class ModelledKeys {
 
   /** A change that is valid whatever the key contains. */
   private changeOf(key: number, type: UpdatedType): UpdateRequest {
-    const request = { client: LAST_CLIENT, node: 0, retries: 0, level: "ALL", deadlineMs: this.deadlineMs } as const;
+    const request = { client: LAST_CLIENT, node: 0, retries: 0, level: "ALL", deadlineMs: this.timeoutMs } as const;
     return { ...request, key, type, isAware: true, readRepair: true, ...LAST_CHANGES[type] };
   }
 
   private operationOf(name: string, key: number): ClientOperation {
-    const parts = this.owners.partsOf(key, "ALL", undefined);
-    const firstParts = this.owners.partsOf(key, "QUORUM", undefined);
+    const parts = this.ownership.partsOf(key, "ALL", undefined);
+    const firstParts = this.ownership.partsOf(key, "QUORUM", undefined);
     const operationId = `${name} (${++this.asked})`;
     const node = this.cluster.memberFor(key);
     return { name: `${operationId} at ${node}`, operationId, key, client: LAST_CLIENT, parts, firstParts };

@@ -1,7 +1,7 @@
 /**
  * The checks of a simulated run, and how often each was made or excused.
  *
- * A check is *made* when an answer could have failed it. It is *excused* when the promise would have applied, but a
+ * A check is *made* when a response could have failed it. It is *excused* when the promise would have applied, but a
  * fault or a documented limit has lifted it. A run that passes says nothing about a check that it has never made.
  */
 

@@ -36,9 +36,9 @@ export class ClusterLogChecker {
         voters = entry.voters.length;
       } else if (isShared && entry.decision.kind === "plan") this.noted.add(LOG_PROBES.plan);
     }
-    const { step, phase, old } = topology;
+    const { step: topologyVersion, phase, old } = topology;
     const place = `the topology after entry ${history.at(-1)?.index} of ${logId}`;
-    this.compare(node, place, [step, phase, old.owners, topology.new?.owners]);
+    this.compare(node, place, [topologyVersion, phase, old.owners, topology.new?.owners]);
   }
 
   /** Returns whether there was another node's content to compare with. */

@@ -5,9 +5,9 @@
  * Increments and decrements are counted separately, so that neither hides the loss of the other. An addition with an id
  * is one addition, however often it was tried.
  *
- * A delete removes the additions that its own read has found: all that this read had to meet (owners.ts), and perhaps
- * others that began before the delete ended. If the delete carries the context of an earlier answer, it removes no
- * addition that began after that answer. It may even remove fewer than that answer counted, because owners may have
+ * A delete removes the additions that its own read has found: all that this read had to meet (ownership.ts), and perhaps
+ * others that began before the delete ended. If the delete carries the context of an earlier response, it removes no
+ * addition that began after that answer. It may even remove fewer than that answer counted, because replicas may have
  * lost additions that only a minority stored. A delete with an unknown outcome may still happen later.
  */
 
@@ -25,20 +25,20 @@ import {
   mustSee,
   Ticks,
 } from "./model.js";
-import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
+import { heldByMore, ONE_REPLICA, type ReplicaCount } from "./ownership.js";
 
 interface Addition {
   readonly by: number;
   readonly tick: number;
   /** The number of tries that were not refused. With an id, all tries are one addition. */
   tries: number;
-  /** The owners that acknowledged the addition. */
-  held: readonly OwnerCount[] | undefined;
+  /** The replicas that acknowledged the addition. */
+  held: readonly ReplicaCount[] | undefined;
   /** The deletes that removed the addition. */
   readonly taken: Acknowledgement[];
 }
 
-/** The last answer to a client. */
+/** The last response to a client. */
 interface Session {
   readonly context: Context;
   readonly tick: number;
@@ -59,8 +59,8 @@ interface KeyModel {
   readonly sessions: Map<number, Session>;
   /** Whether there was no decrement and no delete so far. */
   isRising: boolean;
-  /** For each number of owners, the highest value that so many are known to store. */
-  readonly highest: Map<readonly OwnerCount[], number>;
+  /** For each number of replicas, the highest value that so many are known to store. */
+  readonly highest: Map<readonly ReplicaCount[], number>;
 }
 
 /** Probe: the delete must not remove an addition that was made at the same time. */
@@ -108,8 +108,8 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
         addition.held = heldByMore(addition.held ?? [], asked.parts);
         if (view === undefined) return;
         const value = Number(jsonValueOf(view) ?? 0);
-        // The answer comes from one owner, which may not have heard of an acknowledged delete.
-        const { least, most } = this.boundsOf(model, { key: asked.key, parts: ONE_OWNER }, new Set([addition]), tick);
+        // The response comes from one replica, which may not have heard of an acknowledged delete.
+        const { least, most } = this.boundsOf(model, { key: asked.key, parts: ONE_REPLICA }, new Set([addition]), tick);
         if (value < least || value > most) this.violate(asked, `answers ${value}, not from ${least} to ${most}`);
         raise(model, asked, value);
         this.onSeen(asked, context);
@@ -141,7 +141,7 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
   }
 
   /**
-   * Keeps the context of an answer about this counter, or about the map that it is in. Without a context the client
+   * Keeps the context of a response about this counter, or about the map that it is in. Without a context the client
    * has read nothing.
    */
   onSeen({ key, client }: ClientOperation, context: Context): void {
@@ -162,17 +162,17 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
       const isOpen = [...model.openDeletes].some(({ seenTick }) => addition.tick < seenTick);
       const mayBeTaken = isOpen || addition.tick < model.deletedTick;
       const mustCount = expected.has(addition) && !mayBeTaken;
-      const mayCount = !mustSee(this.world.owners, taken, { key, parts }, tick);
+      const mayCount = !mustSee(this.world.ownership, taken, { key, parts }, tick);
       if (by > 0 ? mustCount : mayCount) least += by;
       if (by > 0 ? mayCount : mustCount) most += by;
     }
     return { least, most };
   }
 
-  /** Additions that a read of these owners must meet, because enough owners acknowledged them. */
-  private metBy({ additions }: KeyModel, key: number, parts: readonly OwnerCount[]): Set<Addition> {
-    const { owners } = this.world;
-    return new Set([...additions].filter(({ held }) => held !== undefined && owners.mustMeet(key, held, parts)));
+  /** Additions that a read of these replicas must meet, because enough replicas acknowledged them. */
+  private metBy({ additions }: KeyModel, key: number, parts: readonly ReplicaCount[]): Set<Addition> {
+    const { ownership } = this.world;
+    return new Set([...additions].filter(({ held }) => held !== undefined && ownership.mustMeet(key, held, parts)));
   }
 
   protected newModel(): KeyModel {
@@ -181,7 +181,7 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
   }
 }
 
-/** Records that as many owners as answered store at least this value. */
+/** Records that as many replicas as answered store at least this value. */
 function raise({ highest }: KeyModel, { parts }: ClientOperation, value: number): void {
   highest.set(parts, Math.max(value, highest.get(parts) ?? value));
 }

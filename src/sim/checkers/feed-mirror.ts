@@ -33,10 +33,10 @@ export interface Cell {
   readonly sort: Uint8Array;
 }
 
-/** The sound states that the owners of a cell store. */
+/** The sound states that the replicas of a cell store. */
 interface Stored extends Cell {
   readonly states: Uint8Array[];
-  /** The state on each disk, whether its node counts as an owner or not. */
+  /** The state on each disk, whether its node counts as a replica or not. */
   readonly onDisks: Map<string, Uint8Array>;
 }
 
@@ -143,7 +143,7 @@ export class FeedMirror {
     return has === found ? undefined : `${this.nameFor(cell)}: the mirror has ${has}, not ${found}`;
   }
 
-  /** Whether an owner has changed the cell since the first cursor. If not, it was the listing's to find. */
+  /** Whether a replica has changed the cell since the first cursor. If not, it was the listing's to find. */
   private isNews(then: Stored): boolean {
     const [state] = then.states;
     if (state === undefined) return false;
@@ -210,14 +210,14 @@ export class FeedMirror {
     );
   }
 
-  /** The cells on all disks, with the states of those owners that run and are ready. */
+  /** The cells on all disks, with the states of those replicas that run and are ready. */
   private snapshot(): Snapshot {
     const { cluster } = this.host;
     const hasCells = cluster.config.buckets.get(this.bucket)?.cells !== undefined;
     const cells = new Map<string, Stored>();
     for (const node of cluster.ids) {
       const member = cluster.runs(node) ? cluster.member(node) : undefined;
-      const counts = member?.ring.step === cluster.topology.step && member.describe().rebuilding === 0;
+      const counts = member?.ring.topologyVersion === cluster.topology.step && member.describe().rebuilding === 0;
       for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX)) {
         const state = bucketOfRow(row) === this.bucket && !isPageRow(row) ? this.stateAt(node, row) : undefined;
         if (state === undefined || !this.isFollowed(keyOfRow(row))) continue;

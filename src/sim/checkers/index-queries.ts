@@ -28,7 +28,7 @@ export interface IndexedKey {
   context: Context;
   /** How many writes have begun. */
   writes: number;
-  /** Whether a write has no answer yet. */
+  /** Whether a write has no response yet. */
   isBusy: boolean;
   /** What the last write leaves if it happens. */
   attempted: readonly WrittenValue[];

@@ -12,7 +12,7 @@ import { areEqual, SIM_ROWS_MAX } from "../invariants.js";
 import type { SimCluster } from "../sim-cluster.js";
 import type { Checks } from "./checks.js";
 
-const DEADLINE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const PAGE_KEYS = 20;
 
 /** Which disk lacks an entry that its directory claims to have; undefined if none does. This holds at all times. */
@@ -35,7 +35,7 @@ export function missingEntry(cluster: SimCluster, checks: Checks): string | unde
 /** Which key a listing at ONE leaves out although a later read finds it. */
 export function unlistedKey(cluster: SimCluster, checks: Checks): string | undefined {
   const node = cluster.members[0] as NodeId;
-  const how = { level: "ONE", deadlineMs: DEADLINE_MS, hedge: cluster.config.defaults.hedge } as const;
+  const how = { level: "ONE", timeoutMs: TIMEOUT_MS, hedge: cluster.config.defaults.hedge } as const;
   // A listing at ONE may lack a write that is still on its way.
   if (!checks.count("listedKeys", !areEqual(cluster))) return undefined;
   const disk = cluster.disk(node);

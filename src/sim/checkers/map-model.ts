@@ -24,7 +24,7 @@ import {
   ObservedRemoveModel,
   type VisibleValues,
 } from "./model.js";
-import { ONE_OWNER } from "./owners.js";
+import { ONE_REPLICA } from "./ownership.js";
 
 /**
  * The fields of the maps that simulated clients change, as paths: `m/a` is the field `a` of the map in the field `m`.
@@ -146,7 +146,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
   ): AddedValue[] {
     const isReading = isNamed || edits.some(({ kind }) => kind === "remove" || kind === "take-out");
     const set = new Set(edits.flatMap(({ kind, field }) => (kind === "set" ? [field] : [])));
-    const met = fields.metBy(asked.key, isReading ? asked.firstParts : ONE_OWNER);
+    const met = fields.metBy(asked.key, isReading ? asked.firstParts : ONE_REPLICA);
     // A change with an id replaces only what its client has read.
     const isReplaced = (adding: AddedValue) => !isNamed || this.isKnown(asked, seen, adding);
     return [...met.keys()].filter((adding) => set.has(adding.place) && isReplaced(adding));
@@ -159,7 +159,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
   private isKnown({ key, firstParts }: ClientOperation, seen: VisibleValues, adding: AddedValue): boolean {
     if (!adding.isNamed) return seen.has(adding);
     const knowers = seen.get(adding);
-    return knowers !== undefined && this.world.owners.mustMeet(key, knowers, firstParts);
+    return knowers !== undefined && this.world.ownership.mustMeet(key, knowers, firstParts);
   }
 
   private onMet(
@@ -176,8 +176,8 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
   }
 
   /**
-   * Checks the answer to a change, which must show the value that it set. There is one exception: a change with an id
-   * may have been made before, at an earlier try or by an owner that never answered, and the value may have been
+   * Checks the response to a change, which must show the value that it set. There is one exception: a change with an id
+   * may have been made before, at an earlier try or by a replica that never answered, and the value may have been
    * replaced since.
    */
   private onAnswered(
@@ -233,7 +233,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
 
   protected newModel(): KeyModel {
     const counters = new Map(COUNTERS.map((place) => [place, new CounterModel(this.world)]));
-    return { fields: new ObservedRemoveModel(this.world.owners), counters };
+    return { fields: new ObservedRemoveModel(this.world.ownership), counters };
   }
 }
 

@@ -2,7 +2,7 @@
  * The interface of the models. A model knows one data type, and checks which changes a read shows. It is slow and
  * simple, and shares no code with the store.
  *
- * A change ends in one of three ways. Acknowledged: reads that meet enough of its owners must show it (owners.ts).
+ * A change ends in one of three ways. Acknowledged: reads that meet enough of its replicas must show it (ownership.ts).
  * Refused: no read may show it. Unknown outcome: reads may show it, now or later.
  *
  * `ObservedRemoveModel` is the common half of the models of sets and maps.
@@ -13,7 +13,7 @@ import type { View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
 import type { UpdateRequest } from "../script/script.js";
 import type { Check, Checks } from "./checks.js";
-import { heldByMore, ONE_OWNER, type OwnerCount, type Owners } from "./owners.js";
+import { heldByMore, ONE_REPLICA, type Ownership, type ReplicaCount } from "./ownership.js";
 
 /** An operation as a client sends it. */
 export interface ClientOperation {
@@ -22,10 +22,10 @@ export interface ClientOperation {
   readonly operationId: string;
   readonly key: number;
   readonly client: number;
-  /** How many owners answer at the operation's level, per datacenter. */
-  readonly parts: readonly OwnerCount[];
-  /** How many owners answer the read that comes before a change, per datacenter. */
-  readonly firstParts: readonly OwnerCount[];
+  /** How many replicas answer at the operation's level, per datacenter. */
+  readonly parts: readonly ReplicaCount[];
+  /** How many replicas answer the read that comes before a change, per datacenter. */
+  readonly firstParts: readonly ReplicaCount[];
 }
 
 /** A change that was sent. Until one of the two callbacks is called, it may have happened or not. */
@@ -33,7 +33,7 @@ export interface Attempt {
   readonly op: Op;
   /** The context that the client sends. */
   readonly context: Context;
-  /** Called when the change is acknowledged. `view` is the value after the change, if the answer had it. */
+  /** Called when the change is acknowledged. `view` is the value after the change, if the response had it. */
   onAcknowledged(context: Context, view: View | undefined): void;
   /** The change did not happen, and will not. */
   onRefused(): void;
@@ -41,8 +41,8 @@ export interface Attempt {
 
 export interface Model {
   /**
-   * Begins a read. The result is to be called with the answer. `isRepaired`: replicas that were behind were repaired
-   * before the answer.
+   * Begins a read. The result is to be called with the response. `isRepaired`: replicas that were behind were repaired
+   * before the response.
    */
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void;
   change(asked: ClientOperation, change: UpdateRequest): Attempt;
@@ -50,7 +50,7 @@ export interface Model {
 
 /** What all models need. */
 export interface ModelWorld {
-  readonly owners: Owners;
+  readonly ownership: Ownership;
   readonly violations: string[];
   readonly checks: Checks;
   /** Probes that no metric counts. */
@@ -61,7 +61,7 @@ export interface ModelWorld {
   clocksOffMs(sinceMs: number): number;
   /** How long an id is kept at least. */
   readonly idKeptMs: number;
-  /** How long an id is kept at least after all owners have agreed on it. */
+  /** How long an id is kept at least after all replicas have agreed on it. */
   readonly carrierAgeMaxMs: number;
 }
 
@@ -83,29 +83,29 @@ export abstract class ModelByKey<State> {
   }
 }
 
-/** An acknowledgement: at this tick, by so many owners. */
+/** An acknowledgement: at this tick, by so many replicas. */
 export interface Acknowledgement {
   readonly tick: number;
-  readonly parts: readonly OwnerCount[];
+  readonly parts: readonly ReplicaCount[];
   /**
-   * The owners that knew the value by the stamp under which it was read. Only removed or replaced values with an id
+   * The replicas that knew the value by the stamp under which it was read. Only removed or replaced values with an id
    * have this.
    */
   readonly known?: Known;
 }
 
 /**
- * The owners that know a value by a certain stamp; undefined: it has only one stamp.
+ * The replicas that know a value by a certain stamp; undefined: it has only one stamp.
  *
  * A change with an id may have been made twice, under two stamps, and the context of a read covers only the stamps
- * known at the owners that answered. An owner that knows only the other stamp shows the value beside its replacement,
- * until it learns that both stamps belong to one change.
+ * known at the replicas that answered. A replica that knows only the other stamp shows the value beside its
+ * replacement, until it learns that both stamps belong to one change.
  */
-export type Known = readonly OwnerCount[] | undefined;
+export type Known = readonly ReplicaCount[] | undefined;
 
 /** Whether a read that began at `tick` had to meet one of these facts. */
 export function mustSee(
-  owners: Owners,
+  ownership: Ownership,
   facts: readonly Acknowledgement[],
   { key, parts }: Pick<ClientOperation, "key" | "parts">,
   tick: number,
@@ -113,26 +113,26 @@ export function mustSee(
   return facts.some(
     (fact) =>
       fact.tick < tick &&
-      owners.mustMeet(key, fact.parts, parts) &&
-      (fact.known === undefined || owners.mustMeet(key, fact.known, parts)),
+      ownership.mustMeet(key, fact.parts, parts) &&
+      (fact.known === undefined || ownership.mustMeet(key, fact.known, parts)),
   );
 }
 
 /**
- * Begins a read, and returns a function for its answer. That one counts the check, and gives the changes that the read
- * had to meet. Which they are is known only then, because a disk may be lost meanwhile.
+ * Begins a read, and returns a function for its response. That one counts the check, and gives the changes that the
+ * read had to meet. Which they are is known only then, because a disk may be lost meanwhile.
  */
 export function expectedOf<Written extends Pick<AddedValue, "held">>(
-  { owners, checks }: ModelWorld,
+  { ownership, checks }: ModelWorld,
   check: Check,
   { key, parts }: ClientOperation,
   changes: Iterable<Written>,
 ): () => Written[] {
   const promised = [...changes]
     .map((change) => ({ change, held: change.held ?? [] }))
-    .filter(({ held }) => owners.overlap(key, held, parts));
+    .filter(({ held }) => ownership.overlap(key, held, parts));
   return () => {
-    const met = promised.filter(({ held }) => owners.mustMeet(key, held, parts));
+    const met = promised.filter(({ held }) => ownership.mustMeet(key, held, parts));
     if (promised.length > 0) checks.count(check, met.length < promised.length);
     return met.map(({ change }) => change);
   };
@@ -166,13 +166,13 @@ export interface AddedValue {
   tries: number;
   /** The tick after which the value cannot be added any more. */
   endTick: number;
-  /** The owners that acknowledged the value. */
-  held: readonly OwnerCount[] | undefined;
+  /** The replicas that acknowledged the value. */
+  held: readonly ReplicaCount[] | undefined;
   /** The removals that had to see the value. */
   readonly taken: Acknowledgement[];
 }
 
-/** Values that a read had to meet, and the owners that know them. */
+/** Values that a read had to meet, and the replicas that know them. */
 export type VisibleValues = ReadonlyMap<AddedValue, Known>;
 
 interface Removing {
@@ -183,11 +183,11 @@ interface Removing {
   endTick: number;
 }
 
-/** The last answer to a client. */
+/** The last response to a client. */
 interface Session {
   readonly context: Context;
   readonly tick: number;
-  /** Values that the answer had to meet. */
+  /** Values that the response had to meet. */
   readonly met: VisibleValues;
 }
 
@@ -208,7 +208,7 @@ interface PendingChange {
  * The values that were written to a key and those that were removed, where a removal removes only what it has seen
  * (observed-remove sets: Shapiro and others 2011).
  *
- * The model cannot read from a context which values it covers. So it uses the answer that the context came with: a
+ * The model cannot read from a context which values it covers. So it uses the response that the context came with: a
  * removal cannot have seen what began after that answer, and must have seen what that answer had to meet. A removal
  * without a context is preceded by a read.
  */
@@ -220,7 +220,7 @@ export class ObservedRemoveModel {
   /** Values of changes with an id, by `ClientOperation.operationId`; may be empty. */
   private readonly named = new Map<string, readonly AddedValue[]>();
 
-  constructor(private readonly owners: Owners) {}
+  constructor(private readonly ownership: Ownership) {}
 
   /** Begins a change. `takes`: whether the change removes a value that it sees. */
   send(
@@ -263,26 +263,26 @@ export class ObservedRemoveModel {
     };
   }
 
-  /** Keeps a client's answer. `isHeld`: as many owners as its level needs now store the values. */
+  /** Keeps a client's response. `isHeld`: as many replicas as its level needs now store the values. */
   onSeen(
     { client, parts }: ClientOperation,
     context: Context,
     { met = new Map(), shown, isHeld }: { met?: VisibleValues; shown: readonly AddedValue[]; isHeld: boolean },
   ): void {
-    const knowers = isHeld ? parts : ONE_OWNER;
+    const knowers = isHeld ? parts : ONE_REPLICA;
     const seen = [...met.keys(), ...shown].map((adding): [AddedValue, Known] => {
       return [adding, adding.isNamed ? heldByMore(met.get(adding) ?? [], knowers) : undefined];
     });
     this.sessions.set(client, { context, tick: this.ticks.next(), met: new Map(seen) });
   }
 
-  /** Values that a read of these owners must meet, because enough owners acknowledged them. */
-  metBy(key: number, parts: readonly OwnerCount[]): VisibleValues {
+  /** Values that a read of these replicas must meet, because enough replicas acknowledged them. */
+  metBy(key: number, parts: readonly ReplicaCount[]): VisibleValues {
     const met = new Map<AddedValue, Known>();
     for (const adding of this.addings) {
       const { isNamed, held } = adding;
-      if (held === undefined || !this.owners.mustMeet(key, held, parts)) continue;
-      met.set(adding, isNamed ? this.owners.metOf(key, held, parts) : undefined);
+      if (held === undefined || !this.ownership.mustMeet(key, held, parts)) continue;
+      met.set(adding, isNamed ? this.ownership.metOf(key, held, parts) : undefined);
     }
     return met;
   }
@@ -295,7 +295,8 @@ export class ObservedRemoveModel {
   /** Writes of this value that a read which began at `tick` may still see. */
   shownBy(asked: ClientOperation, { place, value }: Pick<AddedValue, "place" | "value">, tick: number): AddedValue[] {
     return [...this.addings].filter(
-      (adding) => adding.place === place && adding.value === value && !mustSee(this.owners, adding.taken, asked, tick),
+      (adding) =>
+        adding.place === place && adding.value === value && !mustSee(this.ownership, adding.taken, asked, tick),
     );
   }
 

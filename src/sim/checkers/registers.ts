@@ -1,8 +1,8 @@
 /**
- * The checker of registers: it compares every answer with what earlier answers have promised.
+ * The checker of registers: it compares every response with what earlier responses have promised.
  *
- * For each key it keeps, per number of owners, the highest stamp that so many are known to store: among all owners
- * and in each datacenter. A read of R of N owners must see every stamp that more than N - R of them stored when the
+ * For each key it keeps, per number of replicas, the highest stamp that so many are known to store: among all replicas
+ * and in each datacenter. A read of R of N replicas must see every stamp that more than N - R of them stored when the
  * read began (R + W > N: Gifford 1979), whether a write or an earlier read has put it there (monotonic reads). An
  * acknowledged write must also have a higher stamp than these, and than all stamps in its context. A stamp belongs to
  * one write of one key, and a value that is read was written by a client.
@@ -13,7 +13,7 @@ import { type Context, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
 import { Checks } from "./checks.js";
-import type { OwnerCount, Owners } from "./owners.js";
+import type { Ownership, ReplicaCount } from "./ownership.js";
 
 /** What is known about the clocks of a run. Arguments are true times, in milliseconds since 1970. */
 export interface RunTime {
@@ -26,12 +26,12 @@ export interface RunTime {
   mayHideDelay(begunMs: number): boolean;
 }
 
-/** A stamp that so many owners are known to store. */
-interface Held extends OwnerCount {
+/** A stamp that so many replicas are known to store. */
+interface Held extends ReplicaCount {
   readonly stamp: Stamp;
 }
 
-/** An acknowledged put: the tick and the true time of its answer, and when its call began. */
+/** An acknowledged put: the tick and the true time of its response, and when its call began. */
 interface Answered {
   readonly tick: number;
   readonly atMs: number;
@@ -42,9 +42,9 @@ interface Answered {
 export interface OperationStart {
   readonly key: number;
   readonly name: string;
-  /** How many owners answer at the operation's level, per datacenter. */
-  readonly parts: readonly OwnerCount[];
-  /** The stamps that these owners have in common with earlier operations, unless a fault excuses them. */
+  /** How many replicas answer at the operation's level, per datacenter. */
+  readonly parts: readonly ReplicaCount[];
+  /** The stamps that these replicas have in common with earlier operations, unless a fault excuses them. */
   readonly promised: readonly Held[];
   /** The start of the first try, if this is a later one. */
   readonly first?: OperationStart;
@@ -76,7 +76,7 @@ export interface Vanishing {
 }
 
 interface KeyHistory {
-  /** For each datacenter, era and number of owners, the highest stamp that so many are known to store. */
+  /** For each datacenter, era and number of replicas, the highest stamp that so many are known to store. */
   held: readonly Held[];
   readonly values: Map<string, string>;
   /** For the stamps that are known only from deletes, the true time at which each was first seen. */
@@ -126,15 +126,15 @@ export class Checker {
    * come back even then.
    */
   constructor(
-    readonly owners: Owners,
+    readonly ownership: Ownership,
     private readonly forgets: (atMs: number) => boolean = () => false,
     private readonly time: RunTime = UNTIMED,
   ) {}
 
   /** Begins an operation that a node of `datacenter` coordinates. */
   begin(key: number, name: string, level: Level, datacenter?: string): OperationStart {
-    const parts = this.owners.partsOf(key, level, datacenter);
-    const promised = this.historyOf(key).held.filter((held) => this.owners.overlap(key, [held], parts));
+    const parts = this.ownership.partsOf(key, level, datacenter);
+    const promised = this.historyOf(key).held.filter((held) => this.ownership.overlap(key, [held], parts));
     return { key, name, parts, promised, tick: ++this.tick, atMs: this.time.nowMs() };
   }
 
@@ -207,17 +207,17 @@ export class Checker {
     if (isBelow(stamp, this.countedFloorOf(opStart))) this.violate(opStart, "acknowledged below what was there", stamp);
     const { answered, retried, written } = this.historyOf(opStart.key);
     if (value !== undefined) {
-      const answer = { tick: this.tick, atMs: this.time.nowMs(), begunMs: opStart.atMs };
-      answered.set(value, answer);
-      if (opStart.first !== undefined) retried.add(answer);
+      const response = { tick: this.tick, atMs: this.time.nowMs(), begunMs: opStart.atMs };
+      answered.set(value, response);
+      if (opStart.first !== undefined) retried.add(response);
     }
     written.push({ stamp, tick: opStart.tick });
     this.onHeld(opStart, stamp);
   }
 
   /**
-   * Records an acknowledged clear of one cell. `asked` is the start of its question to the owners, who may not trust a
-   * stamp above `trustedUs`.
+   * Records an acknowledged clear of one cell. `asked` is the start of its question to the replicas, who may not trust
+   * a stamp above `trustedUs`.
    */
   onCleared(opStart: OperationStart, stamp: Stamp, asked: OperationStart, trustedUs: number): void {
     const floor = this.floorOf(asked);
@@ -232,21 +232,21 @@ export class Checker {
    */
   private onNewStamp(opStart: OperationStart, stamp: Stamp, value: string): void {
     const { answered, written } = this.historyOf(opStart.key);
-    const answer = answered.get(value);
-    if (answer === undefined || this.time.mayHideDelay(answer.begunMs)) return;
+    const response = answered.get(value);
+    if (response === undefined || this.time.mayHideDelay(response.begunMs)) return;
     // An attempt that came in time wins too if its stamp was ahead, as any write with an unknown outcome may.
-    if (stamp.timeUs <= this.time.latestStampMs(answer.atMs) * 1000) return;
-    if (written.some((later) => later.tick > answer.tick && isBelow(later.stamp, stamp)))
+    if (stamp.timeUs <= this.time.latestStampMs(response.atMs) * 1000) return;
+    if (written.some((later) => later.tick > response.tick && isBelow(later.stamp, stamp)))
       this.violate(opStart, `came back above a later write: ${value}`, stamp);
   }
 
   /** A late attempt that loses is never seen. So `onNewStamp` counts as made when a read could have shown one. */
   private countRetried(key: number): void {
     const { retried, written } = this.historyOf(key);
-    for (const answer of retried) {
-      if ((written.at(-1)?.tick ?? 0) <= answer.tick) continue;
-      retried.delete(answer);
-      this.checks.count("lateWrite", this.time.mayHideDelay(answer.begunMs));
+    for (const response of retried) {
+      if ((written.at(-1)?.tick ?? 0) <= response.tick) continue;
+      retried.delete(response);
+      this.checks.count("lateWrite", this.time.mayHideDelay(response.begunMs));
     }
   }
 
@@ -264,8 +264,8 @@ export class Checker {
   }
 
   /**
-   * Checks the answer to a read. With `isRepaired`, replicas that were behind were repaired before the answer, so
-   * enough owners store the value now. `judge` is the process that decided what has expired, if its clock does not go
+   * Checks the response to a read. With `isRepaired`, replicas that were behind were repaired before the response, so
+   * enough replicas store the value now. `judge` is the process that decided what has expired, if its clock does not go
    * back.
    */
   onRead(opStart: OperationStart, { contents, context }: View, isRepaired: boolean, judge?: string): void {
@@ -289,7 +289,11 @@ export class Checker {
 
   /** The stamp that a client sends if it has read everything. */
   lastSeen(key: number): Stamp | undefined {
-    return this.floorOf({ key, parts: this.owners.partsOf(key, "ALL", undefined), promised: this.historyOf(key).held });
+    return this.floorOf({
+      key,
+      parts: this.ownership.partsOf(key, "ALL", undefined),
+      promised: this.historyOf(key).held,
+    });
   }
 
   private isLate(key: number, stamp: Stamp): boolean {
@@ -308,7 +312,7 @@ export class Checker {
     );
   }
 
-  /** The highest stamp that an operation must see. A disk may be lost while it runs, so only its answer can tell. */
+  /** The highest stamp that an operation must see. A disk may be lost while it runs, so only its response can tell. */
   private floorOf({
     key,
     parts,
@@ -316,7 +320,7 @@ export class Checker {
     first,
   }: Pick<OperationStart, "key" | "parts" | "promised" | "first">): Stamp | undefined {
     let floor: Stamp | undefined;
-    for (const held of promised) if (this.owners.mustMeet(key, [held], parts)) floor = later(floor, held.stamp);
+    for (const held of promised) if (this.ownership.mustMeet(key, [held], parts)) floor = later(floor, held.stamp);
     const firstFloor = first === undefined ? floor : this.floorOf(first);
     return isBelow(firstFloor, floor) ? firstFloor : floor;
   }
@@ -327,7 +331,7 @@ export class Checker {
     const { key, promised } = opStart.first ?? opStart;
     const [top] = promised.toSorted((a, b) => compareStamps(b.stamp, a.stamp) || b.count - a.count);
     if (top === undefined) return floor;
-    const check = top.count === 0 ? "hinted" : this.owners.isMajority(key, top) ? "majority" : "minority";
+    const check = top.count === 0 ? "hinted" : this.ownership.isMajority(key, top) ? "majority" : "minority";
     this.checks.count(check, isExcused || isBelow(floor, top.stamp));
     return floor;
   }

@@ -37,7 +37,7 @@ export interface PageAsked extends Pick<RangeReading, "key" | "client" | "level"
 interface CellCheck {
   readonly sort: Uint8Array;
   /** Called with the cell; undefined: the page has no such cell, although it covers its place. */
-  readonly onAnswer: (view: View | undefined, judge: string | undefined) => void;
+  readonly onResponse: (view: View | undefined, judge: string | undefined) => void;
 }
 
 const LAST_CELLS_MAX = 5;
@@ -61,7 +61,7 @@ export class RowChecker {
     for (const row of this.rows.values()) row.sort((a, b) => compareBytes(sortOfCell(a), sortOfCell(b)));
   }
 
-  /** Begins a page. The result is to be called with the answer. `judge`: see `Checker.onRead`. */
+  /** Begins a page. The result is to be called with the response. `judge`: see `Checker.onRead`. */
   begin(asked: PageAsked): (page: Page, judge: string | undefined) => void {
     const checks = this.cellsIn(asked).map((cell) => {
       const type = typeOfCell(cell);
@@ -76,7 +76,7 @@ export class RowChecker {
   }
 
   /** Reads every row at ALL, page after page; returns the first failure, if any. */
-  readAll(cluster: SimCluster, hedge: Hedge, deadlineMs: number): string | undefined {
+  readAll(cluster: SimCluster, hedge: Hedge, timeoutMs: number): string | undefined {
     for (const key of this.rows.keys()) {
       const node = cluster.memberFor(key);
       const rest = {
@@ -95,7 +95,7 @@ export class RowChecker {
           from,
           bucket: rowBucketOf(key),
           key: keyOf(key),
-          deadlineMs,
+          timeoutMs,
           hedge,
         });
         if (!outcome.ok) return failureText(name, outcome);
@@ -108,11 +108,11 @@ export class RowChecker {
 
   private checkRegister(cell: number, { name, level, datacenter, readRepair }: PageAsked): CellCheck {
     const opStart = this.checker.begin(cell, `${name} cell ${cell}`, level, datacenter);
-    const onAnswer: CellCheck["onAnswer"] = (view, judge) => {
+    const onResponse: CellCheck["onResponse"] = (view, judge) => {
       if (view !== undefined) this.checker.onRead(opStart, view, readRepair, judge);
       else if (this.checker.onAbsent(opStart)) this.noted.add(RANGE_GAP);
     };
-    return { sort: sortOfCell(cell), onAnswer };
+    return { sort: sortOfCell(cell), onResponse };
   }
 
   /** Begins the check of a cell that is a counter or a set. A missing one counts as 0, or as empty. */
@@ -121,23 +121,23 @@ export class RowChecker {
     cell: number,
     { name, level, client, datacenter, readRepair }: PageAsked,
   ): CellCheck {
-    const parts = this.checker.owners.partsOf(cell, level, datacenter);
+    const parts = this.checker.ownership.partsOf(cell, level, datacenter);
     const operationId = `${name} cell ${cell}`;
     const onView = this.models[type].read(
       { name: operationId, operationId, key: cell, client, parts, firstParts: parts },
       readRepair,
     );
-    return { sort: sortOfCell(cell), onAnswer: (view) => onView(view ?? NOTHING) };
+    return { sort: sortOfCell(cell), onResponse: (view) => onView(view ?? NOTHING) };
   }
 
   private onPage(asked: PageAsked, checks: readonly CellCheck[], page: Page, judge: string | undefined): void {
     this.checkShape(asked, page);
     const shown = new Map(page.cells.map(({ sort, view }) => [textOf(sort), view]));
-    for (const { sort, onAnswer } of checks) {
+    for (const { sort, onResponse } of checks) {
       const view = shown.get(textOf(sort));
       shown.delete(textOf(sort));
       const isCovered = asked.isReverse ? isBetween(sort, page.next, undefined) : isBetween(sort, undefined, page.next);
-      if (view !== undefined || isCovered) onAnswer(view, judge);
+      if (view !== undefined || isCovered) onResponse(view, judge);
     }
     for (const sort of shown.keys()) this.violate(asked, `read a cell that nobody wrote: ${sort}`);
   }
@@ -172,7 +172,7 @@ export class RowChecker {
 }
 
 /** The request as a node takes it. */
-export function requestOf(asked: PageAsked, { deadlineMs }: RangeReading, hedge: Hedge): RangeRequest {
+export function requestOf(asked: PageAsked, { deadlineMs: timeoutMs }: RangeReading, hedge: Hedge): RangeRequest {
   const { key, from, to, isReverse, level, cellsMax, readRepair } = asked;
   return {
     bucket: rowBucketOf(key),
@@ -183,7 +183,7 @@ export function requestOf(asked: PageAsked, { deadlineMs }: RangeReading, hedge:
     level,
     cellsMax,
     readRepair,
-    deadlineMs,
+    timeoutMs,
     hedge,
   };
 }

@@ -30,7 +30,9 @@ export function shownBy(type: SessionType, view: View): Knowledge {
   return { ...NO_KNOWLEDGE, rank: stamp === undefined ? 0n : (BigInt(stamp.timeUs) << 64n) + stamp.actor };
 }
 
-/** What is wrong with an answer to a call that began with `before`. `removed` has the items that may have been removed. */
+/**
+ * What is wrong with a response to a call that began with `before`. `removed` has the items that may have been removed.
+ */
 export function whyStale(before: Knowledge, shown: Knowledge, removed: ReadonlySet<string>): string | undefined {
   if (shown.rank < before.rank) return `went back from ${before.rank} to ${shown.rank}`;
   const lost = before.items.find((item) => !shown.items.includes(item) && !removed.has(item));

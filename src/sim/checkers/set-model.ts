@@ -19,8 +19,8 @@ import {
 const HERE = "";
 
 /**
- * Whether the element may be missing from the answer: the add may have been made before, at an earlier try or by an
- * owner that never answered, and the element may have been removed since.
+ * Whether the element may be missing from the response: the add may have been made before, at an earlier try or by a
+ * replica that never answered, and the element may have been removed since.
  */
 function mayBeRemovedAgain(adding: AddedValue, model: ObservedRemoveModel): boolean {
   return adding.tries > 1 || (adding.isNamed && model.mayBeRemoved(adding));
@@ -93,6 +93,6 @@ export class SetModel extends ModelByKey<ObservedRemoveModel> implements Model {
   }
 
   protected newModel(): ObservedRemoveModel {
-    return new ObservedRemoveModel(this.world.owners);
+    return new ObservedRemoveModel(this.world.ownership);
   }
 }

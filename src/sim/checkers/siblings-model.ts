@@ -2,9 +2,9 @@
  * The model of siblings: a value stays until a write that had read it replaces it, and then never comes back.
  *
  * Each write has a text of its own, so values can be told apart. A context covers the values that the client was
- * shown with it. A delete without a context replaces the values that its owner stores, and the model does not know
+ * shown with it. A delete without a context replaces the values that its replica stores, and the model does not know
  * which: every value of that time may be gone, and none must be. A value with an id must be gone for a read that
- * meets both its replacement and the owners that knew the value by the stamp under which it was read.
+ * meets both its replacement and the replicas that knew the value by the stamp under which it was read.
  */
 
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
@@ -22,7 +22,7 @@ import {
   mustSee,
   Ticks,
 } from "./model.js";
-import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
+import { heldByMore, ONE_REPLICA, type ReplicaCount } from "./ownership.js";
 
 interface Expiry {
   readonly fromMs: number;
@@ -41,15 +41,15 @@ interface Value {
   tries: number;
   /** The earliest and the latest expiry among the tries. */
   expiry: Expiry;
-  /** Owners that acknowledged the value, or store it since a read repair. */
-  held: readonly OwnerCount[] | undefined;
+  /** Replicas that acknowledged the value, or store it since a read repair. */
+  held: readonly ReplicaCount[] | undefined;
   /** The number of writes that had read the value, and may have happened. */
   successors: number;
   /** The acknowledged writes among the successors. */
   readonly replaced: Acknowledgement[];
 }
 
-/** When a client was shown a value, and which owners knew it then. */
+/** When a client was shown a value, and which replicas knew it then. */
 interface Shown {
   readonly atMs: number;
   readonly known: Known;
@@ -88,7 +88,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
         else this.world.noted.add(SIBLING_EXPIRED);
       }
       if (isRepaired) for (const value of shown) value.held = heldByMore(value.held ?? [], asked.parts);
-      const knowers = isRepaired ? asked.parts : ONE_OWNER;
+      const knowers = isRepaired ? asked.parts : ONE_REPLICA;
       const seen = new Map([...shown].map((value) => [value, { atMs, known: knownBy(value, knowers) }]));
       model.sessions.set(asked.client, { context: view.context, seen });
     };
@@ -107,9 +107,9 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
     const replaces = isBlindDelete ? [...model.values.values()] : [...seen.keys()];
     for (const old of replaces) addSuccessor(model, old);
     if (isBlindDelete) model.blindDeletes.add(replaces);
-    // Values that every owner stores, so also the one that makes the delete.
+    // Values that every replica stores, so also the one that makes the delete.
     const isEverywhere = ({ held, isNamed }: Value) =>
-      !isNamed && held !== undefined && this.world.owners.mustMeet(asked.key, held, ONE_OWNER);
+      !isNamed && held !== undefined && this.world.ownership.mustMeet(asked.key, held, ONE_REPLICA);
     const certain = isBlindDelete ? replaces.filter(isEverywhere) : [];
     return {
       op:
@@ -121,7 +121,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
         model.blindDeletes.delete(replaces);
         const tick = this.ticks.next();
         const { parts } = asked;
-        // Which values the owner of a blind delete stored is known to that owner only. Of a write that was tried
+        // Which values the replica of a blind delete stored is known to that replica only. Of a write that was tried
         // before, an earlier try may be the one that happened.
         const isKnown = !isBlindDelete && (value === undefined || value.tries === 1);
         for (const [old, shown] of isKnown ? seen : [])
@@ -157,20 +157,20 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
       const isOverdue = overdueMs > 0 && overdueMs > this.world.clocksOffMs(atMs);
       if (value.expiry !== NEVER) this.world.checks.count("siblingExpiry", overdueMs > 0 && !isOverdue);
       if (isOverdue) this.violate(asked, `read what had expired: ${text}`);
-      if (mustSee(this.world.owners, value.replaced, asked, tick))
+      if (mustSee(this.world.ownership, value.replaced, asked, tick))
         this.violate(asked, `read what had been replaced: ${text}`);
     }
     return shown;
   }
 
   /**
-   * Whether the owners may have forgotten that the value has two stamps, since the client was shown one of them. Its
+   * Whether the replicas may have forgotten that the value has two stamps, since the client was shown one of them. Its
    * context covers only that stamp, so the value may stand beside its replacement.
    */
   private mayHaveTwoStamps({ isNamed, sinceMs, tries }: Value, shown: Shown): boolean {
     const { nowMs, clocksOffMs, idKeptMs, carrierAgeMaxMs } = this.world;
     if (!isNamed || tries <= 1) return false;
-    // Owners agree on an id before they forget it, and then they send both stamps.
+    // Replicas agree on an id before they forget it, and then they send both stamps.
     return nowMs() - sinceMs >= idKeptMs - clocksOffMs(sinceMs) && nowMs() - shown.atMs >= carrierAgeMaxMs;
   }
 
@@ -213,7 +213,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
   }
 }
 
-function knownBy({ isNamed }: Value, knowers: readonly OwnerCount[]): Known {
+function knownBy({ isNamed }: Value, knowers: readonly ReplicaCount[]): Known {
   return isNamed ? knowers : undefined;
 }
 

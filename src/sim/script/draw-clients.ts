@@ -13,7 +13,7 @@ export function withIndex(random: Random, script: Script, durationMs: number): S
   const { shape, swarm, steps } = script;
   // Clients that go on through a night of hours would take too long.
   const hasNight = (steps.at(-1)?.atMs ?? 0) > 10 * durationMs;
-  // An owner that has lost a key without knowing it is outside of what queries promise.
+  // A replica that has lost a key without knowing it is outside of what queries promise.
   if (!happens(random, INDEX_CHANCE) || hasNight || swarm.includes(ROTTEN_KEYS)) return script;
   const kind = pick(random, KINDS);
   const createdAtMs = shape.spares === undefined ? between(random, 0, durationMs >> 1) : undefined;
@@ -55,7 +55,7 @@ export function withAgreedClients(random: Random, script: Script, durationMs: nu
   const { shape, swarm, steps } = script;
   // Clients that go on through a night of hours would take too long.
   const hasNight = (steps.at(-1)?.atMs ?? 0) > 10 * durationMs;
-  // An owner that has lost a key without knowing it breaks its promise, which no majority makes up for.
+  // A replica that has lost a key without knowing it breaks its promise, which no majority makes up for.
   const isPossible = !hasNight && !swarm.includes(ROTTEN_KEYS);
   // Runs that change the layout have drawn this already, with a higher chance.
   const hasAgreedCell = shape.hasAgreedCell ?? (isPossible && happens(random, AGREED_CHANCE));

@@ -141,7 +141,7 @@ export function drawFaults(
   chance: number,
 ): { swarm: string[]; faults: ScriptStep[] } {
   const drawn = KINDS.filter(([name]) => happens(random, chance) && isPossible(name, shape));
-  // A store that lost rows and another with damaged rows may be the only owners of a row, so a run has only one of
+  // A store that lost rows and another with damaged rows may be the only replicas of a row, so a run has only one of
   // the two.
   const excluded = happens(random, 0.5) ? ["damage"] : LOSING_KINDS.filter((name) => name !== "damage");
   const rots = drawn.some(([name]) => name === "damage");
@@ -229,7 +229,7 @@ function power(random: Random, { nodes }: Shape, atMs: number): FaultAt[] {
 const SOON_MS = 50;
 
 /**
- * Replaces a disk by an empty one. In half of the cases another owner is behind and the third is cut off then: the
+ * Replaces a disk by an empty one. In half of the cases another replica is behind and the third is cut off then: the
  * empty replica must not be counted.
  */
 function wipe(random: Random, { nodes }: Shape, atMs: number): FaultAt[] {
@@ -315,7 +315,7 @@ function failingReads(random: Random, shape: Shape, durationMs: number): FaultAt
   ])(random, shape, durationMs);
 }
 
-/** Damages rows of one node only, so the other owners still have them. */
+/** Damages rows of one node only, so the other replicas still have them. */
 function damage(random: Random, shape: Shape, durationMs: number): FaultAt[] {
   const node = below(random, shape.nodes);
   return repeatedly(SECOND_MS, (_random, _shape, atMs) => [

@@ -41,11 +41,11 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
       orders.push({ atMs: atMs + between(random, 0, SECOND_MS), deed: { layout: { kind: "cancel" } } });
   }
   const spares = shape.nodes - enoughOf(random, nodesOf(shape.nodes), shape).length;
-  // A former owner cannot delete a row whose key it cannot read: a known problem.
+  // A former replica cannot delete a row whose key it cannot read: a known problem.
   const steps = script.steps.filter(({ deed }) => !("fault" in deed && deed.fault.kind === "unreadable"));
   const requests = changesReplication ? steps.map(withoutCount) : steps;
   const log = { lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) };
-  // An owner that has lost a key without knowing it breaks its promise, which no majority makes up for.
+  // A replica that has lost a key without knowing it breaks its promise, which no majority makes up for.
   const hasAgreedCell = happens(random, 0.5) && !script.swarm.includes(ROTTEN_KEYS);
   const secondTries = happens(random, ADD_AGAIN_CHANCE) ? drawSecondTries(random, orders, durationMs) : [];
   // The ambush wipes a disk, which the checkers must expect.
@@ -85,7 +85,7 @@ export function hasOtherReplications({ shape, steps }: Script): boolean {
   );
 }
 
-/** The first of these nodes: often just enough for the replication, so that all owners of a partition may change. */
+/** The first of these nodes: often just enough for the replication, so that all replicas of a partition may change. */
 function enoughOf(random: Random, nodes: readonly number[], { replication, datacenters }: Shape): number[] {
   let least = 1;
   while (!areEnough(nodes.slice(0, least), replication, datacenters)) least++;

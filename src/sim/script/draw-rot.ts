@@ -27,7 +27,7 @@ export function withRottenKeys(
   hasChanges: boolean,
 ): DrawnFaults {
   const isPossible = shape.replication !== 1 && !drawn.swarm.some((kind) => LOSING_KINDS.includes(kind));
-  // At a local level an owner reads no other datacenter, and may be the only owner in its own.
+  // At a local level a replica reads no other datacenter, and may be the only replica in its own.
   const isAlone = hasChanges && shape.datacenters > 1;
   if (!isPossible || isAlone || !happens(random, KEYS_CHANCE)) return drawn;
   const node = below(random, shape.nodes);
@@ -35,7 +35,7 @@ export function withRottenKeys(
     { atMs, kind: "flip-key", node, pick: random.u32() },
   ]);
   const faults = stepsOf(draw(random, shape, durationMs), ROTTEN_KEYS);
-  // An owner that lost a counter continues with what the other owners have, so none of them may be away: no other
+  // A replica that lost a counter continues with what the other replicas have, so none of them may be away: no other
   // faults.
   if (hasChanges) return { swarm: [ROTTEN_KEYS], faults };
   return { swarm: [...drawn.swarm, ROTTEN_KEYS], faults: [...drawn.faults, ...faults] };

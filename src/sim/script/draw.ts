@@ -214,12 +214,23 @@ function drawOperation(random: Random, shape: Shape, mix: Mix): Operation {
   const node = below(random, shape.nodes);
   const key = below(random, mix.keys);
   const level = isRead ? pick(random, mix.levels.filter(isOfReads)) : pick(random, mix.levels);
-  const deadlineMs = pick(random, [100, 1000, 2000, 2000]);
+  const timeoutMs = pick(random, [100, 1000, 2000, 2000]);
   const isCareful = happens(random, mix.carefulShare);
   const expires = kind === "put" && happens(random, mix.ttlShare);
   const ttlMs = expires ? between(random, 100, 5 * SECOND_MS) : undefined;
   const { retries } = mix;
-  return { kind, client, node, retries, key, level, deadlineMs, isAware: isCareful, readRepair: isCareful, ttlMs };
+  return {
+    kind,
+    client,
+    node,
+    retries,
+    key,
+    level,
+    deadlineMs: timeoutMs,
+    isAware: isCareful,
+    readRepair: isCareful,
+    ttlMs,
+  };
 }
 
 function isOfReads(level: Level): boolean {
@@ -234,12 +245,12 @@ const LEVELS_OF_DATACENTERS: readonly (readonly Level[])[] = [
 
 /** Draws the consistency levels: mostly ones that together give a guarantee, and sometimes any. */
 function drawLevels(random: Random, { datacenters, replication }: Shape): readonly Level[] {
-  const owners = typeof replication === "number" ? replication : 5;
+  const replicas = typeof replication === "number" ? replication : 5;
   if (datacenters > 1 && happens(random, 0.6)) return pick(random, LEVELS_OF_DATACENTERS);
   if (happens(random, 0.6)) return ["QUORUM"];
   if (happens(random, 0.3)) return ["QUORUM", "ALL"];
   if (happens(random, 0.3)) return ["ANY", "ONE"];
-  return ["ANY", "ONE", "QUORUM", "ALL", 1 + below(random, owners)];
+  return ["ANY", "ONE", "QUORUM", "ALL", 1 + below(random, replicas)];
 }
 
 const SPREAD_CHANCE = 0.5;
@@ -294,7 +305,7 @@ const SHORT_KINDS: readonly string[] = ["pause", "overload", "clock jump"];
  * Inserts a night into some scripts: hours in which clients do nothing.
  *
  * Most runs have short limits and collect tombstones within seconds. A few keep them for an hour or more, about as
- * production does, and hours pass at one moment. Faults go on in that time: hints become too old, owners miss
+ * production does, and hours pass at one moment. Faults go on in that time: hints become too old, replicas miss
  * deletes, and a node that comes back in the morning must not bring deleted values back.
  */
 function withNight(random: Random, script: Script): Script {

@@ -138,7 +138,7 @@ export interface Request {
   readonly key: number;
   readonly level: Level;
   readonly deadlineMs: number;
-  /** Whether a write carries the context of the client's last answer. */
+  /** Whether a write carries the context of the client's last response. */
   readonly isAware: boolean;
   /** Whether replicas that are behind are repaired by a read. */
   readonly readRepair: boolean;

@@ -62,7 +62,7 @@ export function collectsWithinSeconds({ limits }: Shape): boolean {
  */
 export function forgetMsMax(limits: Limits, { commitMs, distanceMs }: Shape, rowsMax: number): number {
   // One more slice finds no row, which ends the pass. A vote takes a tick longer; a deletion takes two commits, at
-  // the other owners and then here.
+  // the other replicas and then here.
   const slices = Math.ceil(rowsMax / limits.scanRowsMax) + 1;
   const passMs =
     slices * (limits.reapIntervalMs * (1 + COLLECT_INTERVAL_SPREAD) + 2 * commitMs + EXCHANGES_MS + 4 * distanceMs);

@@ -1,10 +1,10 @@
 /**
  * The load generator: sends each request when it is due, and measures its latency from this moment.
  *
- * A generator that waits for an answer before it sends the next request sends the fewest requests when the store is
+ * A generator that waits for a response before it sends the next request sends the fewest requests when the store is
  * slowest. So it hides the stalls that it should find (coordinated omission). Here, a request that has to wait because
- * too many are under way counts with its wait, and a request without an answer counts with the time until it was given
- * up. For the same reason a run has one schedule: warm-up and sides follow each other without a wait for answers.
+ * too many are under way counts with its wait, and a request without a response counts with the time until it was given
+ * up. For the same reason a run has one schedule: warm-up and sides follow each other without a wait for responses.
  */
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { SeededRandom } from "../../util/seeded-random.js";
@@ -138,23 +138,23 @@ export class Generator {
       if (errorCode === undefined || errorCode === NO_VALUE) this.answered++;
       else this.failed++;
     };
-    const restMs = dueMs + timeoutMs - nowMs;
+    const remainingMs = dueMs + timeoutMs - nowMs;
     tally.waits.record(nowMs - dueMs);
-    if (restMs <= 0) return record(NEVER_SENT);
+    if (remainingMs <= 0) return record(NEVER_SENT);
     this.underWay++;
-    this.ask(side.sender, request, restMs, (errorCode, replicas) => {
+    this.ask(side.sender, request, remainingMs, (errorCode, replicas) => {
       this.underWay--;
       record(errorCode, replicas);
       this.sendDue();
     });
   }
 
-  private ask(sender: Sender, request: LoadRequest, restMs: number, ended: OnEnded): void {
+  private ask(sender: Sender, request: LoadRequest, remainingMs: number, ended: OnEnded): void {
     const { writes, arrivals } = this.plan;
     const readsFirst = writes === "read-modify-write" && request.value !== undefined && arrivals.kind !== "each";
-    if (!readsFirst) return sender.ask(request, restMs, ended);
-    const untilMs = this.elapsedMs + restMs;
-    sender.ask({ target: request.target, rank: request.rank, value: undefined }, restMs, (errorCode) => {
+    if (!readsFirst) return sender.ask(request, remainingMs, ended);
+    const untilMs = this.elapsedMs + remainingMs;
+    sender.ask({ target: request.target, rank: request.rank, value: undefined }, remainingMs, (errorCode) => {
       if (errorCode === undefined || errorCode === NO_VALUE) sender.ask(request, untilMs - this.elapsedMs, ended);
       else ended(errorCode);
     });

@@ -16,8 +16,8 @@ import { keyName, type LoadPlan } from "./plan.js";
 import {
   type ErrorCode,
   type LoadRequest,
-  NO_ANSWER,
   NO_HEDGES,
+  NO_RESPONSE,
   NO_VALUE,
   type OnEnded,
   type Sender,
@@ -25,9 +25,9 @@ import {
 
 export interface HttpResponse {
   readonly status: number;
-  /** Whether the node closes the connection after this answer. */
+  /** Whether the node closes the connection after this response. */
   readonly isLast: boolean;
-  /** The beginning of the body, if the answer is an error; all of it, if that was asked for. */
+  /** The beginning of the body, if the response is an error; all of it, if that was asked for. */
   readonly text: string;
   /** The header `Server-Timing`, if it tells of a hedged read. */
   readonly timing?: string;
@@ -41,7 +41,7 @@ const HEDGED_TIMING = /\r\nserver-timing: *([^\r]*"(?:hedge|late) [^\r]*)/i;
 /** The missing part of a body: a number of bytes, chunks, or everything until the connection ends. */
 type Rest = number | "chunks" | "all";
 
-/** Reads the answers of HTTP/1.1 from a connection. The next request is sent only after the last answer. */
+/** Reads the responses of HTTP/1.1 from a connection. The next request is sent only after the last response. */
 export class ResponseReader {
   /** Whether the body of a success is wanted too. */
   keepsBody = false;
@@ -55,7 +55,7 @@ export class ResponseReader {
   private chunks = "";
   private chunkLeft = 0;
 
-  /** The answer that is complete with this piece; undefined if more is to come, null if it is not HTTP. */
+  /** The response that is complete with this piece; undefined if more is to come, null if it is not HTTP. */
   read(piece: Buffer): HttpResponse | undefined | null {
     if (this.status !== 0) return this.readBody(piece.toString("latin1"));
     this.head += piece.toString("latin1");
@@ -114,8 +114,8 @@ export class ResponseReader {
   private whole(): HttpResponse {
     const { status, isLast, rest, text, timing } = this;
     Object.assign(this, { head: "", status: 0, isLast: false, rest: 0, text: "", chunks: "", chunkLeft: 0 });
-    const answer = { status, isLast: isLast || rest === "all", text };
-    return timing === undefined ? answer : { ...answer, timing };
+    const response = { status, isLast: isLast || rest === "all", text };
+    return timing === undefined ? response : { ...response, timing };
   }
 }
 
@@ -128,7 +128,7 @@ interface HttpRequest {
 }
 
 interface Waiting {
-  answered(answer: HttpResponse): void;
+  answered(response: HttpResponse): void;
   /** Called when the connection has ended without a response. `code` is the network error, or "no-http". */
   lost(code: string, hadAnswered: boolean): void;
 }
@@ -168,27 +168,27 @@ class Connection {
   }
 
   private onPiece(piece: Buffer): void {
-    const answer = this.reader.read(piece);
-    if (answer === null) {
+    const response = this.reader.read(piece);
+    if (response === null) {
       this.code = "no-http";
       this.socket.destroy();
-    } else if (answer !== undefined) this.onAnswer(answer);
+    } else if (response !== undefined) this.onResponse(response);
   }
 
   private onClosed(): void {
-    const answer = this.reader.end();
-    if (answer !== undefined) return this.onAnswer(answer);
+    const response = this.reader.end();
+    if (response !== undefined) return this.onResponse(response);
     const { waiting } = this;
     this.waiting = undefined;
     waiting?.lost(this.code, this.hadAnswered);
   }
 
-  private onAnswer(answer: HttpResponse): void {
+  private onResponse(response: HttpResponse): void {
     const { waiting } = this;
     this.waiting = undefined;
     this.hadAnswered = true;
-    if (answer.isLast) this.socket.destroy();
-    waiting?.answered(answer);
+    if (response.isLast) this.socket.destroy();
+    waiting?.answered(response);
   }
 }
 
@@ -236,13 +236,13 @@ export class LoadHttpClient implements Sender {
     });
   }
 
-  ask(request: LoadRequest, restMs: number, ended: OnEnded): void {
+  ask(request: LoadRequest, remainingMs: number, ended: OnEnded): void {
     const target = this.targets[request.target] as Target;
     let connection: Connection | undefined;
     const timer = setTimeout(() => {
       connection?.close();
-      ended(NO_ANSWER);
-    }, restMs);
+      ended(NO_RESPONSE);
+    }, remainingMs);
     const end: OnEnded = (errorCode, replicas) => {
       clearTimeout(timer);
       ended(errorCode, replicas);
@@ -251,13 +251,13 @@ export class LoadHttpClient implements Sender {
       connection = idleConnection(target) ?? new Connection(target);
       const used = connection;
       used.ask(httpRequest, {
-        answered: (answer) => {
-          if (!answer.isLast) target.idle.push(used);
-          if (answer.status === 200 && httpRequest.next !== undefined) {
-            const next = httpRequest.next(answer.text);
+        answered: (response) => {
+          if (!response.isLast) target.idle.push(used);
+          if (response.status === 200 && httpRequest.next !== undefined) {
+            const next = httpRequest.next(response.text);
             return next === undefined ? end("bad-answer") : send(next);
           }
-          end(errorCodeOf(answer), answer.timing === undefined ? undefined : parseServerTiming(answer.timing));
+          end(errorCodeOf(response), response.timing === undefined ? undefined : parseServerTiming(response.timing));
         },
         // The node may close a connection while it is idle. That is no error: the request is sent again on another one.
         lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send(httpRequest) : end(code)),

@@ -27,9 +27,9 @@ Atomics.wait(flags, HAS_BEGUN, 0);
 const beginMs = startMs[0] as number;
 
 function ringAt(dueMs: number): void {
-  const restMs = beginMs + dueMs - AWAKE_MS - sharedNowMs();
-  // Sleeps for `restMs`, because nothing ever notifies `asleep`.
-  if (restMs > 0) Atomics.wait(asleep, 0, 0, restMs);
+  const remainingMs = beginMs + dueMs - AWAKE_MS - sharedNowMs();
+  // Sleeps for `remainingMs`, because nothing ever notifies `asleep`.
+  if (remainingMs > 0) Atomics.wait(asleep, 0, 0, remainingMs);
   while (AWAKE_MS > 0 && sharedNowMs() < beginMs + dueMs);
   if (Atomics.exchange(flags, IS_RINGING, 1) === 0) port?.postMessage(0);
 }

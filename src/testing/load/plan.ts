@@ -10,7 +10,7 @@ import { lowerBound } from "../../util/sorted.js";
 /**
  * When requests are due.
  *
- * `poisson`: an open loop at a given rate, independent of the answers.
+ * `poisson`: an open loop at a given rate, independent of the responses.
  * `closed`: a closed loop, always with as many requests under way as allowed. It finds the highest throughput of a
  * cluster, but says nothing about latency.
  * `each`: one write for every key, as fast as `closed`.
@@ -81,9 +81,9 @@ export interface LoadPlan extends Mix {
   /** One turn for each second of `lastingMs`. By default all requests go to the first side, and count. */
   readonly turns?: readonly Turn[];
   readonly arrivals: Arrivals;
-  /** The time in which requests become due. After it, the run waits for the last answers. */
+  /** The time in which requests become due. After it, the run waits for the last responses. */
   readonly lastingMs: number;
-  /** A request without an answer is given up after this time. */
+  /** A request without a response is given up after this time. */
   readonly timeoutMs: number;
   /** The most requests under way at the same time. Above it, a request that is due waits, and its wait counts. */
   readonly underWayMax: number;

@@ -120,14 +120,14 @@ export interface LoadReport {
   readonly answered: number;
   /** Answered reads that found no value. */
   readonly missing: number;
-  /** Spare replicas that nodes have asked, as their answers tell. */
+  /** Spare replicas that nodes have asked, as their responses tell. */
   readonly nodeHedges: number;
   /** Reads that the client has sent to a second node. */
   readonly clientHedges: number;
   readonly clientHeldBack: Omit<ClientHedges, "sent">;
-  /** The time of the side's turns, and of the wait for its last answers. */
+  /** The time of the side's turns, and of the wait for its last responses. */
   readonly seconds: number;
-  /** The wait for the last answers alone. It is long if the cluster is behind the schedule. */
+  /** The wait for the last responses alone. It is long if the cluster is behind the schedule. */
   readonly overrunSeconds: number;
   /** The CPU time of the generator. */
   readonly cpuMicros: number;

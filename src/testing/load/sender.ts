@@ -21,15 +21,15 @@ export interface LoadRequest {
  */
 export type ErrorCode = string | undefined;
 
-/** The key has no value. That is an answer, not an error: values may expire. */
+/** The key has no value. That is a response, not an error: values may expire. */
 export const NO_VALUE = "no-value";
-/** The time was over before an answer came. */
-export const NO_ANSWER = "no-answer";
+/** The time was over before a response came. */
+export const NO_RESPONSE = "no-answer";
 /** Too many requests were under way until its time was over. */
 export const NEVER_SENT = "never-sent";
 
-/** Requests that got no answer. Their durations count as latencies, because a client would have waited so long. */
-export const SILENT: ReadonlySet<string> = new Set([NO_ANSWER, NEVER_SENT, "timeout"]);
+/** Requests that got no response. Their durations count as latencies, because a client would have waited so long. */
+export const SILENT: ReadonlySet<string> = new Set([NO_RESPONSE, NEVER_SENT, "timeout"]);
 
 /**
  * Called when a request has ended. `replicas` are those that the node has asked; they may be left out if it has not
@@ -50,8 +50,8 @@ export interface Sender {
   readonly hedges: ClientHedges;
   /** Resolves when the sender is ready to send. */
   open?(): Promise<void>;
-  /** Sends a request. `ended` is called exactly once, later. `restMs`: what is left of the plan's timeout. */
-  ask(request: LoadRequest, restMs: number, ended: OnEnded): void;
+  /** Sends a request. `ended` is called exactly once, later. `remainingMs`: what is left of the plan's timeout. */
+  ask(request: LoadRequest, remainingMs: number, ended: OnEnded): void;
   close(): void;
 }
 

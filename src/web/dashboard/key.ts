@@ -7,7 +7,7 @@ import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice, Command } from "../parts/controls.js";
 import { Section } from "../parts/shell.js";
-import { type Call, callsOf, needOf } from "../parts/trace.js";
+import { callsOf, needOf, type TimedCall } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
 import { counted, list, shellWord } from "../parts/words.js";
 import { ask, type Loaded, queryOf, refusalInAnswer, send, useLoaded } from "./api.js";
@@ -25,7 +25,7 @@ interface Inspection {
   /** What the key holds; undefined if the read has failed. */
   readonly stored: Stored | undefined;
   readonly failure: Error | undefined;
-  readonly calls: readonly Call[];
+  readonly calls: readonly TimedCall[];
   readonly takenMs: number;
 }
 

@@ -3,12 +3,12 @@
  * to its answer. The answers that were needed are yellow. Only times that the node has measured are drawn.
  */
 import { html, type VNode } from "../lib/preact.js";
-import type { Call, Trace } from "./trace.js";
+import type { TimedCall, Trace } from "./trace.js";
 import { ms } from "./words.js";
 
 const SWEEP_SECONDS = 1.6;
-const endOf = ({ askedMs, tookMs }: Call) => askedMs + (tookMs ?? Number.POSITIVE_INFINITY);
-const isHint = ({ role, hintFor }: Call) => role === "hint" || hintFor !== undefined;
+const endOf = ({ askedMs, tookMs }: TimedCall) => askedMs + (tookMs ?? Number.POSITIVE_INFINITY);
+const isHint = ({ role, hintFor }: TimedCall) => role === "hint" || hintFor !== undefined;
 
 /** The timeline is uncovered from left to right when it is first drawn: give it a new `key` for each request. */
 export function TraceTimeline({ trace }: { readonly trace: Trace }): VNode {
@@ -23,7 +23,7 @@ export function TraceTimeline({ trace }: { readonly trace: Trace }): VNode {
   const verdict =
     last === undefined ? `${counted.length} of ${need} needed` : `${need} of ${copies} after ${ms(endOf(last))}`;
   const style = { "--rows": calls.length + 1, "--sweep": `${SWEEP_SECONDS}s`, "--enough": `${share * SWEEP_SECONDS}s` };
-  const hang = (call: Call, index: number) => {
+  const hang = (call: TimedCall, index: number) => {
     const isOpen = call.tookMs === undefined;
     const tone = call.state === "failed" ? "failed" : trace.verb;
     const place = { left: x(call.askedMs), width: x(call.tookMs ?? widthMs - call.askedMs), "--row": index + 1 };
@@ -49,7 +49,7 @@ export function TraceTimeline({ trace }: { readonly trace: Trace }): VNode {
   </figure>`;
 }
 
-function wordsOf(call: Call, { asked, down = [] }: Trace): string {
+function wordsOf(call: TimedCall, { asked, down = [] }: Trace): string {
   const { node, role, state, tookMs, hintFor = "a replica that is away" } = call;
   if (isHint(call)) return `${state === "failed" ? "could not keep" : "keeps"} a hint for ${hintFor}`;
   if (down.includes(node) && (tookMs === undefined || state === "failed")) return "is down";

@@ -3,16 +3,16 @@
 import { once } from "node:events";
 import { Agent, request as httpRequest } from "node:http";
 import type { Socket } from "node:net";
-import { DirectAnswerDecoder, isDirectAnswer } from "../../../src/util/direct-answers.js";
+import { DirectResponseDecoder, isDirectResponse } from "../../../src/util/direct-responses.js";
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import {
-  type AnswerMessage,
   DIRECT_FRAMES,
-  decodeAnswer,
+  decodeResponse,
   encodeKeyedRequest,
   encodeRequest,
   FRAMES_PATH,
   REQUEST_BYTES_MAX,
+  type ResponseMessage,
   requestBytes,
 } from "../../../src/util/request-frames.js";
 import { keyedTargetOf } from "../../server/http/framed.js";
@@ -40,13 +40,13 @@ export class Sender {
     const headers = { Connection: "Upgrade", Upgrade: DIRECT_FRAMES };
     const asked = httpRequest({ host: "127.0.0.1", port: this.port, path: FRAMES_PATH, headers }).end();
     const [, socket] = (await once(asked, "upgrade")) as [unknown, Socket];
-    const direct = new DirectAnswerDecoder();
+    const direct = new DirectResponseDecoder();
     const parser = new FrameParser(2 ** 28);
     socket.on("data", (chunk: Buffer) => {
       for (const payload of parser.push(chunk).payloads) {
         const { id, status } = (
-          isDirectAnswer(payload) ? direct.decode(payload) : decodeAnswer(payload)
-        ) as AnswerMessage;
+          isDirectResponse(payload) ? direct.decode(payload) : decodeResponse(payload)
+        ) as ResponseMessage;
         this.waiting.get(id)?.(status);
         this.waiting.delete(id);
       }

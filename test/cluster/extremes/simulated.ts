@@ -37,13 +37,13 @@ function simulate(seed: number, { limits, defaults, partitions, buckets }: Clust
   const coalesceMs = buckets.get("coalesced")?.coalesceMs;
   const types = Object.keys(OPS);
   const cluster = new SimCluster({ seed, limits, partitions, replication, types, coalesceMs, bucket: { hedge } });
-  const deadlineMs = Math.min(limits.requestDeadlineMs, PAUSE_MS);
+  const timeoutMs = Math.min(limits.requestDeadlineMs, PAUSE_MS);
   const askAll = (at: string) => {
     const member = cluster.member(at);
     for (const [bucket, op] of Object.entries(OPS)) {
       const address = { bucket, key: utf8("k"), sort: bucket === "row" ? utf8("s") : undefined };
-      const write = { ...address, op, context: EMPTY_CONTEXT, level: consistency.write, deadlineMs };
-      const read = { ...address, level: consistency.read, deadlineMs, hedge, readRepair: true };
+      const write = { ...address, op, context: EMPTY_CONTEXT, level: consistency.write, timeoutMs };
+      const read = { ...address, level: consistency.read, timeoutMs, hedge, readRepair: true };
       const removal = { ...write, key: utf8("d"), op: { kind: "delete" } } as const;
       member.write(write, () =>
         member.read(read, () => member.batch({ reads: [read], writes: [write, removal] }, () => {})),

@@ -133,7 +133,7 @@ export class AgreedLoad {
     const answers = await askUntilKnown(random, doors, request.wish);
     key.open--;
     const name = `${request.name} at ${answers.map(({ text }) => text).join(", ")}`;
-    this.onAnswer(key, { ...request, name }, begin, outcomeOf(answers));
+    this.onResponse(key, { ...request, name }, begin, outcomeOf(answers));
     if (!key.isFull && key.history.length >= OPERATIONS_PER_KEY) {
       key.isFull = true;
       this.keys[slot] = this.newKey();
@@ -157,7 +157,7 @@ export class AgreedLoad {
     return named("compare-and-set", { ...put, condition: last.context }, { had: last.value, sets: value });
   }
 
-  private onAnswer(key: AgreedKey, { name, wish, effect }: Request, begin: number, answer: Answer): void {
+  private onResponse(key: AgreedKey, { name, wish, effect }: Request, begin: number, answer: Answer): void {
     const { tally, cluster } = this;
     if (answer.kind === "wrong") {
       cluster.violations.push(`${name} of ${key.name}: answered ${answer.code}`);

@@ -122,7 +122,7 @@ export class TorturedCluster {
   }
 
   /** The owners of a key. */
-  ownersOf(key: string): readonly string[] {
+  replicasOf(key: string): readonly string[] {
     const token = tokenOf(Buffer.from(key));
     return this.layout.owners[0]?.[partitionOf(PARTITIONS, token)] ?? [];
   }
@@ -141,16 +141,16 @@ export class TorturedCluster {
 
   /**
    * Waits until all nodes run, see each other, and are ready for all partitions that they own. Returns what is
-   * missing after `deadlineMs`.
+   * missing after `timeoutMs`.
    */
-  async whole(deadlineMs: number): Promise<string | undefined> {
-    const untilMs = performance.now() + deadlineMs;
+  async whole(timeoutMs: number): Promise<string | undefined> {
+    const untilMs = performance.now() + timeoutMs;
     for (;;) {
       const nodes = this.nodes.filter(({ id }) => this.ids.includes(id));
       const views = await Promise.all(nodes.map(async (node) => [node.id, await node.look()] as const));
       const [reason] = lackingViews(new Map(views), () => true, true);
       if (reason === undefined || this.violations.length > 0) return undefined;
-      if (performance.now() > untilMs) return `${reason} after ${deadlineMs} ms`;
+      if (performance.now() > untilMs) return `${reason} after ${timeoutMs} ms`;
       await sleep(LOOK_AGAIN_MS);
     }
   }

@@ -1,6 +1,6 @@
 /** What the checkers allow for in a torture run, which knows less about its disks and clocks than a simulation does. */
 
-import type { Losses } from "../../../src/sim/checkers/owners.js";
+import type { Losses } from "../../../src/sim/checkers/ownership.js";
 import type { RunTime } from "../../../src/sim/checkers/registers.js";
 import { REFRESH_MS } from "../../../src/sim/client-clocks.js";
 import { CLOCK_SKEW_MS_MAX } from "./cluster.js";
@@ -37,7 +37,7 @@ export class Excuses implements Losses, RunTime {
     return true;
   }
 
-  hasBlindOwner(_key: number, sinceEra: number): boolean {
+  hasBlindReplica(_key: number, sinceEra: number): boolean {
     return this.lastBlindEra >= sinceEra;
   }
 

@@ -141,7 +141,7 @@ export class Load {
   /** How many owners the coordinator can reach; for `MurmurClient`, the best coordinator. */
   private reachable(door: Door, key: string): number {
     const { cluster } = this.options;
-    const owners = cluster.ownersOf(key);
+    const owners = cluster.replicasOf(key);
     const coordinators = door.node === undefined ? cluster.ids : [door.node];
     return Math.max(...coordinators.map((id) => cluster.reachable(id, owners)));
   }

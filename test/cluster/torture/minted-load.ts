@@ -15,7 +15,7 @@ import type { Op } from "../../../src/core/crdt/operation.js";
 import { type Models, modelsOf } from "../../../src/sim/checkers/all-models.js";
 import { Checks } from "../../../src/sim/checkers/checks.js";
 import type { Attempt, ClientOperation, Model } from "../../../src/sim/checkers/model.js";
-import type { Owners } from "../../../src/sim/checkers/owners.js";
+import type { Ownership } from "../../../src/sim/checkers/ownership.js";
 import type { UpdateRequest } from "../../../src/sim/script/script.js";
 import { below, between, fraction, happens, pick, type Random } from "../../../src/util/seeded-random.js";
 import { neededOf } from "./availability.js";
@@ -79,10 +79,10 @@ export class MintedLoad {
 
   constructor(
     private readonly cluster: TorturedCluster,
-    private readonly owners: Owners,
+    private readonly owners: Ownership,
   ) {
     this.models = modelsOf({
-      owners,
+      ownership: owners,
       violations: cluster.violations,
       noted: new Set(),
       nowMs: Date.now,
@@ -165,7 +165,7 @@ export class MintedLoad {
       ...(isNamed ? { idKey: `change-${this.number}` } : {}),
     };
     const answer = isNamed ? await this.retryUntilKnown(client, key, asked, wish) : await this.ask(client, asked, wish);
-    this.onAnswer(key, wish, attempt, answer);
+    this.onResponse(key, wish, attempt, answer);
   }
 
   private changeOf({ number, random }: Client, { number: key, type, kind }: MintedKey, level: Level): UpdateRequest {
@@ -197,7 +197,7 @@ export class MintedLoad {
     };
   }
 
-  private onAnswer({ kind }: MintedKey, { level }: Wish, attempt: Attempt, answer: Answer): void {
+  private onResponse({ kind }: MintedKey, { level }: Wish, attempt: Attempt, answer: Answer): void {
     const tally = this.tallies.get(kind) as MintedTally;
     if (answer.kind === "ok") {
       const { contents, context } = answer.view;

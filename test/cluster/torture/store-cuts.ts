@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
-import { Owners } from "../../../src/sim/checkers/owners.js";
+import { Ownership } from "../../../src/sim/checkers/ownership.js";
 import { Checker } from "../../../src/sim/checkers/registers.js";
 import { below, happens, SeededRandom } from "../../../src/util/seeded-random.js";
 import { createStore } from "../../server/storage/storage-real.js";
@@ -34,7 +34,7 @@ export async function cutStore(cuts: number, seed: number, format = NEW_STORE_FO
   const cluster = await TorturedCluster.create({ nodes: 1, replication: 1, durability: "group" });
   const { violations } = cluster;
   const member = cluster.member(ID);
-  const checker = new Checker(new Owners(1));
+  const checker = new Checker(new Ownership(1));
   let withTail = 0;
   let bytesCut = 0;
   let acknowledged = 0;

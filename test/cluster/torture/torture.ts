@@ -1,7 +1,7 @@
 /** One torture run: a cluster with clients and faults, and at the end the proof that no acknowledged write was lost. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { Owners } from "../../../src/sim/checkers/owners.js";
+import { Ownership } from "../../../src/sim/checkers/ownership.js";
 import { Checker } from "../../../src/sim/checkers/registers.js";
 import { happens, SeededRandom } from "../../../src/util/seeded-random.js";
 import { AgreedLoad } from "./agreed-load.js";
@@ -45,11 +45,11 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
   const cluster = await TorturedCluster.create({ nodes, replication: Math.min(REPLICATION, nodes), durability });
   const { violations } = cluster;
   const excuses = new Excuses();
-  const checker = new Checker(new Owners(cluster.shape.replication, excuses), undefined, excuses);
+  const checker = new Checker(new Ownership(cluster.shape.replication, excuses), undefined, excuses);
   const availability = new Availability();
   let fault: string | undefined;
   const load = new Load({ cluster, checker, availability, fault: () => fault });
-  const mintedLoad = new MintedLoad(cluster, checker.owners);
+  const mintedLoad = new MintedLoad(cluster, checker.ownership);
   const agreedLoad = new AgreedLoad(cluster);
   const bankLoad = new BankLoad(AGREED_BUCKET, violations, { timeoutMs: BANK_TIMEOUT_MS });
   const urls = cluster.ids.map((id) => cluster.member(id).url);

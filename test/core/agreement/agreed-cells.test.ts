@@ -2,16 +2,16 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { AgreedCells } from "../../../src/core/agreement/agreed-cells.js";
-import { AnswerTimes } from "../../../src/core/agreement/answer-times.js";
 import { IdPages } from "../../../src/core/agreement/id-pages.js";
 import { withLateMerges } from "../../../src/core/agreement/late-merges.js";
+import { ResponseTimes } from "../../../src/core/agreement/response-times.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
 import { NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
-import type { AgreementAnswer, Propose, ProposeReply } from "../../../src/core/rpc/agreement-messages.js";
+import type { AgreementResponse, Propose, ProposeReply } from "../../../src/core/rpc/agreement-messages.js";
 import type { Merge, Reply, Request } from "../../../src/core/rpc/messages.js";
-import type { Call } from "../../../src/core/rpc/rpc.js";
+import type { RpcCall } from "../../../src/core/rpc/rpc.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 
@@ -19,7 +19,7 @@ const OWNERS = ["n1", "n2", "n3"];
 const ROW = utf8("a row of one cell");
 const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 const timeOf = (state: Uint8Array) => (agreed.decode(state) as Agreed).version.timeUs;
-const OK: AgreementAnswer = { status: "ok", above: undefined, state: undefined, isDecided: false };
+const OK: AgreementResponse = { status: "ok", above: undefined, state: undefined, isDecided: false };
 
 let cells: AgreedCells;
 let soon: (() => void)[];
@@ -52,14 +52,14 @@ beforeEach(() => {
     lastUs = Math.max(lastUs, aboveUs) + 1;
     onStamp(at(lastUs));
   };
-  const call: Call = (node, request, _timeoutMs, onReply) => {
+  const call: RpcCall = (node, request, _timeoutMs, onReply) => {
     if (request.kind !== "merge") asked.push({ request, onReply: onReply as (reply: Reply) => void });
     else merged.push([node, (request as Merge).entries.map(({ state }) => timeOf(state))]);
     return () => {};
   };
   const clock = { nowMs: () => nowMs, wallMs: () => nowMs, after };
   const later = (step: () => void) => soon.push(step);
-  const parts = {
+  const deps = {
     call: withLateMerges({ call, clock, limits: DEFAULT_LIMITS }),
     clock,
     random: new SeededRandom(1),
@@ -71,12 +71,12 @@ beforeEach(() => {
     isAlive: () => true,
     lastProposers: { isOutbid: () => false },
     canAgree: () => true,
-    ring: { step: 1, topology, partitions: 1, writeOwnerSetsOf: () => [OWNERS] },
-    stepOf: () => 1,
-    answerTimes: new AnswerTimes(),
+    ring: { topologyVersion: 1, topology, partitions: 1, writeReplicaSetsOf: () => [OWNERS] },
+    topologyVersionOf: () => 1,
+    responseTimes: new ResponseTimes(),
     later,
   };
-  cells = new AgreedCells({ ...parts, idPages: new IdPages({ ...parts, mayCut: () => false }) });
+  cells = new AgreedCells({ ...deps, idPages: new IdPages({ ...deps, mayCut: () => false }) });
 });
 
 function settled(): void {
@@ -91,7 +91,7 @@ function passUntil(timeMs: number): void {
 }
 
 /** The owners answer all that was sent, each the same. Returns what they were asked. */
-function answer(reply: Partial<AgreementAnswer>): Request {
+function answer(reply: Partial<AgreementResponse>): Request {
   settled();
   const open = asked.splice(0);
   assert.equal(open.length, OWNERS.length);

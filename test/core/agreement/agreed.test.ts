@@ -13,7 +13,7 @@ import { ALL_ROWS, ownKey, ownRecord } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8, Writer } from "../../../src/util/bytes.js";
 
-const KEY = { bucket: "locks", key: utf8("daily"), deadlineMs: 2000 } as const;
+const KEY = { bucket: "locks", key: utf8("daily"), timeoutMs: 2000 } as const;
 
 function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   const cluster = new SimCluster({ seed: "agreed", bucket: { isAgreed: true }, ...options });

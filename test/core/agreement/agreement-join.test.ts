@@ -12,7 +12,7 @@ import { put } from "../feed/feed-cluster.js";
 test("an old copy asks the other owners without a pause between them, however many they are", SLOW, () => {
   const cluster = new SimCluster({ seed: 1, nodes: 8, partitions: 32, types: [AGREED_BUCKET] });
   cluster.startAll(5000);
-  const write = { bucket: AGREED_BUCKET, op: put("1"), context: EMPTY_CONTEXT, deadlineMs: 2000 };
+  const write = { bucket: AGREED_BUCKET, op: put("1"), context: EMPTY_CONTEXT, timeoutMs: 2000 };
   for (const key of "abcdefghijklmnop") {
     assert.ok(cluster.write("n1", { ...write, key: utf8(key), level: "QUORUM" }).ok);
   }

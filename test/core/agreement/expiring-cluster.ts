@@ -12,7 +12,7 @@ import { tokenOf } from "../../../src/util/hash.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
 
 export const KEY = { bucket: BUCKET, key: utf8("k") } as const;
-export const READ = { ...KEY, level: "QUORUM", deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+export const READ = { ...KEY, level: "QUORUM", timeoutMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 export const HOUR_MS = 3_600_000;
 
 export class ExpiringCluster extends IndexedCluster {

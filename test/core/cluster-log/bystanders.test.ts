@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { absentBystanders, type ProgressReports } from "../../../src/core/cluster-log/next-command.js";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
-import { type Layout, ownersIn, partitionOf } from "../../../src/core/ring/layout.js";
+import { type Layout, partitionOf, replicasIn } from "../../../src/core/ring/layout.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { layoutFor } from "../../../src/sim/topologies.js";
@@ -16,7 +16,7 @@ import { founded, propose, settle, stateOf } from "./logged-cluster.js";
 const KEYS = Array.from({ length: 12 }, (_, index) => `key ${index}`);
 
 function ownersOf(layout: Layout, key: string): readonly string[] {
-  return ownersIn(layout, 0, partitionOf(layout.partitions, tokenOf(utf8(key))));
+  return replicasIn(layout, 0, partitionOf(layout.partitions, tokenOf(utf8(key))));
 }
 
 function reportsOf(ids: readonly string[]): ProgressReports {
@@ -27,7 +27,7 @@ function reportsOf(ids: readonly string[]): ProgressReports {
 function scene() {
   const cluster = founded({ nodes: 7, spares: 1, partitions: 2 });
   const old = cluster.topology.old;
-  const [moving, resting] = [ownersIn(old, 0, 0), ownersIn(old, 0, 1)];
+  const [moving, resting] = [replicasIn(old, 0, 0), replicasIn(old, 0, 1)];
   const [leaver, stayer] = moving as [string, string];
   const next = layoutFor(cluster.config, old, { members: cluster.ids.filter((id) => id !== leaver) });
   for (const key of KEYS) assert.ok(write(cluster, stayer, key, putOf("before"), "ALL").ok);
@@ -75,7 +75,7 @@ test("a node that is cut off during a whole change serves nothing outdated, and 
   cluster.network.heal();
   // It asks the owners of the old layout, until it has learnt the new one.
   for (let tries = 0; tries < 20; tries++) {
-    const read = { bucket: "b", key: utf8(changed), deadlineMs: 100, hedge: DEFAULT_HEDGE, readRepair: true };
+    const read = { bucket: "b", key: utf8(changed), timeoutMs: 100, hedge: DEFAULT_HEDGE, readRepair: true };
     const outcome = cluster.read(bystander, { ...read, level: "ONE" });
     if (outcome.ok) assert.equal(Buffer.from(outcome.view.contents[0]?.value ?? []).toString(), "after");
     cluster.run(20);

@@ -36,7 +36,7 @@ test("a new bucket does not send the others to any node, also while writes go on
   const command = { kind: "bucket", name: "newcomer", settings: cluster.config.defaults } as const;
   clusterLogOf(cluster, "n2").propose(command, stateOf(cluster, "n2").revision, "ada", () => {});
   for (let ms = 0; ms < 100; ms++) {
-    const request = { bucket: "tenant1", key: utf8(`k${ms}`), context: EMPTY_CONTEXT, deadlineMs: 2000 };
+    const request = { bucket: "tenant1", key: utf8(`k${ms}`), context: EMPTY_CONTEXT, timeoutMs: 2000 };
     for (const id of cluster.ids)
       cluster.member(id).write({ ...request, op: { kind: "delete" }, level: "ALL" }, () => {});
     cluster.run(1);
@@ -291,5 +291,5 @@ test("a node gets the present layout if one read of its stored state fails at it
   });
   cluster.startAll();
   settle(cluster);
-  assert.equal(cluster.member("n2").ring.step, cluster.member("n1").ring.step);
+  assert.equal(cluster.member("n2").ring.topologyVersion, cluster.member("n1").ring.topologyVersion);
 });

@@ -286,7 +286,7 @@ test("a proposer makes no commit after the drop, though it was asked before", ()
   const heal = scene.lose(
     (message) => message.kind === "prepare" && message.rows.some(({ row }) => bucketOfRow(row) === TRIAL),
   );
-  scene.begin("n4", { writes: WRITES, deadlineMs: 10_000 });
+  scene.begin("n4", { writes: WRITES, timeoutMs: 10_000 });
   scene.run(100);
   scene.drop();
   heal();
@@ -298,7 +298,7 @@ test("acceptors refuse the commit of a proposer that has not heard of the drop",
   const scene = new Scene(AGREED);
   const late = scene.ids.findLast((id) => id !== clusterLogOf(scene, "n1").leader) as string;
   const { ring } = scene.member(late);
-  const isLed = (key: string) => ring.ownersOf(0, ring.partitionOf(tokenOf(utf8(key))))[0] === late;
+  const isLed = (key: string) => ring.replicasOf(0, ring.partitionOf(tokenOf(utf8(key))))[0] === late;
   const key = [..."abcdefghijklmnop"].find(isLed) as string;
   ring.follow = () => {};
   scene.drop();
@@ -401,10 +401,10 @@ test("a drop of another bucket leaves the outcome of a request of each kind, wha
   const outcomes: string[] = [];
   const note = (outcome: { ok: true } | Failed) => void outcomes.push(kindOf(outcome));
   const lists = { reads: [], writes: [], checks: [], keys: [] };
-  const single = { ...lists, ...QUORUM, ...keyOf("single"), deadlineMs: 10_000 };
+  const single = { ...lists, ...QUORUM, ...keyOf("single"), timeoutMs: 10_000 };
   scene.detain(({ kind }) => !kind.startsWith("log-") && !kind.startsWith("ping"), 1000);
-  node.transact({ ...lists, writes: [putOf(LEFT, "new"), putOf(RIGHT, "new")], deadlineMs: 10_000 }, note);
-  node.readTogether({ ...lists, keys: [keyOf("x"), keyOf("y")], deadlineMs: 10_000 }, note);
+  node.transact({ ...lists, writes: [putOf(LEFT, "new"), putOf(RIGHT, "new")], timeoutMs: 10_000 }, note);
+  node.readTogether({ ...lists, keys: [keyOf("x"), keyOf("y")], timeoutMs: 10_000 }, note);
   node.read(single, note);
   node.write({ ...single, op: { kind: "delete" }, context: EMPTY_CONTEXT }, note);
   node.list({ ...single, after: undefined, keysMax: 10 }, note);
@@ -418,15 +418,19 @@ test("a drop of another bucket leaves the outcome of a request of each kind, wha
 test("of a batch, only the items that were checked against a dropped generation are refused", () => {
   const scene = new Scene({ buckets: { [TRIAL]: {} } });
   const node = scene.member("n1");
-  const before = node.step;
+  const before = node.topologyVersion;
   scene.drop();
   const writeOf = (bucket: string, key: string, checkedAtStep: number) => ({
     ...putOf(key, "value", { bucket }),
     ...QUORUM,
     context: EMPTY_CONTEXT,
-    checkedAtStep,
+    checkedAtVersion: checkedAtStep,
   });
-  const writes = [writeOf("other", "a", before), writeOf(TRIAL, "b", before), writeOf(TRIAL, "c", node.step)];
+  const writes = [
+    writeOf("other", "a", before),
+    writeOf(TRIAL, "b", before),
+    writeOf(TRIAL, "c", node.topologyVersion),
+  ];
   const outcome = resultOf<BatchOutcome>(scene, (done) => node.batch({ reads: writes, writes }, done));
   assert.deepEqual(
     [outcome.reads, outcome.writes].map((each) => each.map(kindOf).join()),

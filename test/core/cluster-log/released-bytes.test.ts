@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Envelope } from "../../../src/core/cluster-log/driver.js";
-import { decodeAnswer, decodeTold, encodeAnswer, encodeTold } from "../../../src/core/cluster-log/questions.js";
+import { decodeResponse, decodeTold, encodeResponse, encodeTold } from "../../../src/core/cluster-log/questions.js";
 import { putVoterRecord, readVoterRecord } from "../../../src/core/cluster-log/records.js";
 import { fromReleasedSpelling, toReleasedSpelling } from "../../../src/core/cluster-log/spelling.js";
 import type { Storage } from "../../../src/core/ports.js";
@@ -51,10 +51,10 @@ for (const [released, { kind, isPreVote, isReply }] of Object.entries(MESSAGES))
 }
 
 test("a report of release 0.2.0 is understood, and encoded as it came", () => {
-  const answer = decodeAnswer(releasedBytes("answer with a report"));
+  const answer = decodeResponse(releasedBytes("answer with a report"));
   assert.ok(answer?.report !== undefined);
   assert.match(answer.report.voterId, /^n\d\/[0-9a-f]{16}$/);
-  assert.deepEqual(sampleOf(encodeAnswer(answer)), RELEASED["answer with a report"]);
+  assert.deepEqual(sampleOf(encodeResponse(answer)), RELEASED["answer with a report"]);
 });
 
 test("a voter record of release 0.2.0 is understood, and stored as it was", () => {

@@ -1,7 +1,7 @@
 /** One question to all nodes, with nodes that are down, late, or at another step. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type AllReplies, type AskAllParts, askAll, nodesWithRows } from "../../../src/core/coordinator/ask-all.js";
+import { type AllReplies, type AskAllDeps, askAll, nodesWithRows } from "../../../src/core/coordinator/ask-all.js";
 import type { Reply } from "../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
@@ -11,19 +11,19 @@ const REPLY: Reply = { kind: "clock-check-reply", wereRight: true };
 function setUp(enough = Number.POSITIVE_INFINITY) {
   const clock = new SimClock();
   const members = ["n1", "n2", "n3"].map((id) => ({ id }));
-  const ring = { self: "n1", step: 1, members, topology: { leaving: ["n4"] } };
+  const ring = { self: "n1", topologyVersion: 1, members, topology: { leaving: ["n4"] } };
   const steps = new Map<string, number>();
   const calls: { node: string; onReply: (reply: Reply) => void }[] = [];
   const rpc = {
     call: (node: string, _request: unknown, _ms: number, onReply: (reply: Reply) => void) =>
       calls.push({ node, onReply }),
-    stepOf: (node: string) => steps.get(node) ?? ring.step,
+    topologyVersionOf: (node: string) => steps.get(node) ?? ring.topologyVersion,
   };
   const isAlive = (node: string) => node !== "n3";
-  const parts = { clock: clock.nodeClock({}), ring, rpc, isAlive } as unknown as AskAllParts;
+  const deps = { clock: clock.nodeClock({}), ring, rpc, isAlive } as unknown as AskAllDeps;
   const outcomes: AllReplies<"clock-check">[] = [];
   askAll<"clock-check">(
-    parts,
+    deps,
     {
       requestFor: () => ({ kind: "clock-check", sinceUs: 0 }),
       timeoutMs: 1000,
@@ -38,12 +38,12 @@ function setUp(enough = Number.POSITIVE_INFINITY) {
     calls.splice(index, 1)[0]?.onReply(reply);
   };
   const result = () => outcomes.map(({ replies, missing }) => [[...replies.keys()], Object.fromEntries(missing)]);
-  return { parts, ring, steps, answer, result, run: (ms: number) => clock.runUntil(clock.nowMs() + ms) };
+  return { deps, ring, steps, answer, result, run: (ms: number) => clock.runUntil(clock.nowMs() + ms) };
 }
 
 test("members and leaving nodes are asked, and the result says why a reply is missing", () => {
-  const { parts, answer, result, run } = setUp();
-  assert.deepEqual(nodesWithRows(parts.ring), ["n1", "n2", "n3", "n4"]);
+  const { deps, answer, result, run } = setUp();
+  assert.deepEqual(nodesWithRows(deps.ring), ["n1", "n2", "n3", "n4"]);
   answer("n1");
   answer("n2", { kind: "refused", reason: "overloaded" });
   assert.deepEqual(result(), []);
@@ -66,7 +66,7 @@ test("a node at another step is asked again, and a new step here drops the repli
   steps.set("n2", 2);
   answer("n2");
   assert.deepEqual(result(), []);
-  ring.step = 2;
+  ring.topologyVersion = 2;
   run(10);
   answer("n2");
   assert.deepEqual(result(), []);

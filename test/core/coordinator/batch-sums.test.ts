@@ -28,7 +28,7 @@ function adding(by: number, key = "hits", more: Partial<WriteRequest> = {}): Wri
     op,
     context: EMPTY_CONTEXT,
     level: "QUORUM",
-    deadlineMs: DEADLINE_MS,
+    timeoutMs: DEADLINE_MS,
     ...more,
   };
 }
@@ -43,7 +43,7 @@ function resultOf(outcome: WriteOutcome | undefined): string {
 }
 
 function totalOf(cluster: SimCluster, key = "hits"): number {
-  const request = { bucket: "b", key: utf8(key), level: "ALL", deadlineMs: 2000, hedge: DEFAULT_HEDGE } as const;
+  const request = { bucket: "b", key: utf8(key), level: "ALL", timeoutMs: 2000, hedge: DEFAULT_HEDGE } as const;
   const outcome = cluster.read("n2", { ...request, readRepair: true });
   assert.ok(outcome.ok);
   const [content] = outcome.view.contents;
@@ -127,7 +127,7 @@ test("every item is in exactly one write, there are as few writes as possible, a
     {},
     { level: "ONE" },
     { bucket: "c" },
-    { deadlineMs: 5 },
+    { timeoutMs: 5 },
     { context: CONTEXT },
     { op: { kind: "delete" } },
     { sort: utf8("x") },
@@ -178,6 +178,6 @@ function amountOf({ op }: WriteRequest): number {
   return op.kind === "add" ? op.by : Number.NaN;
 }
 
-function nameOf({ bucket, key, sort, level, deadlineMs, context }: WriteRequest): string {
-  return [bucket, String(key), String(sort), level, deadlineMs, context === EMPTY_CONTEXT].join(" ");
+function nameOf({ bucket, key, sort, level, timeoutMs, context }: WriteRequest): string {
+  return [bucket, String(key), String(sort), level, timeoutMs, context === EMPTY_CONTEXT].join(" ");
 }

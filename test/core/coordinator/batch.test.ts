@@ -24,7 +24,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
 }
 
 function reading(key: string, level: Level = "QUORUM"): ReadRequest {
-  return { bucket: "b", key: utf8(key), level, deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true };
+  return { bucket: "b", key: utf8(key), level, timeoutMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true };
 }
 
 function writing(key: string, value: string | undefined, level: Level = "QUORUM"): WriteRequest {
@@ -32,7 +32,7 @@ function writing(key: string, value: string | undefined, level: Level = "QUORUM"
     value === undefined
       ? { kind: "delete" }
       : { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined };
-  return { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs: DEADLINE_MS };
+  return { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs: DEADLINE_MS };
 }
 
 /** The value, undefined when there is none, or how the read failed. */

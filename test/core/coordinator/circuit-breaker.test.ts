@@ -146,7 +146,7 @@ describe("calls through a breaker", () => {
 describe("an owner that answers pings and refuses everything else", () => {
   function put(cluster: SimCluster, level: "QUORUM" | "ALL"): WriteOutcome {
     const op = { kind: "put", contentType: "text/plain", value: utf8("x"), expiresAtMs: undefined } as const;
-    const write = { bucket: "b", key: utf8("ada"), op, context: EMPTY_CONTEXT, level, deadlineMs: 300 } as const;
+    const write = { bucket: "b", key: utf8("ada"), op, context: EMPTY_CONTEXT, level, timeoutMs: 300 } as const;
     return cluster.write("n1", write);
   }
 
@@ -175,7 +175,7 @@ describe("an owner that answers pings and refuses everything else", () => {
     const refused = put(cluster, "ALL");
     assert.equal(refused.ok ? "" : refused.failure.kind, "unavailable");
     assert.ok(put(cluster, "QUORUM").ok, "the others are enough");
-    const read = { bucket: "b", key: utf8("ada"), deadlineMs: 300, hedge: DEFAULT_HEDGE, readRepair: true };
+    const read = { bucket: "b", key: utf8("ada"), timeoutMs: 300, hedge: DEFAULT_HEDGE, readRepair: true };
     assert.equal(cluster.read("n1", { ...read, level: "ALL" }).ok, false);
     cluster.run(6000);
     assert.ok(put(cluster, "ALL").ok);

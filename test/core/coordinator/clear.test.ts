@@ -14,7 +14,7 @@ import { areEqual } from "../../../src/sim/invariants.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
 
-const ROW = { bucket: "row", key: utf8("queue"), deadlineMs: 2000 };
+const ROW = { bucket: "row", key: utf8("queue"), timeoutMs: 2000 };
 const READING = { ...ROW, hedge: DEFAULT_HEDGE, readRepair: true };
 /** Limits under which neither hints nor anti-entropy bring a replica what it has missed while a test runs. */
 const NO_REPAIR = { hintBytesMax: 1, settleMs: 600_000 };
@@ -163,7 +163,7 @@ test("a clear is survived by a put at ONE through a replica that is cut off, and
 test("a clear does not wait for a member whose clock is behind but who answers, and is survived by its put after a restart", () => {
   const queue = new Queue({ nodes: 4, clock: (index) => ({ offsetMs: index === 0 ? 9000 : 0 }) });
   const { cluster } = queue;
-  queue.clear("n1", undefined, undefined, { deadlineMs: 100 });
+  queue.clear("n1", undefined, undefined, { timeoutMs: 100 });
   const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
   assert.notEqual(stranger, "n1");
   cluster.crash(stranger);
@@ -197,7 +197,7 @@ test("a clear is refused, with the remedy, if a member is down whose clock is fu
     assert.ok(!outcome.ok && !outcome.failure.mayHaveApplied);
     assert.match(outcome.failure.detail, /a put through n3.* give the clear a timeout that is longer/);
     assert.equal(queue.sorts("n1"), "a");
-    queue.clear("n1", undefined, undefined, { deadlineMs: 8000 });
+    queue.clear("n1", undefined, undefined, { timeoutMs: 8000 });
   });
 });
 

@@ -22,14 +22,11 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
 interface RowChange {
   readonly key?: string;
   readonly level?: Level;
-  readonly deadlineMs?: number;
+  readonly timeoutMs?: number;
 }
 
-function adding(
-  by: number,
-  { key = "hits", level = "QUORUM", deadlineMs = DEADLINE_MS }: RowChange = {},
-): WriteRequest {
-  return { bucket: "b", key: utf8(key), op: { kind: "add", by }, context: EMPTY_CONTEXT, level, deadlineMs };
+function adding(by: number, { key = "hits", level = "QUORUM", timeoutMs = DEADLINE_MS }: RowChange = {}): WriteRequest {
+  return { bucket: "b", key: utf8(key), op: { kind: "add", by }, context: EMPTY_CONTEXT, level, timeoutMs };
 }
 
 /** Outcomes in the order in which they came, with their times. */
@@ -57,7 +54,7 @@ class Heard {
 }
 
 function totalOf(cluster: SimCluster, at = "n1", key = "hits"): number {
-  const request = { bucket: "b", key: utf8(key), level: "ALL", deadlineMs: 2000, hedge: DEFAULT_HEDGE } as const;
+  const request = { bucket: "b", key: utf8(key), level: "ALL", timeoutMs: 2000, hedge: DEFAULT_HEDGE } as const;
   const outcome = cluster.read(at, { ...request, readRepair: true });
   assert.ok(outcome.ok);
   const [content] = outcome.view.contents;
@@ -164,7 +161,7 @@ describe("an increment", () => {
     const heard = new Heard(cluster);
     const startMs = cluster.clock.nowMs();
     cluster.member("n1").write(adding(1), heard.hear);
-    cluster.member("n1").write(adding(1, { deadlineMs: 6 }), heard.hear);
+    cluster.member("n1").write(adding(1, { timeoutMs: 6 }), heard.hear);
     cluster.run(100);
     assert.deepEqual(heard.verdicts, ["ok", "ok"]);
     assert.ok(heard.atMs.every((atMs) => atMs - startMs < WINDOW_MS + 1));
@@ -176,7 +173,7 @@ describe("an increment", () => {
     const heard = new Heard(cluster);
     const startMs = cluster.clock.nowMs();
     for (const id of ["n2", "n3"]) cluster.network.slow(id, 50);
-    for (const deadlineMs of [30, 40, 1000]) cluster.member("n1").write(adding(1, { deadlineMs }), heard.hear);
+    for (const timeoutMs of [30, 40, 1000]) cluster.member("n1").write(adding(1, { timeoutMs }), heard.hear);
     cluster.run(1000);
     assert.deepEqual(heard.verdicts, ["timeout, perhaps applied", "timeout, perhaps applied", "ok"]);
     assert.deepEqual(
@@ -212,7 +209,7 @@ describe("while two sums of a counter are being written", () => {
     const heard = new Heard(cluster);
     cluster.run(50);
     cluster.network.partition([["n1"], ["n2", "n3"]]);
-    const write = (deadlineMs: number) => cluster.member("n1").write(adding(1, { deadlineMs }), heard.hear);
+    const write = (timeoutMs: number) => cluster.member("n1").write(adding(1, { timeoutMs }), heard.hear);
     const updatesWithin = (ms: number) => {
       const before = updatesIn(cluster);
       cluster.run(ms);
@@ -252,7 +249,7 @@ describe("a failure", () => {
     const cluster = begunClusterOf();
     cluster.network.partition([["n1"], ["n2", "n3"]]);
     const heard = new Heard(cluster);
-    for (let count = 0; count < 3; count++) cluster.member("n1").write(adding(1, { deadlineMs: 100 }), heard.hear);
+    for (let count = 0; count < 3; count++) cluster.member("n1").write(adding(1, { timeoutMs: 100 }), heard.hear);
     cluster.run(200);
     assert.deepEqual(heard.verdicts, new Array(3).fill("timeout, perhaps applied"));
   });

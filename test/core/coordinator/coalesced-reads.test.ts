@@ -13,7 +13,7 @@ import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
 const KEY = utf8("ada");
-const BASE = { bucket: "b", key: KEY, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+const BASE = { bucket: "b", key: KEY, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 const QUORUM: ReadRequest = { ...BASE, level: "QUORUM" };
 const ONE: ReadRequest = { ...BASE, level: "ONE" };
 const FOUND: ReadOutcome = { ok: true, view: { contents: [], context: EMPTY_CONTEXT }, replicas: [], repaired: [] };
@@ -81,7 +81,7 @@ describe("identical reads", () => {
     assert.equal(fixture.asked.length, 1);
     fixture.clock.runUntil(5);
     assert.equal(fixture.asked.length, 2);
-    assert.equal(fixture.asked[1]?.request.deadlineMs, 995, "their time goes on while they wait");
+    assert.equal(fixture.asked[1]?.request.timeoutMs, 995, "their time goes on while they wait");
     fixture.answer(1);
     assert.equal(fixture.answered, 2);
     fixture.answer(0);
@@ -92,7 +92,7 @@ describe("identical reads", () => {
     const fixture = new Fixture();
     fixture.read(QUORUM);
     fixture.read(ONE);
-    fixture.read({ ...QUORUM, deadlineMs: 999 });
+    fixture.read({ ...QUORUM, timeoutMs: 999 });
     fixture.read({ ...QUORUM, readRepair: false });
     fixture.read({ ...QUORUM, hedge: { ...DEFAULT_HEDGE, after: { kind: "never" } } });
     fixture.read({ ...QUORUM, hedge: { ...DEFAULT_HEDGE, budgetPercent: DEFAULT_HEDGE.budgetPercent + 1 } });
@@ -160,7 +160,7 @@ function staleReads(read: (cluster: SimCluster, done: (outcome: ReadOutcome) => 
   const write = (number: number): void => {
     const value = utf8(String(number));
     const op = { kind: "put", contentType: "text/plain", value, expiresAtMs: undefined } as const;
-    const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;
+    const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 } as const;
     cluster.member(number % 2 === 0 ? "n2" : "n3").write(request, (outcome) => {
       assert.ok(outcome.ok);
       acknowledged = number;

@@ -14,7 +14,7 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { utf8 } from "../../../src/util/bytes.js";
 
 const NAMES = Array.from({ length: 2000 }, (_, index) => `user:${index}`);
-const REQUEST = { bucket: "set", key: utf8("k"), level: "ALL", deadlineMs: 2000 } as const;
+const REQUEST = { bucket: "set", key: utf8("k"), level: "ALL", timeoutMs: 2000 } as const;
 const READ = { ...REQUEST, hedge: DEFAULT_HEDGE, readRepair: true, isInParts: true };
 const WRITE = { ...REQUEST, context: EMPTY_CONTEXT, isMinimal: true };
 

@@ -25,7 +25,7 @@ export function datacenters(count: number, seed: string, options: Partial<SimClu
 
 interface RowChange {
   readonly key?: string;
-  readonly deadlineMs?: number;
+  readonly timeoutMs?: number;
 }
 
 export function write(
@@ -36,19 +36,19 @@ export function write(
   options: RowChange = {},
 ): WriteOutcome {
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
-  const { key, deadlineMs = 1000 } = options;
+  const { key, timeoutMs = 1000 } = options;
   return cluster.write(at, {
     bucket: "b",
     key: key === undefined ? KEY : utf8(key),
     op,
     context: EMPTY_CONTEXT,
     level,
-    deadlineMs,
+    timeoutMs,
   });
 }
 
 export function read(cluster: SimCluster, at: string, level: Level, readRepair = true): ReadOutcome {
-  return cluster.read(at, { bucket: "b", key: KEY, level, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair });
+  return cluster.read(at, { bucket: "b", key: KEY, level, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair });
 }
 
 /** "ok", or the failure's kind. */

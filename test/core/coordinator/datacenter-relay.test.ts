@@ -58,7 +58,7 @@ test("all writes of a batch cross to another datacenter once, together", () => {
     op,
     context: EMPTY_CONTEXT,
     level: "ALL",
-    deadlineMs: 1000,
+    timeoutMs: 1000,
   })) as WriteRequest[];
   const outcome = cluster.batch("n1", { reads: [], writes });
   assert.ok(outcome.writes.every(({ ok }) => ok));
@@ -77,7 +77,7 @@ test("a relay forwards a write with its deadline", () => {
     }
     depart(from, to, frames);
   };
-  assert.equal(put(cluster, "n1", "value", "ALL", { deadlineMs: 321 }), "ok");
+  assert.equal(put(cluster, "n1", "value", "ALL", { timeoutMs: 321 }), "ok");
   const [toRelay = 0] = remaining;
   assert.ok(toRelay > 300 && toRelay <= 321, `${toRelay} ms`);
   assert.deepEqual(remaining, [toRelay, toRelay, toRelay]);

@@ -42,7 +42,7 @@ test("spare answers of one datacenter do not count for another, in lists and ran
   const cluster = twoDatacenters("spare");
   cluster.network.partition([DC1, DC2]);
   const hedge = { after: { kind: "always" }, budgetPercent: 100 } as const;
-  const request = { bucket: "b", level: "EACH_QUORUM", deadlineMs: 1000, hedge } as const;
+  const request = { bucket: "b", level: "EACH_QUORUM", timeoutMs: 1000, hedge } as const;
   const listed = cluster.list("n1", { ...request, keysMax: 10, after: undefined });
   const bounds = { from: undefined, to: undefined, cellsMax: 10 };
   const ranged = cluster.range("n1", { ...request, ...bounds, key: KEY, readRepair: true });
@@ -88,7 +88,7 @@ test("reads at LOCAL_QUORUM and LOCAL_ONE never leave their datacenter, however 
   const crossings = watchCrossings(cluster);
   const hedge = { after: { kind: "always" }, budgetPercent: 100 } as const;
   for (const level of ["LOCAL_ONE", "LOCAL_QUORUM"] as const) {
-    const rest = { level, hedge, deadlineMs: 1000, readRepair: true };
+    const rest = { level, hedge, timeoutMs: 1000, readRepair: true };
     assert.ok(cluster.read("n1", { bucket: "b", key: KEY, ...rest }).ok);
     cluster.list("n1", { bucket: "b", ...rest, keysMax: 10, after: undefined });
   }
@@ -134,7 +134,7 @@ test("increments on both sides of a network partition all count once", () => {
   const cluster = datacenters(2, "counted", { bucket: { type: "counter" } });
   const add = (at: string, level: Level) => {
     const op = { kind: "add", by: 1 } as const;
-    const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 };
+    const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 };
     return countsOf(cluster.write(at, request));
   };
   for (const id of cluster.ids) assert.equal(add(id, "EACH_QUORUM"), "ok");
@@ -151,7 +151,7 @@ test("a delete at EACH_QUORUM removes what LOCAL_QUORUM has acknowledged in anot
   for (const behind of DC1) {
     const cluster = datacenters(2, "deleted", { bucket: { type: "counter" } });
     const change = (at: string, op: Op, level: Level) => {
-      const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 };
+      const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 };
       assert.ok(cluster.write(at, request).ok);
     };
     change("n1", { kind: "add", by: 1 }, "ALL");

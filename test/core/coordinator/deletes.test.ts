@@ -11,7 +11,7 @@ import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
 const KEY = utf8("ada");
-const TIMED = { bucket: "b", key: KEY, deadlineMs: 2000 } as const;
+const TIMED = { bucket: "b", key: KEY, timeoutMs: 2000 } as const;
 const DELETE: Op = { kind: "delete" };
 const add = (by: number): Op => ({ kind: "add", by });
 const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });

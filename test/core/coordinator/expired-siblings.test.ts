@@ -16,7 +16,7 @@ function writeFour(ttlMs: number): { results: string[]; stored: string } {
     const expiresAtMs = cluster.clock.wallMs() + ttlMs;
     const op = { kind: "put", contentType: "", value: utf8(`<${text}>`), expiresAtMs } as const;
     const request = { bucket: "b", key: utf8("ada"), op, context: EMPTY_CONTEXT };
-    const outcome = cluster.write("n1", { ...request, level: "ALL", deadlineMs: 2000 });
+    const outcome = cluster.write("n1", { ...request, level: "ALL", timeoutMs: 2000 });
     cluster.run(MINUTE_MS);
     return outcome.ok ? "ok" : outcome.failure.kind;
   });

@@ -18,7 +18,7 @@ function hedgeOf(text: string, budgetPercent = DEFAULT_HEDGE.budgetPercent): Hed
 }
 
 function requestOf(key: string, hedge: Hedge): ReadRequest {
-  return { bucket: "b", key: utf8(key), level: "QUORUM", deadlineMs: DEADLINE_MS, hedge, readRepair: true };
+  return { bucket: "b", key: utf8(key), level: "QUORUM", timeoutMs: DEADLINE_MS, hedge, readRepair: true };
 }
 
 /** Three nodes that answer in a millisecond or less. */
@@ -303,7 +303,7 @@ test("of two tied requests, whichever still waits in a queue is cancelled there,
 test("a listing cancels requests to a replica that stands still, and counts those that were in time", () => {
   const cluster = clusterOf();
   cluster.network.pause("n2");
-  const request = { bucket: "b", keysMax: 10, level: "QUORUM", after: undefined, deadlineMs: DEADLINE_MS } as const;
+  const request = { bucket: "b", keysMax: 10, level: "QUORUM", after: undefined, timeoutMs: DEADLINE_MS } as const;
   assert.ok(cluster.list("n1", { ...request, hedge: hedgeOf("1ms", 100) }).ok);
   cluster.network.resume("n2");
   cluster.run(100);

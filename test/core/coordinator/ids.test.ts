@@ -32,7 +32,7 @@ function clusterOf(type: string, seed: string, options: Partial<SimClusterOption
 
 function ownersOf(cluster: SimCluster): readonly string[] {
   const { ring } = cluster.member(cluster.ids.find((id) => cluster.runs(id)) as string);
-  return ring.ownersOf(0, ring.partitionOf(tokenOf(KEY)));
+  return ring.replicasOf(0, ring.partitionOf(tokenOf(KEY)));
 }
 
 const add = (by: number): Op => ({ kind: "add", by });
@@ -40,10 +40,10 @@ const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(
 
 function withId(op: Op, name: string, level: Level = "QUORUM"): WriteRequest {
   const id = changeIdOf(name, op);
-  return { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, id, level, deadlineMs: 1500 };
+  return { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, id, level, timeoutMs: 1500 };
 }
 
-const ASKED = { bucket: "b", key: KEY, deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+const ASKED = { bucket: "b", key: KEY, timeoutMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 
 /** The value that a client reads at QUORUM. */
 function contextAt(cluster: SimCluster, at: string): Context {

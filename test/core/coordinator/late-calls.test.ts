@@ -66,11 +66,11 @@ test("each kind of request names the late replica, and no other", () => {
 
   cluster.network.distanceMs = (from) => (from === "n1" ? 0 : 100);
   const writes = [putOf("a", "1"), putOf("b", "2")];
-  const transact = () => cluster.outcomeOf((done) => n1.transact({ writes, checks: [], deadlineMs: 5000 }, done));
+  const transact = () => cluster.outcomeOf((done) => n1.transact({ writes, checks: [], timeoutMs: 5000 }, done));
   assert.match(waitsOf(cluster, { keys: writes }, transact).join(), /n[23] [1-9]/);
 
   cluster.network.distanceMs = (from) => (from === "n2" ? 100 : 0);
-  const timeOut = () => cluster.without("n3", () => cluster.read("n1", { ...ADA, ...ALL, deadlineMs: 300 }));
+  const timeOut = () => cluster.without("n3", () => cluster.read("n1", { ...ADA, ...ALL, timeoutMs: 300 }));
   assert.deepEqual(waitsOf(cluster, { keys: [ADA] }, timeOut), ["n3 3 unanswered", "n2 1"]);
 });
 

@@ -40,7 +40,7 @@ function page(
     keysMax: 100,
     level: "QUORUM",
     after: undefined,
-    deadlineMs: DEADLINE_MS,
+    timeoutMs: DEADLINE_MS,
     hedge: DEFAULT_HEDGE,
     ...options,
   });
@@ -72,7 +72,7 @@ function put(cluster: SimCluster, at: string, keys: readonly string[], bucket = 
 }
 
 function change(cluster: SimCluster, at: string, keys: readonly string[], bucket: string, op: Op): void {
-  const rest = { bucket, op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: DEADLINE_MS } as const;
+  const rest = { bucket, op, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: DEADLINE_MS } as const;
   const { writes } = cluster.batch(at, { reads: [], writes: keys.map((key) => ({ ...rest, key: utf8(key) })) });
   assert.ok(writes.every(({ ok }) => ok));
 }
@@ -154,7 +154,7 @@ test("deleted and expired keys are not listed", () => {
 test("a deleted key is not listed while its owners still keep the id of the delete", () => {
   const cluster = clusterOf({ types: ["counter", "siblings", "set", "map"] });
   const op = { kind: "delete" } as const;
-  const rest = { key: utf8("k"), op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: DEADLINE_MS } as const;
+  const rest = { key: utf8("k"), op, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: DEADLINE_MS } as const;
   for (const bucket of ["b", "counter", "siblings", "set", "map"]) {
     assert.ok(cluster.write("n1", { bucket, ...rest, id: changeIdOf("gone", op) }).ok);
     assert.deepEqual(listAll(cluster, "n2", { bucket }), [], bucket);
@@ -308,7 +308,7 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
     return found;
   };
   let outcome: ListOutcome | undefined;
-  const request = { bucket: "b", keysMax: 1000, level: "ONE", after: undefined, deadlineMs: DEADLINE_MS } as const;
+  const request = { bucket: "b", keysMax: 1000, level: "ONE", after: undefined, timeoutMs: DEADLINE_MS } as const;
   cluster.member("n1").list({ ...request, hedge: DEFAULT_HEDGE }, (result) => {
     outcome = result;
   });
@@ -383,7 +383,7 @@ test(
 
 test("a key with many cells is listed once if one of them exists, even if the owners differ", () => {
   const cluster = clusterOf({ bucket: { type: "row", cells: "register" }, limits: { scanRowsMax: 16 } });
-  const rest = { bucket: "b", context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: DEADLINE_MS } as const;
+  const rest = { bucket: "b", context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: DEADLINE_MS } as const;
   const write = (key: string, sort: number, isPut: boolean) => {
     const put = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
     const op: Op = isPut ? put : { kind: "delete" };
@@ -435,7 +435,7 @@ test("a listing of an agreed bucket has the acknowledged writes and deletes that
 test("a deleted key of an agreed bucket is not listed, although it still remembers the id of a write", () => {
   const cluster = clusterOf({ bucket: { isAgreed: true } });
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
-  const write = { bucket: "b", key: utf8("a"), context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;
+  const write = { bucket: "b", key: utf8("a"), context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 } as const;
   assert.ok(cluster.write("n1", { ...write, op, id: changeIdOf("once", op) }).ok);
   assert.ok(cluster.write("n1", { ...write, op: { kind: "delete" } }).ok);
   cluster.run(1000);

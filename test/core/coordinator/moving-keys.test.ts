@@ -15,7 +15,7 @@ import { topologiesOfChange } from "../../sim/topologies.js";
 
 const OLD = ["n1", "n2", "n3"];
 const NEW = ["n4", "n5", "n6"];
-const ASKED = { key: utf8("key"), level: "QUORUM", deadlineMs: 1000 } as const;
+const ASKED = { key: utf8("key"), level: "QUORUM", timeoutMs: 1000 } as const;
 const READ = { ...ASKED, hedge: DEFAULT_HEDGE, readRepair: true };
 const AGREED = { bucket: { isAgreed: true } };
 
@@ -179,7 +179,7 @@ test("a level is met in each datacenter of both layouts, and as far as the other
     const plan = planFor(level, owners(asked), { self: "a1", datacenter: "a" }, owners(other));
     assert.ok(plan.ok);
     return plan.otherLayoutGroups
-      .map((group) => `${group.needed} of ${group.owners.map(({ node }) => node)}`)
+      .map((group) => `${group.needed} of ${group.replicas.map(({ node }) => node)}`)
       .join(" + ");
   };
   assert.equal(otherLayoutGroups("EACH_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4 + 2 of b1,b2,b3");

@@ -41,13 +41,13 @@ function write(cluster: SimCluster, value: string | undefined, options: RowChang
     value === undefined
       ? { kind: "delete" }
       : { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs };
-  const outcome = cluster.write(at, { bucket, key, op, context, stampUs, level, deadlineMs: 1000 });
+  const outcome = cluster.write(at, { bucket, key, op, context, stampUs, level, timeoutMs: 1000 });
   assert.ok(outcome.ok);
   return outcome.context;
 }
 
 function read(cluster: SimCluster, at = "n1", level: Level = "QUORUM"): Context {
-  const rest = { level, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
+  const rest = { level, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
   const outcome = cluster.read(at, { bucket: "b", key: KEY, ...rest });
   assert.ok(outcome.ok);
   return outcome.view.context;
@@ -255,7 +255,7 @@ test("a lost value is counted even if the write that replaced it failed", () => 
   cluster.run(SETTLE_MS);
   cluster.network.partition([["n1"], ["n2", "n3"]]);
   const op = { kind: "put", contentType: "text/plain", value: utf8("two"), expiresAtMs: undefined } as const;
-  const rest = { context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 300 } as const;
+  const rest = { context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 300 } as const;
   assert.ok(!cluster.write("n1", { bucket: "b", key: KEY, op, ...rest }).ok);
   assert.deepEqual(counted(cluster), { stale: 0, blind: 1, beaten: 0 });
 });
@@ -339,7 +339,7 @@ test("of two values with the same client timestamp all owners keep the same one,
   const { beaten, blind } = counted(cluster);
   assert.deepEqual([beaten, blind], [1, 0]);
   for (const id of cluster.ids) {
-    const rest = { level: "ONE", deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: false } as const;
+    const rest = { level: "ONE", timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: false } as const;
     const outcome = cluster.read(id, { bucket: "b", key: KEY, ...rest });
     assert.ok(outcome.ok);
     assert.equal(Buffer.from(outcome.view.contents[0]?.value ?? []).toString(), "b");

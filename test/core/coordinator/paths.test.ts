@@ -28,14 +28,14 @@ function put(
   value: string,
   level: Level,
   context: Context = EMPTY_CONTEXT,
-  deadlineMs = DEADLINE_MS,
+  timeoutMs = DEADLINE_MS,
 ): WriteOutcome {
   const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
-  return cluster.write(at, { bucket: "b", key: KEY, op, context, level, deadlineMs });
+  return cluster.write(at, { bucket: "b", key: KEY, op, context, level, timeoutMs });
 }
 
 function get(cluster: SimCluster, at: string, level: Level, readRepair = true): ReadOutcome {
-  return cluster.read(at, { bucket: "b", key: KEY, level, deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair });
+  return cluster.read(at, { bucket: "b", key: KEY, level, timeoutMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair });
 }
 
 function textOf(outcome: ReadOutcome): string | undefined {
@@ -54,7 +54,7 @@ function placeOf(cluster: SimCluster): { row: Uint8Array; owners: readonly strin
   const { ring } = cluster.member(cluster.ids[0] as string);
   const token = tokenOf(KEY);
   const row = encodeRow({ placement: 0, token: orderedToken(token), bucket: "b", key: KEY, sort: new Uint8Array(0) });
-  return { row, owners: ring.ownersOf(0, ring.partitionOf(token)) };
+  return { row, owners: ring.replicasOf(0, ring.partitionOf(token)) };
 }
 
 function isStoredAt(cluster: SimCluster, node: string): boolean {
@@ -76,7 +76,7 @@ test("absence is an ordinary answer, and a delete leaves its context", () => {
   const cluster = clusterOf();
   assert.equal(textOf(get(cluster, "n1", "QUORUM")), undefined);
   put(cluster, "n1", "x", "QUORUM");
-  const request = { bucket: "b", key: KEY, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: DEADLINE_MS } as const;
+  const request = { bucket: "b", key: KEY, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: DEADLINE_MS } as const;
   assert.ok(cluster.write("n2", { ...request, op: { kind: "delete" } }).ok);
   const outcome = get(cluster, "n3", "QUORUM");
   assert.equal(textOf(outcome), undefined);
@@ -374,7 +374,7 @@ test("with only the reserve of their disks free, owners refuse growth, and take 
   const remove = { bucket: "b", op: { kind: "delete" }, context: EMPTY_CONTEXT, level: "ALL" } as const;
   // Of a key that has no row, too: the tombstone is new.
   for (const key of [KEY, utf8("never there")]) {
-    assert.ok(cluster.write("n1", { ...remove, key, deadlineMs: DEADLINE_MS }).ok);
+    assert.ok(cluster.write("n1", { ...remove, key, timeoutMs: DEADLINE_MS }).ok);
   }
   assert.equal(textOf(get(cluster, "n1", "ALL")), undefined);
   assert.equal(failureOf(put(cluster, "n1", long, "ONE")).kind, "disk-full");
@@ -423,13 +423,13 @@ test("an owner does not write over a row that it cannot read, which may have a n
 
 test("two damaged rows of one partition are repaired one after the other", () => {
   const cluster = clusterOf({ partitions: 1 });
-  const request = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", deadlineMs: DEADLINE_MS } as const;
+  const request = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", timeoutMs: DEADLINE_MS } as const;
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
   for (const key of ["k1", "k2"]) assert.ok(cluster.write("n1", { ...request, key: utf8(key), op }).ok);
   const rows = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 10);
   assert.equal(rows.length, 2);
   for (const row of rows) cluster.disk("n1").damage(row);
-  const read = { bucket: "b", level: "ALL", deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+  const read = { bucket: "b", level: "ALL", timeoutMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true } as const;
   for (const key of ["k1", "k2"]) cluster.read("n1", { ...read, key: utf8(key) });
   cluster.run(1000);
   for (const key of ["k1", "k2"]) assert.ok(cluster.read("n1", { ...read, key: utf8(key) }).ok);

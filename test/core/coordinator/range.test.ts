@@ -63,7 +63,7 @@ function requestOf(options: RowChange): RangeRequest {
     from: from === undefined ? undefined : utf8(from),
     to: to === undefined ? undefined : utf8(to),
   };
-  const rest = { level, isReverse, cellsMax, deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true };
+  const rest = { level, isReverse, cellsMax, timeoutMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true };
   return { bucket, key: utf8(key), ...bounds, ...rest };
 }
 
@@ -104,7 +104,7 @@ function rangeAll(cluster: SimCluster, at: string, options: RowChange, between: 
 function write(cluster: SimCluster, at: string, sort: string, op: Op, options: RowChange = {}): void {
   const { key = "k", bucket = "b", level = "QUORUM" } = options;
   const cell = { bucket, key: utf8(key), sort: utf8(sort) };
-  const outcome = cluster.write(at, { ...cell, op, context: EMPTY_CONTEXT, level, deadlineMs: DEADLINE_MS });
+  const outcome = cluster.write(at, { ...cell, op, context: EMPTY_CONTEXT, level, timeoutMs: DEADLINE_MS });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
 }
 

@@ -9,7 +9,7 @@ import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { planOf, propose, settle } from "../cluster-log/logged-cluster.js";
 
-const TIMED = { bucket: "b", key: utf8("ada"), deadlineMs: 2000, level: "QUORUM" } as const;
+const TIMED = { bucket: "b", key: utf8("ada"), timeoutMs: 2000, level: "QUORUM" } as const;
 const DELETE: Op = { kind: "delete" };
 const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
 
@@ -131,7 +131,7 @@ test("a write whose owners answer late is not acknowledged below an earlier one 
   const attempt = { begunUs, repeatedMs: undefined };
   const outcome = cluster.write(stranger, {
     ...TIMED,
-    deadlineMs: 1000,
+    timeoutMs: 1000,
     op: put("new"),
     context: EMPTY_CONTEXT,
     attempt,

@@ -5,7 +5,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-cont
 import { utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, FeedCluster, put } from "../feed/feed-cluster.js";
 
-const WRITE = { bucket: BUCKET, key: utf8("ada"), op: put("1"), context: EMPTY_CONTEXT, deadlineMs: 2000 };
+const WRITE = { bucket: BUCKET, key: utf8("ada"), op: put("1"), context: EMPTY_CONTEXT, timeoutMs: 2000 };
 
 /** The owners have a stamp from a clock that is ahead. `stranger` is no owner, so it has not seen that stamp. */
 function withStampAhead() {

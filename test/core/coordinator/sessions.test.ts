@@ -7,7 +7,7 @@ import type { Level } from "../../../src/core/config/limits.js";
 import type { ReadOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
 import { contextUpTo, EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { ALL_OWNERS, type Seen } from "../../../src/core/crdt/seen.js";
+import { ALL_REPLICAS, type Seen } from "../../../src/core/crdt/seen.js";
 import { putOf } from "../../../src/sim/agreed/load.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { datacenters, KEY, messageIn, tallied, watchCrossings } from "./datacenter-cluster.js";
@@ -22,7 +22,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
 }
 
 function write(cluster: SimCluster, at: string, op: Op, seen: Seen, more: Partial<WriteRequest> = {}) {
-  const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 1000, seen } as const;
+  const request = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 1000, seen } as const;
   return cluster.write(at, { ...request, ...more });
 }
 
@@ -50,7 +50,7 @@ function writtenAlone(cluster: SimCluster, op: Op, more: Partial<WriteRequest> =
 }
 
 function read(cluster: SimCluster, at: string, seen: Seen | undefined, bucket = "b", level: Level = "ONE") {
-  return cluster.read(at, { bucket, key: KEY, level, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true, seen });
+  return cluster.read(at, { bucket, key: KEY, level, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true, seen });
 }
 
 function said(outcome: Pick<ReadOutcome & { ok: true }, "ok" | "view" | "isReset"> | (ReadOutcome & { ok: false })) {
@@ -81,7 +81,7 @@ test("a read fails as behind and names the owner, whether that is known to be do
   cluster.run(10_000);
   assert.equal(said(read(cluster, "n2", seen)), "behind: n1");
   assert.equal(said(read(cluster, "n2", seen, "b", "QUORUM")), "behind: n1");
-  assert.equal(said(read(cluster, "n2", ALL_OWNERS)), "behind: n1");
+  assert.equal(said(read(cluster, "n2", ALL_REPLICAS)), "behind: n1");
 });
 
 test("an owner that is down does not matter if another one has the state", () => {

@@ -8,7 +8,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 
-const ADDRESS = { bucket: "b", key: utf8("home"), level: "QUORUM", deadlineMs: 2000 } as const;
+const ADDRESS = { bucket: "b", key: utf8("home"), level: "QUORUM", timeoutMs: 2000 } as const;
 
 function started(options: Partial<SimClusterOptions> = {}): SimCluster {
   const cluster = new SimCluster({ seed: 1, partitions: 4, bucket: { type: "counter" }, ...options });

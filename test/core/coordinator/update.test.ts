@@ -26,7 +26,7 @@ function clusterOf(type: string, options: Partial<SimClusterOptions> = {}): SimC
 /** The owners of the key, in preference order, and the other nodes. */
 function placeOf(cluster: SimCluster): { owners: readonly string[]; others: readonly string[] } {
   const { ring } = cluster.member(cluster.ids[0] as string);
-  const owners = ring.ownersOf(0, ring.partitionOf(tokenOf(KEY)));
+  const owners = ring.replicasOf(0, ring.partitionOf(tokenOf(KEY)));
   return { owners, others: cluster.ids.filter((id) => !owners.includes(id)) };
 }
 
@@ -37,7 +37,7 @@ function updaterFor(cluster: SimCluster, at: string): string {
 }
 
 function change(op: Op, level: Level = "QUORUM", context: Context = EMPTY_CONTEXT): WriteRequest {
-  return { bucket: "b", key: KEY, op, context, level, deadlineMs: DEADLINE_MS };
+  return { bucket: "b", key: KEY, op, context, level, timeoutMs: DEADLINE_MS };
 }
 
 const add = (by: number): Op => ({ kind: "add", by });
@@ -54,7 +54,7 @@ function read(cluster: SimCluster, at: string, level: Level = "QUORUM", cell: { 
     bucket: "b",
     key: KEY,
     level,
-    deadlineMs: DEADLINE_MS,
+    timeoutMs: DEADLINE_MS,
     hedge: DEFAULT_HEDGE,
     readRepair: true,
     ...cell,
@@ -452,7 +452,7 @@ test("changes with states too large for one answer are made a few at a time, eac
       bucket: "b",
       key,
       level: "ALL",
-      deadlineMs: DEADLINE_MS,
+      timeoutMs: DEADLINE_MS,
       hedge: DEFAULT_HEDGE,
       readRepair: true,
     });

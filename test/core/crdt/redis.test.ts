@@ -125,7 +125,7 @@ test("GETEX answers the string that gets its expiry, and a large one only once",
   const getex: AnyEdit = { kind: "get-expire", atMs: 100, keepsExpiry: false };
   const old = edit(bottom, 1, 1, set("5"));
   const some = [getex, getex, incr(), getex, getex];
-  const answers = redis.answersTo?.(old, changeAt(2, 1, some)).answers ?? [];
+  const answers = redis.responsesTo?.(old, changeAt(2, 1, some)).answers ?? [];
   const texts = (all: typeof answers) => all.map(({ text }) => text);
   assert.deepEqual(texts(answers), ["5", undefined, "6", "6", undefined]);
   assert.deepEqual(texts(withRepeats(some, answers)), ["5", "5", "6", "6", "6"]);
@@ -144,7 +144,7 @@ test("one edit after the other, at any owner, gives the value and the answers of
       single.value = unlessExpired(single.value, nowMs);
       const change = changeAt(nowMs, owner, some);
       const answers = some.map((each) => applyEdit(single, each, nowMs));
-      assert.deepEqual(redis.answersTo?.(merged, change).answers, answers);
+      assert.deepEqual(redis.responsesTo?.(merged, change).answers, answers);
       merged = redis.decode(redis.encode(merge(merged, mutate(merged, change))));
       assert.deepEqual(valueAt(merged, nowMs), single.value);
     }
@@ -221,8 +221,8 @@ test("steps of a score all count, and infinite ones give no NaN", () => {
 test("of two types that begin a key concurrently the first stays, and the next edit reports the loss", () => {
   const both = merge(edit(bottom, 2, 1, hset("f", "v")), edit(bottom, 1, 2, sadd("a")));
   assert.deepEqual(shown(9, both), [{ a: "" }]);
-  assert.equal(redis.answersTo?.(both, changeAt(3, 1, [sadd("b")])).hasLost, true);
-  assert.equal(redis.answersTo?.(edit(both, 3, 1, sadd("b")), changeAt(4, 1, [sadd("c")])).hasLost, false);
+  assert.equal(redis.responsesTo?.(both, changeAt(3, 1, [sadd("b")])).hasLost, true);
+  assert.equal(redis.responsesTo?.(edit(both, 3, 1, sadd("b")), changeAt(4, 1, [sadd("c")])).hasLost, false);
 });
 
 test("a key does not grow with its changes, and beyond its limit only shrinks or expires", () => {

@@ -101,7 +101,7 @@ test("several cleared ranges that reach a disk in one commit are all delivered",
 test("a page carries many clears with their survivors, and each entry is read once", () => {
   const cluster = new FeedCluster({ types: [ROW.bucket] });
   const reader = new Follower(cluster, ROW);
-  const all = { ...ROW, level: "ALL", deadlineMs: 2000 } as const;
+  const all = { ...ROW, level: "ALL", timeoutMs: 2000 } as const;
   for (let row = 0; row < 40; row++) {
     assert.ok(cluster.clear("n1", { ...all, key: utf8(`k${row}`), from: undefined, to: undefined }).ok);
     cluster.change(`k${row}/a`, put("1"), all);

@@ -58,7 +58,7 @@ export class FeedCluster extends SimCluster {
 
   /** Writes through n1, unless `at` names another node. `name` is a key, or `key/sort`. */
   change(name: string, op: Op, how: Partial<WriteRequest> & { at?: string } = {}): void {
-    const asked = { bucket: BUCKET, ...addressOf(name), op, context: EMPTY_CONTEXT, deadlineMs: 2000 };
+    const asked = { bucket: BUCKET, ...addressOf(name), op, context: EMPTY_CONTEXT, timeoutMs: 2000 };
     const outcome = this.write(how.at ?? "n1", { ...asked, level: "QUORUM", ...how });
     assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
   }
@@ -69,7 +69,7 @@ export class FeedCluster extends SimCluster {
 
   /** Deletes what a read has found, so that the tombstone has the old timestamp of the value. */
   deleteSeen(name: string): void {
-    const asked = { bucket: BUCKET, ...addressOf(name), deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true };
+    const asked = { bucket: BUCKET, ...addressOf(name), timeoutMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true };
     const found = this.read("n1", { ...asked, level: "QUORUM" });
     assert.ok(found.ok);
     this.change(name, { kind: "delete" }, { context: found.view.context, level: "ALL" });
@@ -78,7 +78,7 @@ export class FeedCluster extends SimCluster {
   /** Clears a range of the cells of the key `k`, in the bucket `row`. */
   clearCells(from: string | undefined, to: string | undefined, at = "n1", level: Level = "ALL"): void {
     const bounds = { from: from === undefined ? undefined : utf8(from), to: to === undefined ? undefined : utf8(to) };
-    assert.ok(this.clear(at, { bucket: "row", key: utf8("k"), ...bounds, level, deadlineMs: 2000 }).ok);
+    assert.ok(this.clear(at, { bucket: "row", key: utf8("k"), ...bounds, level, timeoutMs: 2000 }).ok);
   }
 
   /** Gives these nodes empty disks, one after the other, and lets each become ready. */
@@ -121,7 +121,7 @@ export class Follower {
   /** Sends a request, whose outcome is put into the returned list when it comes. The cursor stays as it is. */
   begin(options: Partial<ChangesRequest> = {}): { outcomes: ChangesOutcome[]; endWait: () => void } {
     const outcomes: ChangesOutcome[] = [];
-    const usual = { bucket: BUCKET, after: this.cursor, limit: 100, waitMs: 0, deadlineMs: 2000, hedge: DEFAULT_HEDGE };
+    const usual = { bucket: BUCKET, after: this.cursor, limit: 100, waitMs: 0, timeoutMs: 2000, hedge: DEFAULT_HEDGE };
     const request = { ...usual, ...this.options, ...options };
     return { outcomes, endWait: this.cluster.member(this.at).changes(request, (outcome) => outcomes.push(outcome)) };
   }

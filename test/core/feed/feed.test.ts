@@ -190,7 +190,7 @@ test("a write that is on its way to the disks when the feed is switched on is li
   // A node sends a write only when it has stored a bound for its timestamps, which this one makes it do.
   cluster.put("first", "0", "n1", "ALL");
   for (const node of cluster.ids) cluster.storage(node).commitMs = 200;
-  const address = { bucket: BUCKET, key: utf8("k"), level: "QUORUM", deadlineMs: 2000 } as const;
+  const address = { bucket: BUCKET, key: utf8("k"), level: "QUORUM", timeoutMs: 2000 } as const;
   cluster.member("n1").write({ ...address, op: put("1"), context: EMPTY_CONTEXT }, () => {});
   cluster.run(50);
   switchFeed(cluster, "feed-on");
@@ -252,7 +252,7 @@ test("a journal is trimmed by age and by size, and readers that needed those ent
 
 test("trimming keeps up with bulk writes", SLOW, () => {
   const cluster = new FeedCluster({ nodes: 1, limits: { feedBytesMax: 2000, reapIntervalMs: 1 } });
-  const how = { bucket: BUCKET, op: put("v"), context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 2000 } as const;
+  const how = { bucket: BUCKET, op: put("v"), context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 2000 } as const;
   const writes = Array.from({ length: 1000 }, (_, index) => ({ ...how, key: utf8(`k${index}`) }));
   for (let batches = 0; batches < 15; batches++) {
     let isWritten = false;

@@ -42,7 +42,7 @@ function isMatch({ group, n }: Order, { equal, from, to, prefix }: IndexQuery): 
 
 /** The address of each listed value that matches, once for each of its different matching values. */
 function filteredListing(cluster: IndexedCluster, sorts: readonly string[]): (query: IndexQuery) => string[] {
-  const asked = { bucket: BUCKET, level: "QUORUM", deadlineMs: 5000, hedge: DEFAULT_HEDGE } as const;
+  const asked = { bucket: BUCKET, level: "QUORUM", timeoutMs: 5000, hedge: DEFAULT_HEDGE } as const;
   const listing = cluster.list("n2", { ...asked, after: undefined, keysMax: 1000 });
   assert.ok(listing.ok && listing.next === undefined);
   const cells = listing.keys.flatMap((key) => sorts.map((sort) => ({ key, sort: utf8(sort) })));
@@ -196,7 +196,7 @@ test("cleared cells are not found, also at a replica that has missed the clear, 
   cluster.crash("n3");
   const range = { bucket: BUCKET, key: utf8("k"), from: undefined, to: utf8("4") };
   cluster.run(10_000);
-  assert.ok(cluster.clear("n1", { ...range, level: "QUORUM", deadlineMs: 20_000 }).ok);
+  assert.ok(cluster.clear("n1", { ...range, level: "QUORUM", timeoutMs: 20_000 }).ok);
   assert.deepEqual(cluster.items().map(nameOf), ["k/4"]);
   cluster.put("k", { n: 2 }, { sort: utf8("2") });
   cluster.startAll(100);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { restMs, Throttle } from "../../../src/core/jobs/throttle.js";
+import { pauseMs, Throttle } from "../../../src/core/jobs/throttle.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 const LIMITS = { upkeepIdlePercent: 50, upkeepBusyPercent: 20, upkeepLagMs: 10, upkeepRestMsMax: 250 };
@@ -22,7 +22,7 @@ test("a rest depends on the work done, on waiting clients and on the lag, and ha
     [1000, 0, false, 250],
   ];
   for (const [workedMs, lagMs, isBusy, expected] of cases) {
-    const rest = restMs({ workedMs, lagMs, isBusy }, LIMITS);
+    const rest = pauseMs({ workedMs, lagMs, isBusy }, LIMITS);
     assert.ok(Math.abs(rest - expected) < 1e-9, `${workedMs} ms worked, ${lagMs} ms late, busy ${isBusy}: ${rest} ms`);
   }
 });
@@ -32,7 +32,7 @@ test("more load never means less rest", () => {
   fc.assert(
     fc.property(strain, fc.nat(50), fc.nat(50), (less, work, lag) => {
       const more = { workedMs: less.workedMs + work, lagMs: less.lagMs + lag, isBusy: true };
-      const rests = [restMs(less, DEFAULT_LIMITS), restMs(more, DEFAULT_LIMITS)] as const;
+      const rests = [pauseMs(less, DEFAULT_LIMITS), pauseMs(more, DEFAULT_LIMITS)] as const;
       assert.ok(rests[0] <= rests[1] && rests[1] <= DEFAULT_LIMITS.upkeepRestMsMax);
     }),
   );

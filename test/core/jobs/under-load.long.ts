@@ -77,7 +77,7 @@ test("every job completes a pass on an overloaded node", () => {
   cluster.create();
   for (const key of keys) {
     const range = { bucket: "row of register", key: utf8(key), from: undefined, to: undefined };
-    assert.ok(cluster.clear("n2", { ...range, level: "QUORUM", deadlineMs: 5000 }).ok);
+    assert.ok(cluster.clear("n2", { ...range, level: "QUORUM", timeoutMs: 5000 }).ok);
   }
   awaitPasses(
     cluster,
@@ -118,7 +118,7 @@ for (const [name, keys, cells] of [
         node.write({ ...putOf(key, 1), bucket, sort }, ({ ok }) => assert.ok(ok));
       }
       cluster.run(LAG_MS);
-      const range = { bucket, from: undefined, to: undefined, level: "QUORUM", deadlineMs: 5000 } as const;
+      const range = { bucket, from: undefined, to: undefined, level: "QUORUM", timeoutMs: 5000 } as const;
       for (const key of names) node.clear({ ...range, key: utf8(key) }, ({ ok }) => assert.ok(ok));
       cluster.run(LAG_MS);
     }

@@ -20,7 +20,7 @@ function withWrongClock(aheadMs: number): SimCluster {
 /** "ok", or the kind of failure. */
 function put(cluster: SimCluster, at: string, level: "ONE" | "QUORUM"): string {
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
-  const request = { bucket: "b", key: utf8("ada"), op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 };
+  const request = { bucket: "b", key: utf8("ada"), op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 };
   const outcome = cluster.write(at, request);
   return outcome.ok ? "ok" : outcome.failure.kind;
 }

@@ -68,14 +68,14 @@ export class Flock {
       const rpc: Rpc = new Rpc(
         id,
         turn,
-        { step: 1 },
+        { topologyVersion: 1 },
         {
           refusal: () => undefined,
           onEnded() {},
           onRequest: (from, request, reply) => answer(made, from, request, reply),
           onAnswered: (from) => made.reach.onAnswered(from),
           onUnanswered: (to) => made.reach.onUnanswered(to),
-          onLaterStep() {},
+          onLaterTopology() {},
           waitForDisk: () => false,
         },
       );

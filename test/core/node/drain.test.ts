@@ -36,7 +36,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
 /** Keys whose first owner is the leaver. */
 function keysOf(cluster: SimCluster): string[] {
   const { ring } = cluster.member(LEAVER);
-  const isLed = (key: string) => ring.ownersOf(0, ring.partitionOf(tokenOf(utf8(key))))[0] === LEAVER;
+  const isLed = (key: string) => ring.replicasOf(0, ring.partitionOf(tokenOf(utf8(key))))[0] === LEAVER;
   const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)
     .filter(isLed)
     .slice(0, 6);
@@ -45,7 +45,7 @@ function keysOf(cluster: SimCluster): string[] {
 }
 
 function writeOf(bucket: string, key: string, level: Level = "QUORUM"): WriteRequest {
-  return { bucket, key: utf8(key), op: OPS[bucket] as Op, context: EMPTY_CONTEXT, level, deadlineMs: 2000 };
+  return { bucket, key: utf8(key), op: OPS[bucket] as Op, context: EMPTY_CONTEXT, level, timeoutMs: 2000 };
 }
 
 /** Stops the leaver, and returns how long that took. */
@@ -124,7 +124,7 @@ test("a distant proposer that stops is waited for, so that an unmet condition is
   const place = (index: number) => ({ datacenter: `dc${index}`, rack: "r" });
   const cluster = clusterOf({ nodes: 3, place, distanceMs: 150 });
   const ifAbsent = (key: string) => [
-    { ...writeOf("agreed", key), condition: { kind: "absent" } as const, deadlineMs: 5000 },
+    { ...writeOf("agreed", key), condition: { kind: "absent" } as const, timeoutMs: 5000 },
   ];
   assert.deepEqual(unknownOf(failuresAroundStop(cluster, keysOf(cluster).map(ifAbsent), 2000)), []);
 });

@@ -1,16 +1,16 @@
 /** A request that waits for the node keeps what is left of its time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EarlyRequests, WITH_DEADLINE } from "../../../src/core/node/early-requests.js";
+import { EarlyRequests, WITH_TIMEOUT } from "../../../src/core/node/early-requests.js";
 import { BATCH } from "../../../src/core/node/request-kinds.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 test("a request that waited begins with the rest of its time, and with a millisecond if all of it is over", () => {
   const clock = new SimClock();
   const node = clock.nodeClock();
-  const early = new EarlyRequests(node, { step: 1 }, () => true);
+  const early = new EarlyRequests(node, { topologyVersion: 1 }, () => true);
   const begun: number[] = [];
-  const add = () => early.add(WITH_DEADLINE, { deadlineMs: 1000 }, ({ deadlineMs }) => begun.push(deadlineMs));
+  const add = () => early.add(WITH_TIMEOUT, { timeoutMs: 1000 }, ({ timeoutMs }) => begun.push(timeoutMs));
   add();
   clock.runUntil(100);
   early.beginAll();
@@ -27,9 +27,13 @@ test("a request that waited begins with the rest of its time, and with a millise
 test("a batch without items, such as the delete of an empty range, does not wait for the node", () => {
   const clock = new SimClock();
   let isBegun = false;
-  new EarlyRequests(clock.nodeClock(), { step: 1 }, () => false).add(BATCH, { reads: [], writes: [] }, () => {
-    isBegun = true;
-  });
+  new EarlyRequests(clock.nodeClock(), { topologyVersion: 1 }, () => false).add(
+    BATCH,
+    { reads: [], writes: [] },
+    () => {
+      isBegun = true;
+    },
+  );
   clock.runUntil(1);
   assert.ok(isBegun);
 });

@@ -7,7 +7,7 @@ import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { HintStore } from "../../../src/core/replica/hints.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { WHOLE_SHELF } from "../../../src/core/replica/shelf-records.js";
-import { computeLayout, type Layout, ownersIn, partitionOf } from "../../../src/core/ring/layout.js";
+import { computeLayout, type Layout, partitionOf, replicasIn } from "../../../src/core/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../../src/core/ring/topology.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import type { Wanted } from "../../../src/sim/topologies.js";
@@ -127,7 +127,7 @@ class Changing {
 }
 
 function ownersOf(layout: Layout, key: string): readonly NodeId[] {
-  return ownersIn(layout, 0, partitionOf(layout.partitions, tokenOf(utf8(key))));
+  return replicasIn(layout, 0, partitionOf(layout.partitions, tokenOf(utf8(key))));
 }
 
 test("a cluster grows and shrinks, and each row moves once to each new owner", () => {

@@ -18,7 +18,7 @@ const LIMITS = {
 
 function write(cluster: SimCluster, keys: number, value: string, at = "n1"): void {
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
-  const request = { bucket: "b", op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;
+  const request = { bucket: "b", op, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 } as const;
   for (let index = 0; index < keys; index++) {
     cluster.member(at).write({ ...request, key: utf8(`key ${index}`) }, () => {});
     if (index % 100 === 0) cluster.run(20);

@@ -15,7 +15,7 @@ const scheduled = (cluster: SimCluster) => cluster.ids.flatMap((id) => scheduleO
 
 function change(cluster: SimCluster, bucket: string, key: string, op: Op, idempotencyKey?: string): void {
   const id = idempotencyKey === undefined ? undefined : changeIdOf(idempotencyKey, op);
-  const common = { context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 5000 } as const;
+  const common = { context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 5000 } as const;
   const outcome = cluster.write("n1", { ...common, bucket, key: utf8(key), op, id, takesLatest: op === DELETE });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
 }
@@ -83,7 +83,7 @@ test("a large key that is renewed all the time piles up no entries", () => {
 
 test("a sole replica that starts with its clock ahead strips no living value", () => {
   const cluster = clusterOf({ seed: "ahead", partitions: 1, replication: 1 });
-  const [owner] = cluster.member("n1").ring.ownersOf(0, 0) as [string];
+  const [owner] = cluster.member("n1").ring.replicasOf(0, 0) as [string];
   change(cluster, "b", "k", putOf(LARGE, nowOf(cluster) + HOUR_MS));
   cluster.network.distanceMs = () => 20;
   for (const offsetMs of [2 * HOUR_MS, 0]) {
@@ -97,7 +97,7 @@ test("a sole replica that starts with its clock ahead strips no living value", (
 for (const offsetMs of [2 * HOUR_MS, -2 * HOUR_MS]) {
   test(`a leader counts its dead records, and no living ones, while its clock is off by ${offsetMs} ms`, () => {
     const cluster = clusterOf({ seed: "counted", partitions: 1 });
-    const [leader, other] = cluster.member("n1").ring.ownersOf(0, 0) as [string, string];
+    const [leader, other] = cluster.member("n1").ring.replicasOf(0, 0) as [string, string];
     for (let index = 0; index < 10; index++) {
       assert.ok(write(cluster, other, `${index}`, putOf("x", nowOf(cluster) + (index < 7 ? 5000 : HOUR_MS)), "ALL").ok);
     }

@@ -63,7 +63,7 @@ test("a node that is down holds up only its own rows, which are counted and not 
   const left = cluster
     .disk("n1")
     .keys(ALL_ROWS.from, ALL_ROWS.to, 1000)
-    .map((row) => ring.ownersOf(0, (row[2] as number) >> 4));
+    .map((row) => ring.replicasOf(0, (row[2] as number) >> 4));
   assert.ok(left.length > 0 && left.every((owners) => owners.includes("n5")));
   assert.ok(cluster.meter("n1").sum("murmur_tombstones_collected_total") > 0);
   assert.equal(
@@ -159,7 +159,7 @@ test("agreed keys expire into their feed at once beside many other keys, also wh
     buckets: { leases: { isAgreed: true, feed: true } },
   });
   writeMany(cluster, "other", 1000, putOf("x"));
-  const [at, , last] = cluster.member("n1").ring.ownersOf(0, 0) as [string, string, string];
+  const [at, , last] = cluster.member("n1").ring.replicasOf(0, 0) as [string, string, string];
   const lease = expiringIn(cluster, 5000);
   for (let index = 0; index < 100; index++) cluster.change(`lease ${index}`, lease, { bucket: "leases" });
   cluster.run(1000);

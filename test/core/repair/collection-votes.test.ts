@@ -97,11 +97,11 @@ test("a first vote survives new buckets", () => {
 
 test("the layout counts as changed where the history cannot tell", () => {
   const history = [7, 8].map((index) => ({ index, voters: [] }));
-  const { isUnchangedSince } = layoutHistoryOf({ step: 5 }, () => ({ logId: "b", history }));
+  const { isUnchangedSince } = layoutHistoryOf({ topologyVersion: 5 }, () => ({ logId: "b", history }));
   assert.equal(isUnchangedSince({ step: 3, logId: "b", logIndex: 6 }), true);
   assert.equal(isUnchangedSince({ step: 3, logId: "b", logIndex: 5 }), false);
   assert.equal(isUnchangedSince({ step: 5, logId: "a", logIndex: 8 }), false);
-  const withoutLog = layoutHistoryOf({ step: 5 }, () => undefined);
+  const withoutLog = layoutHistoryOf({ topologyVersion: 5 }, () => undefined);
   assert.equal(withoutLog.isUnchangedSince(withoutLog.now()), true);
   assert.equal(withoutLog.isUnchangedSince({ ...withoutLog.now(), step: 4 }), false);
 });
@@ -120,7 +120,7 @@ function withLargeValue(options: Partial<SimClusterOptions> = {}) {
 
 test("a value gives back its bytes once every owner finds it expired by a trusted clock", () => {
   const { cluster, areLarge } = withLargeValue();
-  const clock = cluster.nodeClock(cluster.member("n1").ring.ownersOf(0, 0)[2] as string);
+  const clock = cluster.nodeClock(cluster.member("n1").ring.replicasOf(0, 0)[2] as string);
   clock.jump(-60_000);
   cluster.run(8000);
   assert.deepEqual(areLarge(), [true, true, true]);
@@ -148,7 +148,7 @@ for (const owner of [1, 2])
       bucket: { type: "counter" },
       limits: { idKeptMs: 1000, syncIntervalMs: 3_600_000 },
     });
-    const owners = cluster.member("n1").ring.ownersOf(0, 0);
+    const owners = cluster.member("n1").ring.replicasOf(0, 0);
     const [leader, ahead] = [owners[0], owners[owner]] as [string, string];
     const op = { kind: "add", by: 1 } as const;
     const add = (id: number) => {
@@ -158,7 +158,7 @@ for (const owner of [1, 2])
         op,
         context: EMPTY_CONTEXT,
         level: "QUORUM",
-        deadlineMs: 1000,
+        timeoutMs: 1000,
       } as const;
       assert.ok(cluster.write(leader, { ...request, id: changeIdOf(`${id}`, op) }).ok);
       cluster.run(100);

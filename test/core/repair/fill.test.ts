@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { NodeParts } from "../../../src/core/node/wiring.js";
+import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { clusterOf, putOf, rowsOf, writeMany } from "../replica/tombstone-cluster.js";
@@ -44,7 +44,7 @@ test("a disk is filled in less time than one peer after the other would need, an
 test("while the node's throttle gives no turn, it takes the rows of only one peer", (context) => {
   const { cluster, rows } = wiped(3);
   const held: (() => void)[] = [];
-  const { throttle } = (cluster.member("n2") as unknown as { parts: NodeParts }).parts.background.jobs;
+  const { throttle } = (cluster.member("n2") as unknown as { deps: NodeDeps }).deps.background.jobs;
   const mocked = context.mock.method(throttle, "soon", (step: () => void) => {
     held.push(step);
     return () => {};

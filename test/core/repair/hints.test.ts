@@ -29,12 +29,12 @@ function rowOf(key: string): Uint8Array {
 /** The owners of a key in preference order, and all other nodes. */
 function placeOf(cluster: SimCluster, key: string): { owners: string[]; others: string[] } {
   const { ring } = cluster.member(cluster.ids.find((id) => cluster.runs(id)) as string);
-  const owners = [...ring.ownersOf(0, ring.partitionOf(tokenOf(utf8(key))))];
+  const owners = [...ring.replicasOf(0, ring.partitionOf(tokenOf(utf8(key))))];
   return { owners, others: cluster.ids.filter((id) => !owners.includes(id)) };
 }
 
-function operate(cluster: SimCluster, at: string, key: string, op: Op, level: Level, deadlineMs = DEADLINE_MS) {
-  return cluster.write(at, { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs });
+function operate(cluster: SimCluster, at: string, key: string, op: Op, level: Level, timeoutMs = DEADLINE_MS) {
+  return cluster.write(at, { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs });
 }
 
 function put(cluster: SimCluster, at: string, key: string, value: string, level: Level) {
@@ -52,7 +52,7 @@ function get(cluster: SimCluster, at: string, key: string, level: Level): string
     bucket: "b",
     key: utf8(key),
     level,
-    deadlineMs: DEADLINE_MS,
+    timeoutMs: DEADLINE_MS,
     hedge: DEFAULT_HEDGE,
     readRepair: false,
   });
@@ -341,7 +341,7 @@ test("a batch leaves hints as single writes do, and ANY applies to each of its i
   lose(cluster, "n1", "n2", "n3");
   const keys = Array.from({ length: 30 }, (_, index) => `key ${index}`);
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
-  const common = { bucket: "b", op, context: EMPTY_CONTEXT, level: "ANY", deadlineMs: DEADLINE_MS } as const;
+  const common = { bucket: "b", op, context: EMPTY_CONTEXT, level: "ANY", timeoutMs: DEADLINE_MS } as const;
   const { writes } = cluster.batch("n4", { reads: [], writes: keys.map((key) => ({ ...common, key: utf8(key) })) });
   assert.ok(writes.every(({ ok }) => ok));
   returnOf(cluster, "n1", "n2", "n3");

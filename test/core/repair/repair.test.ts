@@ -16,7 +16,7 @@ function write(cluster: SimCluster, at: string, bucket: string, from: number, to
       op,
       context: EMPTY_CONTEXT,
       level: "ONE",
-      deadlineMs: 1000,
+      timeoutMs: 1000,
     } as const;
     cluster.member(at).write(about, () => {});
     if (index % 100 === 0) cluster.run(20);

@@ -18,11 +18,11 @@ function counters(seed: string, syncIntervalMs = 3_000_000): SimCluster {
 
 function add(cluster: SimCluster, at: string, key: Uint8Array, by: number, level: Level = "QUORUM"): void {
   const op = { kind: "add", by } as const;
-  const outcome = cluster.write(at, { bucket: "b", key, op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 });
+  const outcome = cluster.write(at, { bucket: "b", key, op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
 }
 
-const ONE = { bucket: "b", level: "ONE", deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+const ONE = { bucket: "b", level: "ONE", timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 
 function countAt(cluster: SimCluster, at: string, key: Uint8Array, level: Level = "ONE"): number {
   const outcome = cluster.read(at, { ...ONE, key, level });

@@ -24,7 +24,7 @@ function fill(cluster: SimCluster, level: "ALL" | "QUORUM", value: string): void
   for (let index = 0; index < KEYS; index++) {
     const op = { kind: "put", contentType: "", value: utf8(`${value} ${index}`), expiresAtMs: undefined } as const;
     const key = utf8(`key ${index}`);
-    const request = { bucket: "b", key, op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 } as const;
+    const request = { bucket: "b", key, op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 } as const;
     cluster.member("n1").write(request, () => {});
     if (index % 100 === 0) cluster.run(20);
   }
@@ -147,7 +147,7 @@ test("a key with damaged length fields stops neither tombstone collection nor a 
   // The length of the key itself.
   cluster.disk("n1").flipKey(second, 8 * 12 + 7);
   cluster.run(5000);
-  const all = { bucket: "b", after: undefined, keysMax: KEYS, level: "ONE", deadlineMs: 1000 } as const;
+  const all = { bucket: "b", after: undefined, keysMax: KEYS, level: "ONE", timeoutMs: 1000 } as const;
   const listed = cluster.list("n1", { ...all, hedge: DEFAULT_HEDGE });
   assert.ok(listed.ok);
 });
@@ -155,7 +155,7 @@ test("a key with damaged length fields stops neither tombstone collection nor a 
 test("many damaged counters renew the incarnation once, not once for each", () => {
   const cluster = new SimCluster({ seed: "burst", bucket: { type: "counter" } });
   cluster.startAll();
-  const asked = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", deadlineMs: 1000 } as const;
+  const asked = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", timeoutMs: 1000 } as const;
   const op = { kind: "add", by: 1 } as const;
   for (let index = 0; index < 20; index++) {
     assert.ok(cluster.write("n1", { ...asked, key: utf8(`key ${index}`), op }).ok);
@@ -211,7 +211,7 @@ test("a row that the disk does not store is tried again at ever longer intervals
     commit(isRow ? [] : batch, (error) => onDone(isRow ? { kind: "io", detail: "a bad page" } : error));
   };
   cluster.disk("n2").damage(row);
-  const read = { bucket: "b", level: "ALL", deadlineMs: 100, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+  const read = { bucket: "b", level: "ALL", timeoutMs: 100, hedge: DEFAULT_HEDGE, readRepair: true } as const;
   const key = keyOfRow(row);
   for (let second = 0; second < 40; second++) {
     cluster.read("n1", { ...read, key });
@@ -320,7 +320,7 @@ test("after a failed rebuild and a restart the whole store is checked at once", 
 const COUNTED = utf8("ada");
 
 function countOf(cluster: SimCluster, at: string): number {
-  const asked = { bucket: "b", key: COUNTED, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+  const asked = { bucket: "b", key: COUNTED, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
   const outcome = cluster.read(at, { ...asked, level: "ALL" });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
   return Number(/-?\d+/.exec(Buffer.from(outcome.view.contents[0]?.value ?? []).toString())?.[0] ?? 0);
@@ -328,7 +328,7 @@ function countOf(cluster: SimCluster, at: string): number {
 
 function count(cluster: SimCluster, at: string, by: number, level: "QUORUM" | "ALL" = "QUORUM"): void {
   const op = { kind: "add", by } as const;
-  const asked = { bucket: "b", key: COUNTED, context: EMPTY_CONTEXT, deadlineMs: 1000 } as const;
+  const asked = { bucket: "b", key: COUNTED, context: EMPTY_CONTEXT, timeoutMs: 1000 } as const;
   const outcome = cluster.write(at, { ...asked, op, level });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
 }
@@ -392,7 +392,7 @@ test("the scrubber corrects a leaf that was summed while a bit of a digest was f
   cluster.disk("n2").flip(flickering, digestBit);
   // The repair of the other row makes the node sum their leaf again.
   cluster.disk("n2").flip(damaged, 0);
-  const request = { bucket: "b", key: keyOfRow(damaged), deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
+  const request = { bucket: "b", key: keyOfRow(damaged), timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
   cluster.read("n2", { ...request, level: "ALL" });
   cluster.run(100);
   cluster.disk("n2").flip(flickering, digestBit);

@@ -40,7 +40,7 @@ class Scene extends SimCluster {
 
   put(key: string, level: Level = "ALL", at = "n1", expiresAtMs?: number): boolean {
     const op = { kind: "put", contentType: "", value: utf8("book"), expiresAtMs } as const;
-    return this.write(at, { bucket: BUCKET, key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 }).ok;
+    return this.write(at, { bucket: BUCKET, key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 }).ok;
   }
 
   fill(level: Level = "ALL"): void {

@@ -39,7 +39,7 @@ function bytesIn(cluster: SimCluster, space: number): number {
 
 /** Sessions with a feed and an index, a queue, a time series, a counter and leases. */
 function writesOf(second: number, nowMs: number): WriteRequest[] {
-  const common = { context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 2000 } as const;
+  const common = { context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 2000 } as const;
   const sortOf = (at: number) => utf8(String(at + 1000));
   const increment: Op = { kind: "add", by: 1 };
   return [
@@ -99,7 +99,7 @@ test("with owners far apart, collection holds more votes at a time until it keep
 
 test("a node says when dead records have grown for a day, and why, also after its restart", () => {
   const cluster = clusterOf({ seed: "growing", partitions: 1, limits: { ...limits, hintRowsMax: 0 } });
-  const [leader, ...others] = cluster.member("n1").ring.ownersOf(0, 0) as [string, ...string[]];
+  const [leader, ...others] = cluster.member("n1").ring.replicasOf(0, 0) as [string, ...string[]];
   const down = others.find((node) => node !== "n1") as string;
   const deleteFor = (seconds: number) => {
     for (let second = 0; second < seconds; second++) {

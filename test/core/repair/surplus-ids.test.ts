@@ -16,7 +16,7 @@ import { topologiesOfChange } from "../../sim/topologies.js";
 
 const KEPT = 16;
 const LIMITS = { keptIdsMax: KEPT, clockSkewMsMax: 100 };
-const ADDRESS = { bucket: "b", key: utf8("home"), deadlineMs: 2000 };
+const ADDRESS = { bucket: "b", key: utf8("home"), timeoutMs: 2000 };
 const UP = { kind: "add", by: 1 } as const;
 const DOWN: Op = { kind: "add", by: -1 };
 const PUT: Op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined };
@@ -34,7 +34,7 @@ class BusyKey {
     this.cluster = new SimCluster({ seed: 1, partitions: 4, bucket: { type: "counter" }, limits: LIMITS, ...options });
     this.cluster.startAll();
     const { ring } = this.cluster.member("n1");
-    this.owners = ring.ownersOf(0, ring.partitionOf(tokenOf(ADDRESS.key))) as [string, string, string];
+    this.owners = ring.replicasOf(0, ring.partitionOf(tokenOf(ADDRESS.key))) as [string, string, string];
   }
 
   request(number = this.written++): WriteRequest {

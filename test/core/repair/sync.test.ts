@@ -39,7 +39,7 @@ function runUntilEqual(cluster: SimCluster, withinMs: number): void {
 /** Writes without waiting for the reply. */
 function put(cluster: SimCluster, at: string, key: string, value: string): void {
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
-  const request = { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 1000 } as const;
+  const request = { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 1000 } as const;
   cluster.member(at).write(request, () => {});
 }
 
@@ -209,7 +209,7 @@ function withWideRow(seed: string): SimCluster {
 function putCell(cluster: SimCluster, key: string, sort: string, value: string): void {
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
   const cell = { bucket: "b", key: utf8(key), sort: utf8(sort) };
-  cluster.member("n1").write({ ...cell, op, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 1000 }, () => {});
+  cluster.member("n1").write({ ...cell, op, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 1000 }, () => {});
 }
 
 test("a wiped node gets all cells of a key, though one message cannot list them and new writes come", SLOW, () => {
@@ -415,7 +415,7 @@ for (const kind of ["unreadable", "changed"] as const) {
         bucket: "b",
         key: keyOf,
         level: "ALL",
-        deadlineMs: 1000,
+        timeoutMs: 1000,
         hedge: DEFAULT_HEDGE,
         readRepair: true,
       }).ok;

@@ -29,7 +29,7 @@ test(
 
 test("tombstones behind an unreadable row are collected", () => {
   const cluster = clusterOf({ seed: "unreadable", nodes: 3, partitions: 1 });
-  const [leader, ...others] = cluster.member("n1").ring.ownersOf(0, 0) as [string, ...string[]];
+  const [leader, ...others] = cluster.member("n1").ring.replicasOf(0, 0) as [string, ...string[]];
   // No other owner has this row, so it cannot be repaired.
   cluster.network.partition([[leader], others]);
   assert.ok(write(cluster, leader, "lone", putOf("x"), "ONE").ok);
@@ -45,11 +45,11 @@ test("tombstones behind an unreadable row are collected", () => {
 test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", SLOW, () => {
   const deleted = () => {
     const cluster = clusterOf({ seed: "flipped", partitions: 1, bucket: { isAgreed: true } });
-    const request = { bucket: "b", key: utf8("k"), context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;
+    const request = { bucket: "b", key: utf8("k"), context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 } as const;
     assert.ok(cluster.write("n1", { ...request, op: putOf("x") }).ok);
     assert.ok(cluster.write("n1", { ...request, op: DELETE, id: changeIdOf("once", DELETE) }).ok);
     cluster.run(100);
-    const disk = cluster.disk(cluster.member("n1").ring.ownersOf(0, 0)[0] as string);
+    const disk = cluster.disk(cluster.member("n1").ring.replicasOf(0, 0)[0] as string);
     const [row] = disk.scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY) as [Row];
     return { cluster, disk, row };
   };

@@ -69,7 +69,7 @@ class WideRow {
   put(at: NodeId, sort: string): void {
     const op = { kind: "put", contentType: "", value: utf8("new"), expiresAtMs: undefined } as const;
     const cell = { bucket: "b", key: KEY, sort: utf8(sort) };
-    this.cluster.member(at).write({ ...cell, op, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 1000 }, () => {});
+    this.cluster.member(at).write({ ...cell, op, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 1000 }, () => {});
   }
 
   /** Writes cells at n1 while it is cut off from n3. The cut ends when they are old enough to be repaired. */
@@ -258,7 +258,7 @@ test("a node that has missed a clear loses the cleared cells, and gets the one t
   row.awaitEqual();
   cluster.network.partition([["n1", "n2"], ["n3"]]);
   const range = { from: undefined, to: utf8(sortOf(CELLS - 100)) };
-  assert.ok(cluster.clear("n1", { bucket: "b", key: KEY, ...range, level: "QUORUM", deadlineMs: 5000 }).ok);
+  assert.ok(cluster.clear("n1", { bucket: "b", key: KEY, ...range, level: "QUORUM", timeoutMs: 5000 }).ok);
   row.missAtN3([sortOf(5)]);
   row.awaitEqual();
   const cellsAndMark = 100 + 1 + 1;
@@ -270,7 +270,7 @@ test("the cleared cells of a node that has missed the clear are not sent, howeve
   const { cluster } = row;
   cluster.network.partition([["n1", "n2"], ["n3"]]);
   const range = { from: undefined, to: utf8(sortOf(CELLS)) };
-  assert.ok(cluster.clear("n1", { bucket: "b", key: KEY, ...range, level: "QUORUM", deadlineMs: 5000 }).ok);
+  assert.ok(cluster.clear("n1", { bucket: "b", key: KEY, ...range, level: "QUORUM", timeoutMs: 5000 }).ok);
   row.put("n3", "only at n3");
   cluster.run(6000);
   // The purge at n3 stands still, because it finds no notes.

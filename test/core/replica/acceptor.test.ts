@@ -10,7 +10,7 @@ import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { FLOOR_KEY } from "../../../src/core/replica/agreement-floor.js";
 import { encodeRecord, encodeRow } from "../../../src/core/replica/rows.js";
-import type { AgreementAnswer } from "../../../src/core/rpc/agreement-messages.js";
+import type { AgreementResponse } from "../../../src/core/rpc/agreement-messages.js";
 import { SimDisk } from "../../../src/sim/disk.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { SimStorage } from "../../../src/sim/storage.js";
@@ -69,8 +69,8 @@ function flush(): void {
   for (let write = written.shift(); write !== undefined; write = written.shift()) write();
 }
 
-function answerOf(ask: (onDone: (answers: AgreementAnswer[]) => void) => void): AgreementAnswer {
-  let answer: AgreementAnswer | undefined;
+function answerOf(ask: (onDone: (answers: AgreementResponse[]) => void) => void): AgreementResponse {
+  let answer: AgreementResponse | undefined;
   ask(([first]) => {
     answer = first;
   });
@@ -173,9 +173,9 @@ test("a state that was copied is told to proposers, but is no vote for a ballot 
 });
 
 test("the ballots that an owner with a new disk may have promised are refused once it has asked for the records", () => {
-  const parts = { acceptor, storage, limits: DEFAULT_LIMITS, entryAges: { nowUs: () => SANE_US }, acceptorStatus: {} };
+  const deps = { acceptor, storage, limits: DEFAULT_LIMITS, entryAges: { nowUs: () => SANE_US }, acceptorStatus: {} };
   const join = new AgreementJoin(
-    parts as never,
+    deps as never,
     ["n2"],
     () => 1n,
     () => true,

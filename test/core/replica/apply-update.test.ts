@@ -8,7 +8,7 @@ import { counter } from "../../../src/core/crdt/counter.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import type { StorageError } from "../../../src/core/ports.js";
-import { UpdateApplier, type UpdateApplierParts } from "../../../src/core/replica/apply-update.js";
+import { UpdateApplier, type UpdateApplierDeps } from "../../../src/core/replica/apply-update.js";
 import { CollectionCache } from "../../../src/core/replica/collection-cache.js";
 import { EntryAges } from "../../../src/core/replica/entry-age.js";
 import { encodeRow } from "../../../src/core/replica/rows.js";
@@ -46,7 +46,7 @@ beforeEach(() => {
     correctionMs: () => 0,
     isJumpUnconfirmed: () => false,
   };
-  const parts = {
+  const deps = {
     world: { meter: new SimMeter() },
     limits: DEFAULT_LIMITS,
     latticeOf: () => COUNTER,
@@ -74,8 +74,8 @@ beforeEach(() => {
     },
     isConfirmed: () => isKnown,
     stampRefusal: () => (isOff ? "the clock is off" : undefined),
-  } as unknown as UpdateApplierParts;
-  updateApplier = new UpdateApplier(parts);
+  } as unknown as UpdateApplierDeps;
+  updateApplier = new UpdateApplier(deps);
 });
 
 function begin(request: Partial<RowChange> = {}): void {

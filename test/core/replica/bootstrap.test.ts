@@ -8,7 +8,7 @@ import type { NodeId } from "../../../src/core/ports.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
-const ADA = { bucket: "b", key: utf8("ada"), level: "QUORUM", deadlineMs: 500 } as const;
+const ADA = { bucket: "b", key: utf8("ada"), level: "QUORUM", timeoutMs: 500 } as const;
 
 function clusterOf(seed: string): SimCluster {
   return new SimCluster({ seed, newCluster: true, durability: "os", limits: { hintRowsMax: 0 } });

@@ -6,7 +6,7 @@ import type { Limits } from "../../../src/core/config/limits.js";
 import type { ListPosition } from "../../../src/core/coordinator/list.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import type { NodeParts } from "../../../src/core/node/wiring.js";
+import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
 import { entriesOfBucket, readCoverage } from "../../../src/core/replica/directory-records.js";
 import { ALL_ROWS, bucketOfRow, ownKey, ownRecord, SPACE, stateOfRecord } from "../../../src/core/replica/rows.js";
@@ -18,7 +18,7 @@ import { tokenOf } from "../../../src/util/hash.js";
 import { SLOW } from "../../slow.js";
 
 const PUT: Op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined };
-const WRITING = { op: PUT, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 5000 } as const;
+const WRITING = { op: PUT, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 5000 } as const;
 const named = (count: number, name = "k") => Array.from({ length: count }, (_, index) => `${name}${index}`).sort();
 const FEW = named(20);
 
@@ -83,7 +83,7 @@ class Store extends SimCluster {
 
   /** Begins to remove rows, as collection, purge and hand-over do. */
   remove(rows: readonly Uint8Array[]): void {
-    const { merkle } = (this.member("n1") as unknown as { parts: NodeParts }).parts.local;
+    const { merkle } = (this.member("n1") as unknown as { deps: NodeDeps }).deps.local;
     for (const row of rows) merkle.commit(row, this.storage("n1").latest(row), undefined, () => {});
     this.storage("n1").release();
   }

@@ -28,7 +28,7 @@ function clusterOf(nodes: number, options: Partial<SimClusterOptions> = {}): Sim
 function fill(cluster: SimCluster): void {
   for (const [bucket, op] of Object.entries(OPS)) {
     for (let index = 0; index < KEYS; index++) {
-      const request = { bucket, key: keyOf(index), op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 2000 };
+      const request = { bucket, key: keyOf(index), op, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 2000 };
       assert.ok(cluster.write(cluster.ids[index % cluster.ids.length] as NodeId, request as never).ok);
     }
   }
@@ -38,7 +38,7 @@ function fill(cluster: SimCluster): void {
 function read(cluster: SimCluster, at: NodeId, level: "QUORUM" | "ALL" = "ALL"): (number | string)[] {
   return Object.keys(OPS).flatMap((bucket) =>
     Array.from({ length: KEYS }, (_, index) => {
-      const request = { bucket, key: keyOf(index), level, deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true };
+      const request = { bucket, key: keyOf(index), level, timeoutMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true };
       const outcome = cluster.read(at, request);
       return outcome.ok ? outcome.view.contents.length : outcome.failure.kind;
     }),
@@ -129,7 +129,7 @@ test("if all disks of a partition were replaced at once, a missing key is not re
   assert.equal(found.length, before);
   fill(cluster);
   assert.ok(!read(cluster, "n4").includes("data-lost"), "writes go on");
-  const ghost = { bucket: "b", level: "QUORUM", deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+  const ghost = { bucket: "b", level: "QUORUM", timeoutMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
   const ghosts = () =>
     Array.from({ length: 40 }, (_, index) => {
       const outcome = cluster.read("n1", { ...ghost, key: utf8(`ghost ${index}`) });
@@ -192,7 +192,7 @@ function settle(cluster: SimCluster): void {
 }
 
 function putAtOne(cluster: SimCluster, at: NodeId): void {
-  const request = { bucket: "b", key: keyOf(0), op: OPS.b, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 2000 };
+  const request = { bucket: "b", key: keyOf(0), op: OPS.b, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 2000 };
   assert.ok(cluster.write(at, request as never).ok);
 }
 

@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { register } from "../../../src/core/crdt/register.js";
 import type { AnyLattice } from "../../../src/core/crdt/registry.js";
-import { AnswerAges, EntryAges } from "../../../src/core/replica/entry-age.js";
+import { EntryAges, ResponseAges } from "../../../src/core/replica/entry-age.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { CALM } from "../../../src/sim/transport.js";
@@ -48,7 +48,7 @@ test("a state that only a rebuilding replica has is as old as its stamp, and ref
       context: EMPTY_CONTEXT,
       stamp: { timeUs: createdUs(ageMs), actor: 1n },
     });
-  const answerAges = new AnswerAges(entryAgesAt(0), register as AnyLattice);
+  const answerAges = new ResponseAges(entryAgesAt(0), register as AnyLattice);
   assert.ok(answerAges.admits(stateAt(5000), true));
   assert.equal(answerAges.oldestUs, createdUs(0));
   assert.ok(!answerAges.admits(stateAt(5000), false));
@@ -59,7 +59,7 @@ test("a state that only a rebuilding replica has is as old as its stamp, and ref
 
 function put(cluster: SimCluster, at: string, level: Level) {
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
-  return cluster.write(at, { bucket: "b", key: utf8("k"), op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 });
+  return cluster.write(at, { bucket: "b", key: utf8("k"), op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 });
 }
 
 test("a write that was on its way for too long is refused by every replica", () => {
@@ -77,7 +77,7 @@ test("a write that was on its way for too long is refused by every replica", () 
     bucket: "b",
     key: utf8("k"),
     level: "ONE",
-    deadlineMs: 1000,
+    timeoutMs: 1000,
     hedge: DEFAULT_HEDGE,
     readRepair: true,
   } as const;

@@ -11,7 +11,7 @@ import { EntryAges } from "../../../src/core/replica/entry-age.js";
 import type { SentHint } from "../../../src/core/replica/hint-index.js";
 import { ALL_HINTS } from "../../../src/core/replica/hint-index.js";
 import { HintStore } from "../../../src/core/replica/hints.js";
-import type { Owners } from "../../../src/core/replica/readiness.js";
+import type { Ownership } from "../../../src/core/replica/readiness.js";
 import { encodeRow } from "../../../src/core/replica/rows.js";
 import type { Entry } from "../../../src/core/rpc/messages.js";
 import { Turn } from "../../../src/core/turn.js";
@@ -24,11 +24,11 @@ import { SimNetwork } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
 const lattice = register as AnyLattice;
-const OWNERS: Owners = {
+const OWNERS: Ownership = {
   self: "n1",
   partitions: 1,
   placements: 1,
-  ownersOf: () => ["n1", "n2", "n3", "n4", "n5", "n6"],
+  replicasOf: () => ["n1", "n2", "n3", "n4", "n5", "n6"],
   ownedBy: () => [0],
   datacenterOf: () => "dc1",
 };
@@ -69,11 +69,11 @@ class Desk {
       isJumpUnconfirmed: () => false,
     });
     const hybridClock = { observe() {} };
-    const parts = { world: this.turn.world, limits, owners: OWNERS, entryAges, hybridClock };
+    const deps = { world: this.turn.world, limits, ownership: OWNERS, entryAges, hybridClock };
     this.book = this.turn.run(() => {
       const book = new HintStore(
         {
-          ...parts,
+          ...deps,
           latticeOf: () => lattice,
           bucketRefusal: () => undefined,
           requiredAbilities: { writesFor: () => [] },

@@ -5,7 +5,7 @@ import { JobRunner } from "../../../src/core/jobs/runner.js";
 import { treeFault } from "../../../src/core/replica/merkle/check.js";
 import { Merkle } from "../../../src/core/replica/merkle/tree.js";
 import { ALL_TREES } from "../../../src/core/replica/merkle/tree-record.js";
-import type { Owners } from "../../../src/core/replica/readiness.js";
+import type { Ownership } from "../../../src/core/replica/readiness.js";
 import { encodeRecord, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimClock } from "../../../src/sim/clock.js";
@@ -22,13 +22,13 @@ export const KEY_MAX = 60;
 export const LIMITS: Limits = { ...DEFAULT_LIMITS, treeLeavesMax: 32, scanRowsMax: 40, treeNoteIntervalMs: 1000 };
 
 /** Three nodes. n1 owns everything, n3 only every second partition of the second placement. */
-export const OWNERS: Owners = {
+export const OWNERS: Ownership = {
   self: "n1",
   partitions: PARTITIONS,
   placements: 2,
-  ownersOf: (placement, partition) => (placement === 0 || partition % 2 === 0 ? ["n1", "n2"] : ["n3", "n1"]),
+  replicasOf: (placement, partition) => (placement === 0 || partition % 2 === 0 ? ["n1", "n2"] : ["n3", "n1"]),
   ownedBy: (node, placement) =>
-    [0, 1, 2, 3].filter((partition) => OWNERS.ownersOf(placement, partition).includes(node)),
+    [0, 1, 2, 3].filter((partition) => OWNERS.replicasOf(placement, partition).includes(node)),
   datacenterOf: () => "dc1",
 };
 
@@ -53,7 +53,7 @@ export class Bench {
 
   constructor(
     public limits: Limits = LIMITS,
-    private readonly owners: Owners = OWNERS,
+    private readonly owners: Ownership = OWNERS,
   ) {
     this.start();
   }

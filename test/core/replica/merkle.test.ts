@@ -15,7 +15,7 @@ import {
   type Sum,
 } from "../../../src/core/replica/merkle/leaves.js";
 import { ALL_TREES } from "../../../src/core/replica/merkle/tree-record.js";
-import type { Owners } from "../../../src/core/replica/readiness.js";
+import type { Ownership } from "../../../src/core/replica/readiness.js";
 import { ALL_ROWS, SPACE, TOKEN_BITS } from "../../../src/core/replica/rows.js";
 import { readSlice } from "../../../src/core/replica/slice.js";
 import { Turn } from "../../../src/core/turn.js";
@@ -125,7 +125,7 @@ test("after a time without writes no row is read again, even after a crash", () 
 
 test("each tree is stored once in an interval, however fast rows are written", () => {
   const partitions = Array.from({ length: 64 }, (_, partition) => partition);
-  const owners: Owners = { ...OWNERS, partitions: 64, ownersOf: () => ["n1", "n2"], ownedBy: () => partitions };
+  const owners: Ownership = { ...OWNERS, partitions: 64, replicasOf: () => ["n1", "n2"], ownedBy: () => partitions };
   const bench = new Bench(LIMITS, owners);
   const { storage } = bench;
   const commit = storage.commit.bind(storage);

@@ -9,7 +9,7 @@ import type { Tail } from "../../../src/sim/disk.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
-const KEY = { bucket: "b", key: utf8("ada"), deadlineMs: 2000 } as const;
+const KEY = { bucket: "b", key: utf8("ada"), timeoutMs: 2000 } as const;
 
 function clusterOf(seed: string): SimCluster {
   const cluster = new SimCluster({ seed, bucket: { type: "counter" } });

@@ -95,7 +95,7 @@ export class Operator {
     for (let count = 0; count < 5; count++) {
       const name = `key ${this.keys++}`;
       const request = { bucket: "b", key: utf8(name), op: VALUE, context: EMPTY_CONTEXT } as const;
-      if (cluster.write(at, { ...request, level: "QUORUM", deadlineMs: 100 }).ok) this.acknowledged.push(name);
+      if (cluster.write(at, { ...request, level: "QUORUM", timeoutMs: 100 }).ok) this.acknowledged.push(name);
     }
     this.note(`write at ${at}: ${this.acknowledged.length} of ${this.keys}`);
   }
@@ -118,7 +118,7 @@ export class Operator {
         hedge: DEFAULT_HEDGE,
         readRepair: true,
       } as const;
-      const outcome = cluster.read(at, { ...request, deadlineMs: 100 });
+      const outcome = cluster.read(at, { ...request, timeoutMs: 100 });
       const found = outcome.ok ? outcome.view.contents.length : outcome.failure.kind;
       if (found === 1 || (!isSettled && found !== 0 && found !== "data-lost")) continue;
       assert.ok(this.endangered.has(this.partitionOf(name)), `${name} is not found at ${at}: ${found}`);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { World } from "../../../src/core/ports.js";
-import { type ChangingOwners, Readiness } from "../../../src/core/replica/readiness.js";
+import { type ChangingOwnership, Readiness } from "../../../src/core/replica/readiness.js";
 import { firstTopology } from "../../../src/core/ring/topology.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimClock } from "../../../src/sim/clock.js";
@@ -53,7 +53,7 @@ class Bench {
     };
     this.turn = new Turn(world);
     const names = this.names.split(" ");
-    const owners: ChangingOwners = {
+    const owners: ChangingOwnership = {
       self: names[0] as string,
       partitions: 1,
       placements: 1,
@@ -65,8 +65,8 @@ class Bench {
         placements: [],
         owners: [[names]],
       }),
-      ownersOf: () => names,
-      readOwnersOf: () => names,
+      replicasOf: () => names,
+      readReplicasOf: () => names,
       isMoving: () => false,
       ownedBy: () => [0],
       datacenterOf: (node) => node[0] as string,

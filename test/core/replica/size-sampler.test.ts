@@ -20,7 +20,7 @@ function oneNode(): SimCluster {
 /** Writes so many hundreds of keys, or of cells of one key. */
 function fill(cluster: SimCluster, bucket: string, hundreds: number, valueBytes = 10): void {
   const op = putOf("x".repeat(valueBytes));
-  const common = { bucket, op, context: EMPTY_CONTEXT, level: "ALL", deadlineMs: 5000 } as const;
+  const common = { bucket, op, context: EMPTY_CONTEXT, level: "ALL", timeoutMs: 5000 } as const;
   for (let batch = 0; batch < hundreds; batch++) {
     const names = Array.from({ length: 100 }, (_, index) => utf8(`${bucket} ${batch} ${index}`));
     const writes = names.map((key) =>

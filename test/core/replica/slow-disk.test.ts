@@ -16,11 +16,11 @@ function slowForColdKeys(limits: Partial<Limits> = {}) {
   const ended: string[] = [];
   const put = (key: string, level: Level = "ALL", value = utf8("v")) => {
     const op = { kind: "put", contentType: "", value, expiresAtMs: undefined } as const;
-    const request = { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 };
+    const request = { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs: 1000 };
     cluster.member("n1").write(request, (outcome) => ended.push(`${key} ${outcome.ok || outcome.failure.kind}`));
   };
   const get = (key: string, level: Level) => {
-    const request = { bucket: "b", key: utf8(key), level, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
+    const request = { bucket: "b", key: utf8(key), level, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
     cluster.member("n1").read(request, (outcome) => {
       ended.push(`${key} ${outcome.ok ? outcome.view.contents.length : outcome.failure.kind}`);
     });

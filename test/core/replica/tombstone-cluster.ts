@@ -23,7 +23,7 @@ export function clusterOf(options: SimClusterOptions): SimCluster {
 }
 
 export function write(cluster: SimCluster, at: NodeId, key: string, op: Op, level: Level = "QUORUM") {
-  return cluster.write(at, { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs: 5000 });
+  return cluster.write(at, { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs: 5000 });
 }
 
 export function putOf(value: string, expiresAtMs?: number): Op {
@@ -43,7 +43,7 @@ export function readOf(
     bucket,
     key: utf8(key),
     level,
-    deadlineMs: 1000,
+    timeoutMs: 1000,
     hedge: DEFAULT_HEDGE,
     readRepair: true,
   } as const;
@@ -65,7 +65,7 @@ export function rowsOfAll(cluster: SimCluster): number[] {
 
 /** Writes the keys `name 0`, `name 1` and so on in one batch, through n1. */
 export function writeMany(cluster: SimCluster, name: string, count: number, op: Op, level: Level = "ALL"): void {
-  const common = { bucket: "b", op, context: EMPTY_CONTEXT, level, deadlineMs: 5000 };
+  const common = { bucket: "b", op, context: EMPTY_CONTEXT, level, timeoutMs: 5000 };
   const writes = Array.from({ length: count }, (_, index) => ({ ...common, key: utf8(`${name} ${index}`) }));
   assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
 }

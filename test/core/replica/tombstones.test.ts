@@ -79,7 +79,7 @@ test("if an owner is wiped between the votes, they start again", () => {
 test("a tombstone with a stamp from the future is kept until that time has come", () => {
   const cluster = clusterOf({ seed: "future", clock: (index) => ({ offsetMs: index === 0 ? 4000 : 0 }) });
   const aheadUs = (cluster.clock.wallMs() + 10_000) * 1000;
-  const ahead = { bucket: "b", key: utf8("k"), op: DELETE, level: "ALL", deadlineMs: 1000 } as const;
+  const ahead = { bucket: "b", key: utf8("k"), op: DELETE, level: "ALL", timeoutMs: 1000 } as const;
   assert.ok(cluster.write("n2", { ...ahead, context: contextUpTo({ timeUs: aheadUs, actor: 1n }) }).ok);
   cluster.run(8000);
   cluster.nodeClock("n1").jump(-4000);

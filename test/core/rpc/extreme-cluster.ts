@@ -107,7 +107,7 @@ function changeFrames({ network }: SimCluster, random: Random, onChanged: (messa
 
 /** Takes a cursor of a bucket's feed, and waits for the first changes behind it. */
 function follow(member: Node, bucket: string): void {
-  const asked = { bucket, limit: 3, waitMs: 1000, deadlineMs: 1000, hedge: DEFAULT_HEDGE };
+  const asked = { bucket, limit: 3, waitMs: 1000, timeoutMs: 1000, hedge: DEFAULT_HEDGE };
   member.changes({ ...asked, after: undefined }, (first) => {
     if (first.ok) member.changes({ ...asked, after: first.next }, () => {});
   });
@@ -124,7 +124,7 @@ function request(cluster: SimCluster, random: Random): void {
     key: utf8(`key ${below(random, 3)}`),
     sort: isRow ? utf8(`${below(random, 3)}`) : undefined,
   };
-  const asked = { ...address, level: "QUORUM", deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+  const asked = { ...address, level: "QUORUM", timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
   const id = happens(random, 0.3) ? changeIdOf(String(random.u32()), op) : undefined;
   const write = { ...asked, op, id, context: EMPTY_CONTEXT };
   const done = () => {};

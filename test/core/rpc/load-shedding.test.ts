@@ -16,13 +16,13 @@ function clusterOf(limits: Partial<SimCluster["config"]["limits"]> = {}): SimClu
   const cluster = new SimCluster({ seed: "shedding", limits: { shedLagMs: 10, ...limits } });
   cluster.startAll();
   const op = { kind: "put", contentType: "text/plain", value: utf8("x"), expiresAtMs: undefined } as const;
-  const write = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level: "ALL", deadlineMs: DEADLINE_MS } as const;
+  const write = { bucket: "b", key: KEY, op, context: EMPTY_CONTEXT, level: "ALL", timeoutMs: DEADLINE_MS } as const;
   assert.ok(cluster.write("n1", write).ok);
   return cluster;
 }
 
-function request(level: Level, deadlineMs = DEADLINE_MS) {
-  return { bucket: "b", key: KEY, level, deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+function request(level: Level, timeoutMs = DEADLINE_MS) {
+  return { bucket: "b", key: KEY, level, timeoutMs, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 }
 
 function pause(cluster: SimCluster, node: string): void {

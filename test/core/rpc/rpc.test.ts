@@ -16,7 +16,7 @@ function nodesOf(refusal?: Refused["reason"]) {
   const time = new SimClock();
   const network = new SimNetwork(time, new SimRandom("network"));
   const served: string[] = [];
-  const topology = { step: 1 };
+  const topology = { topologyVersion: 1 };
   /** Requests wait here while `disk.isSlow`. */
   const disk = { isSlow: false, waiting: [] as (() => void)[] };
   const open = (self: NodeId) => {
@@ -40,7 +40,7 @@ function nodesOf(refusal?: Refused["reason"]) {
         reply({ kind: "read-reply", answers: [] });
       },
       onAnswered() {},
-      onLaterStep() {},
+      onLaterTopology() {},
       onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
     });
     return { turn, rpc };
@@ -82,7 +82,7 @@ test("a request that has waited for the disk is served, unless the topology has 
     tell("n2");
     tell("n1");
     assert.deepEqual(served, []);
-    topology.step += steps;
+    topology.topologyVersion += steps;
     for (const goOn of disk.waiting.splice(0)) goOn();
     assert.equal(served.splice(0).length, steps === 1 ? 2 : 0);
   }

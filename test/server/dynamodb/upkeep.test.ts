@@ -56,7 +56,7 @@ function seatAt(cluster: SimCluster, id: string) {
     meter,
     log,
     wallMs: () => NOW * 1000,
-    step: () => node.ring.step,
+    topologyVersion: () => node.ring.topologyVersion,
   });
   const [cache, operations] = [new TableCache(edge), itemOperations(edge)];
   const ask = async (name: string, input: Input) => {
@@ -194,8 +194,8 @@ simulated("an index counts as built while it answers, and from then on", async (
   // This is what the survey reports as long as any node builds.
   const survey = { indexes: async () => ({ indexes: [{ name, state: "building" }], missing: [] }) as never };
   const building = new Set(["n3"]);
-  context.mock.method(IndexUpkeep.prototype, "isBuilt", function (this: { parts: { ring: { self: string } } }) {
-    return !building.has(this.parts.ring.self);
+  context.mock.method(IndexUpkeep.prototype, "isBuilt", function (this: { deps: { ring: { self: string } } }) {
+    return !building.has(this.deps.ring.self);
   });
   const built = new BuiltIndexes(survey);
   assert.deepEqual(await built.unbuiltOf(n3.edge, table), []);

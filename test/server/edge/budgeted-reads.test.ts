@@ -15,7 +15,7 @@ test("a feed advances although the journals of many nodes send more than a batch
   const reads = new BudgetedReads(cluster.member("n1"), budget, DEFAULT_LIMITS);
 
   const pages: ChangesOutcome[] = [];
-  const request = { bucket: BUCKET, after, limit: 100, waitMs: 0, deadlineMs: 2000, hedge: DEFAULT_HEDGE };
+  const request = { bucket: BUCKET, after, limit: 100, waitMs: 0, timeoutMs: 2000, hedge: DEFAULT_HEDGE };
   reads.changes(request, (page) => pages.push(page));
   cluster.runUntil(() => pages.length > 0);
   assert.deepEqual(

@@ -129,9 +129,9 @@ test("the options of a batch mean the same as the query parameters of a key", as
   });
   const read = edge.store.reads[0];
   const write = edge.store.writes[0];
-  assert.deepEqual([read?.level, read?.deadlineMs, read?.readRepair], ["ONE", 50, false]);
+  assert.deepEqual([read?.level, read?.timeoutMs, read?.readRepair], ["ONE", 50, false]);
   assert.deepEqual(read?.hedge.after, { kind: "after", ms: 10 });
-  assert.deepEqual([write?.level, write?.deadlineMs], [2, 50]);
+  assert.deepEqual([write?.level, write?.timeoutMs], [2, 50]);
   assert.equal(write?.op.kind === "put" && write.op.expiresAtMs, NOW_MS + 60_000);
 });
 
@@ -141,7 +141,7 @@ test("without options, each item has the defaults of its bucket", async () => {
     writes: ["users", "short"].map((bucket) => ({ bucket, key: "a", value: "" })),
   });
   assert.deepEqual(
-    edge.store.reads.map(({ level, deadlineMs }) => [level, deadlineMs]),
+    edge.store.reads.map(({ level, timeoutMs }) => [level, timeoutMs]),
     [
       ["QUORUM", 2000],
       ["ONE", 2000],

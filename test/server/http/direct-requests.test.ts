@@ -9,7 +9,7 @@ import { parseServerTiming } from "../../../src/client/values.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { DirectAnswerDecoder, encodeDirectAnswer } from "../../../src/util/direct-answers.js";
+import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/util/direct-responses.js";
 import { CANCEL, DIRECT_FRAMES, encodeKeyedRequest, REQUEST_FRAMES } from "../../../src/util/request-frames.js";
 import { eventually } from "../../eventually.js";
 import "../../seed.js";
@@ -108,7 +108,7 @@ async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[num
     if (event === "cut") cluster.network.partition([["n1"], ["n2", "n3"]]);
     if (event === "heal") cluster.network.heal();
     if (event === "wait") cluster.run(6000);
-    if (event === "step") edge.store.step++;
+    if (event === "step") edge.store.topologyVersion++;
     const path = `/v1/buckets/${bucket}/${key}`;
     const context = hasContext ? contexts.get(path) : undefined;
     const sent = context === undefined ? header : [...header, "Murmur-Context", context];
@@ -255,8 +255,8 @@ test("damaged requests meet no internal error, and leave nothing pending", async
 test("a damaged direct answer is read or found malformed, and never throws", () => {
   const replicas = [{ node: "n1", askedMs: 0.25, ms: undefined, role: "late", state: "pending" }];
   const value = { expiresAt: new Date(NOW_MS).toISOString(), contentType: "text/plain", bytes: Buffer.from("Ada") };
-  const whole = encodeDirectAnswer({ id: 7, status: 200, step: 3, contextToken: Buffer.alloc(22), replicas, value });
-  const decoder = new DirectAnswerDecoder();
+  const whole = encodeDirectResponse({ id: 7, status: 200, step: 3, contextToken: Buffer.alloc(22), replicas, value });
+  const decoder = new DirectResponseDecoder();
   const read = fc.sample(damaged(whole), 2000).map((payload) => decoder.decode(payload));
   assert.ok(read.includes(undefined));
   assert.deepEqual(decoder.decode(whole)?.replicas, replicas);

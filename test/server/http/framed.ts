@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:http";
 import type { Socket } from "node:net";
-import { DirectAnswerDecoder, isDirectAnswer, type ReplicaTiming } from "../../../src/util/direct-answers.js";
+import { DirectResponseDecoder, isDirectResponse, type ReplicaTiming } from "../../../src/util/direct-responses.js";
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import {
   CANCEL,
   DIRECT_FRAMES,
-  decodeAnswer,
+  decodeResponse,
   encodeKeyedRequest,
   encodeRequest,
   type KeyedTarget,
@@ -28,8 +28,8 @@ export interface FramedAnswer {
 }
 
 /** Gives a direct response the headers that its fields stand for, so that tests can compare both forms. */
-export function decodeEither(payload: Uint8Array, decoder: DirectAnswerDecoder): FramedAnswer {
-  if (!isDirectAnswer(payload)) return decodeAnswer(payload) as FramedAnswer;
+export function decodeEither(payload: Uint8Array, decoder: DirectResponseDecoder): FramedAnswer {
+  if (!isDirectResponse(payload)) return decodeResponse(payload) as FramedAnswer;
   const direct = decoder.decode(payload) ?? assert.fail("a malformed direct response");
   const headers = {
     "murmur-step": direct.step?.toString(),
@@ -43,7 +43,7 @@ export function decodeEither(payload: Uint8Array, decoder: DirectAnswerDecoder):
 export class Framed {
   readonly answers: FramedAnswer[] = [];
   private readonly parser = new FrameParser(1e6);
-  private readonly direct = new DirectAnswerDecoder();
+  private readonly direct = new DirectResponseDecoder();
   private lastId = 0;
   private waiting: (() => void)[] = [];
 

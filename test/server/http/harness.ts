@@ -68,7 +68,7 @@ export const REPLICAS: readonly ReplicaCall[] = [
  */
 export class FakeStore implements NodeApi, ReportSource {
   /** The step of the topology that answers name. */
-  step = 1;
+  topologyVersion = 1;
   readonly self = "n1";
   waitedFor: NodeApi["waitedFor"] = () => [];
   readonly reads: ReadRequest[] = [];
@@ -480,7 +480,7 @@ export async function startEdge(changes: Changes = {}): Promise<TestEdge> {
   const nodeConfig = config.nodes[0] as NodeConfig;
   const wallMs = () => NOW_MS;
   const { certificate, mergers } = changes;
-  const more = { certificate, ...(mergers && { mergers }), step: () => store.step };
+  const more = { certificate, ...(mergers && { mergers }), topologyVersion: () => store.topologyVersion };
   const allowsAnonymous = config.security.anonymous === true;
   const access = changes.tokens && new Access({ shared: store.tokens(), allowsAnonymous, meter, wallMs });
   access?.setFileTokens(parseTokens(changes.tokens?.join("\n") ?? "", "tokens"));

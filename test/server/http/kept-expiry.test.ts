@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { failureBeforeSending, type ReadOutcome, type ReadRequest } from "../../../src/core/coordinator/coordinator.js";
 import type { Edge } from "../../../src/server/edge/edge.js";
 import { keepExpiries } from "../../../src/server/http/expiry.js";
-import { mergeSiblings } from "../../../src/server/http/sibling-answers.js";
+import { mergeSiblings } from "../../../src/server/http/sibling-responses.js";
 
 const ADDRESS = { bucket: "codes", key: new Uint8Array(1) };
 const CONTENT = { contentType: "text/plain", value: new Uint8Array(1) };
@@ -23,7 +23,7 @@ function kept(answer: (request: ReadRequest) => ReadOutcome): unknown[] {
   const ends: unknown[] = [];
   keepExpiries(
     edge,
-    { writes, keeping: writes, deadlineMs: 1000 },
+    { writes, keeping: writes, timeoutMs: 1000 },
     ({ failure }) => ends.push(failure.kind),
     ([write]) => ends.push(write?.op.expiresAtMs),
   );

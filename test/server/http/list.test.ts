@@ -36,7 +36,7 @@ test("keys are texts, and next leads to the following page", async () => {
   assert.deepEqual(second.json, { keys: [], next: null });
   const [without, asked] = edge.store.lists;
   assert.deepEqual([without?.keysMax, without?.level, without?.after], [100, "QUORUM", undefined]);
-  assert.deepEqual([asked?.keysMax, asked?.level, asked?.deadlineMs], [7, "ALL", 50]);
+  assert.deepEqual([asked?.keysMax, asked?.level, asked?.timeoutMs], [7, "ALL", 50]);
   assert.deepEqual(asked?.hedge.after, { kind: "never" });
   assert.deepEqual(asked?.after?.token, NEXT.token);
   assert.ok(Buffer.from(KEY).equals(asked?.after?.key as Uint8Array));

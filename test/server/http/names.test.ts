@@ -138,7 +138,7 @@ test("levels are names in any case, or numbers of owners", async () => {
 
 test("parameters reach the store", async () => {
   await edge.ask("GET", "/v1/buckets/users/keys/a");
-  assert.equal(edge.store.reads.at(-1)?.deadlineMs, 2000);
+  assert.equal(edge.store.reads.at(-1)?.timeoutMs, 2000);
   assert.equal(edge.store.reads.at(-1)?.readRepair, true);
   await edge.ask("GET", "/v1/buckets/users/keys/a?&r=ONE&readRepair=never&hedge=never&timeout=500ms&");
   const hedge = { after: { kind: "never" }, budgetPercent: 10 };
@@ -147,13 +147,13 @@ test("parameters reach the store", async () => {
     bucket: "users",
     sort: undefined,
     level: "ONE",
-    deadlineMs: 500,
+    timeoutMs: 500,
     readRepair: false,
     hedge,
     isInParts: undefined,
     lateNode: undefined,
     seen: undefined,
-    checkedAtStep: 1,
+    checkedAtVersion: 1,
   });
   const expiries: [path: string, expiresAtMs: number | undefined][] = [
     ["users/keys/a", undefined],

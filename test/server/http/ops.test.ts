@@ -42,8 +42,8 @@ test("a counter counts up and down, and answers its new value", async () => {
   assert.match(first.headers.etag as string, /^W\//);
   assert.ok(first.headers["server-timing"]);
   assert.equal((await post(`${HOME}?w=ALL&timeout=1s`, { add: -7 })).json.value, -2);
-  const { level, deadlineMs } = edge.store.writes.at(-1) ?? {};
-  assert.deepEqual([level, deadlineMs], ["ALL", 1000]);
+  const { level, timeoutMs } = edge.store.writes.at(-1) ?? {};
+  assert.deepEqual([level, timeoutMs], ["ALL", 1000]);
   const got = await edge.ask("GET", HOME);
   assert.deepEqual(
     [got.status, got.headers["content-type"], String(got.body)],

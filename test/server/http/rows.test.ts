@@ -131,7 +131,7 @@ test("the cells of a key are deleted with the contexts that were read, a page wi
   assert.deepEqual([first.status, first.json], [200, { deleted: 2, next: "b\u0000" }]);
   const [asked] = edge.store.ranges;
   assert.deepEqual(
-    [asked?.from, asked?.to, asked?.cellsMax, asked?.level, asked?.deadlineMs],
+    [asked?.from, asked?.to, asked?.cellsMax, asked?.level, asked?.timeoutMs],
     [utf8("a"), utf8("z"), 2, "LOCAL_QUORUM", 5000],
   );
   const writes = edge.store.writes.slice(before);
@@ -139,7 +139,7 @@ test("the cells of a key are deleted with the contexts that were read, a page wi
     writes.map(({ sort, op, level, context: seen }) => [sort, op.kind, level, seen]),
     ["a", "b"].map((sort) => [utf8(sort), "delete", "LOCAL_ONE", context]),
   );
-  assert.ok(writes.every(({ deadlineMs }) => deadlineMs > 5000 && deadlineMs <= 10_000));
+  assert.ok(writes.every(({ timeoutMs }) => timeoutMs > 5000 && timeoutMs <= 10_000));
   edge.store.rangeOutcome = { ok: true, cells: [], next: undefined, replicas: [], repaired: [] };
   const last = await edge.ask("DELETE", RANGE);
   assert.deepEqual([last.status, last.json], [200, { deleted: 0, next: null }]);

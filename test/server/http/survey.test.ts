@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { ClusterConflicts, ClusterTop, Overview } from "../../../src/api/reports/survey-reports.js";
-import type { PeerAnswer } from "../../../src/core/node/node-api.js";
+import type { PeerResponse } from "../../../src/core/node/node-api.js";
 import type { Edge } from "../../../src/server/edge/edge.js";
 import { History } from "../../../src/server/survey/history.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
@@ -10,7 +10,7 @@ import { EventListener } from "./event-listener.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
 const BROWSER = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" };
-const OTHERS: Readonly<Record<string, PeerAnswer>> = {
+const OTHERS: Readonly<Record<string, PeerResponse>> = {
   n3: { missing: "down" },
   n4: { missing: "unable" },
   n5: { json: '{"of": "another form"}' },

@@ -96,7 +96,7 @@ class Shop {
     const next = action === "add" ? withLine(cart, id) : withoutLine(cart, id);
     const value = utf8(JSON.stringify(next));
     const op = { kind: "put", contentType: CART_TYPE, value, expiresAtMs: undefined } as const;
-    const outcome = this.cluster.write(at, { bucket: "carts", key: KEY, op, context, level: "ONE", deadlineMs: 300 });
+    const outcome = this.cluster.write(at, { bucket: "carts", key: KEY, op, context, level: "ONE", timeoutMs: 300 });
     if (action === "remove") this.taken.add(id);
     if (!outcome.ok) return;
     this[action === "add" ? "added" : "removed"].add(id);
@@ -114,7 +114,7 @@ function cartOf({ contents }: View): Cart {
 }
 
 function readCart(cluster: SimCluster, at: string, level: "ONE" | "ALL"): View | undefined {
-  const rest = { level, deadlineMs: 300, hedge: DEFAULT_HEDGE, readRepair: true };
+  const rest = { level, timeoutMs: 300, hedge: DEFAULT_HEDGE, readRepair: true };
   const outcome = cluster.read(at, { bucket: "carts", key: KEY, ...rest });
   return outcome.ok ? outcome.view : undefined;
 }

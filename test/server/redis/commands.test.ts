@@ -240,7 +240,7 @@ test("a node warns once when rules have changed over stored rows", () => {
   };
   assert.equal(noted("a"), undefined);
   const key = { bucket: "b", key: Uint8Array.of(97), context: EMPTY_CONTEXT };
-  cluster.write("n1", { ...key, op: { kind: "delete" }, level: "ONE", deadlineMs: 1000 });
+  cluster.write("n1", { ...key, op: { kind: "delete" }, level: "ONE", timeoutMs: 1000 });
   assert.match(String(noted("c")), /^redis.rules were 0\/a\* in b, and are 0\/c\* in b: keys stay/);
   assert.equal(noted("c"), undefined);
 });

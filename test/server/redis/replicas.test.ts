@@ -16,7 +16,7 @@ const set = (text: string): Op => ({
   value: utf8(text),
   expiresAtMs: undefined,
 });
-const KEY = { bucket: "redis", key: utf8("k"), deadlineMs: 2000 };
+const KEY = { bucket: "redis", key: utf8("k"), timeoutMs: 2000 };
 
 const requestOf = (op: Op, level: Level = "QUORUM"): WriteRequest => ({ ...KEY, op, context: EMPTY_CONTEXT, level });
 const answerOf = (outcome: WriteOutcome) => (outcome.ok ? (outcome.answers?.[0]?.text ?? "OK") : outcome.failure.kind);

@@ -43,7 +43,7 @@ function sampleStates(): Map<string, Uint8Array> {
   const op = { kind: "put", contentType: "", value: utf8("value"), expiresAtMs: undefined } as const;
   for (const bucket of ["register", "siblings", "agreed"]) {
     assert.ok(
-      sample.write("n1", { bucket, key: utf8("k"), op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 }).ok,
+      sample.write("n1", { bucket, key: utf8("k"), op, context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 }).ok,
     );
   }
   sample.run(1000);
@@ -115,7 +115,9 @@ export class NodeView {
   decide(order: Line | "drop", holdings: readonly (Holding | undefined)[]): Command | undefined {
     const { buckets, live, row, ring } = this;
     const reports = holdings.flatMap((holding, index) =>
-      holding ? [[`n${index + 1}`, { step: ring.step, holdings: new Map([[row.bucket, holding]]) }] as const] : [],
+      holding
+        ? [[`n${index + 1}`, { step: ring.topologyVersion, holdings: new Map([[row.bucket, holding]]) }] as const]
+        : [],
     );
     const view = {
       state: this.knowledge.state,
@@ -153,7 +155,7 @@ export class NodeView {
       ring,
       buckets,
       limits: live.config.limits,
-      replica: new Replica({ ...buckets, owners: ring, notes } as never, undefined as never),
+      replica: new Replica({ ...buckets, ownership: ring, notes } as never, undefined as never),
       hasClusterState: () => knowledge.state !== undefined,
       jobs: { add: () => ({ start() {}, wake() {} }) },
       directory: { spans: (_: string, from: Uint8Array, to: Uint8Array) => [{ from, to }] },

@@ -252,7 +252,8 @@ export class World {
 
   private send(from: number, to: number, row: StoredBucket): boolean {
     const [sender, replica] = [this.view(from), this.view(to)];
-    if (!this.reaches(from, to) || Math.abs(sender.ring.step - replica.ring.step) > 1) return false;
+    if (!this.reaches(from, to) || Math.abs(sender.ring.topologyVersion - replica.ring.topologyVersion) > 1)
+      return false;
     // A node gets a recovered log with its first contact.
     const logIds = [from, to].map((node) => logs.values[this.at(node).log]?.logId);
     if (!logIds.includes(undefined) && logIds[0] !== logIds[1]) return false;

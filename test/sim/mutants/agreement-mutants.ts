@@ -10,7 +10,7 @@ const JUDGE = "core/agreement/agreed-change.js";
 const ACCEPTOR = "core/replica/acceptor.js";
 const COORDINATOR = "core/agreement/agreement.js";
 const RESTAMP = "core/agreement/restamp.js";
-const GATHER = "core/agreement/gathered-rounds.js";
+const GATHER = "core/agreement/round-batching.js";
 const FLOOR = "core/replica/agreement-floor.js";
 const PAGES = "core/agreement/id-pages.js";
 const PAGE_INDEX = "core/agreement/page-index.js";
@@ -29,7 +29,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a state counts as decided though one owner less than a majority has accepted it",
     walk: "agreement",
     killedBy: ["core/agreement/agreed-reads.test", "only one owner had accepted"],
-    edits: [{ file: PROPOSAL, find: "owners >= majority", replace: "owners >= majority - 1" }],
+    edits: [{ file: PROPOSAL, find: "replicas >= majority", replace: "replicas >= majority - 1" }],
   },
   {
     name: "refusals-do-not-settle",
@@ -52,8 +52,8 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "return onAnswer(present);",
-        replace: 'return onAnswer({ ...OK, state: this.rowState(row, "durable").state, isDecided: true });',
+        find: "return onResponse(present);",
+        replace: 'return onResponse({ ...OK, state: this.rowState(row, "durable").state, isDecided: true });',
       },
     ],
   },
@@ -101,9 +101,9 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "this.commit([this.write(row, { promised, state, accepted })], onDurable, onAnswer);",
+        find: "this.commit([this.write(row, { promised, state, accepted })], onDurable, onResponse);",
         replace:
-          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], onDurable, onAnswer);",
+          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], onDurable, onResponse);",
       },
     ],
   },
@@ -151,7 +151,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a condition is refused from what the proposer remembers of the last change",
     walk: "agreement",
     killedBy: ["core/agreement/agreed-cells.test", "by the remembered state alone"],
-    edits: [{ file: PROPOSAL, find: "this.readWithoutPromise(promised);", replace: "this.finish(answers);" }],
+    edits: [{ file: PROPOSAL, find: "this.readWithoutPromise(promised);", replace: "this.finish(responses);" }],
   },
   {
     name: "together-on-one-state",
@@ -182,7 +182,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a proposer gives up a round after a fixed time",
     walk: "agreement",
     killedBy: ["core/agreement/rounds.test", "a slow round is waited for"],
-    edits: [{ file: PROPOSAL, find: "answerTimes.overdueAfterMs(awaited())", replace: "0" }],
+    edits: [{ file: PROPOSAL, find: "responseTimes.overdueAfterMs(awaited())", replace: "0" }],
   },
   {
     name: "old-write-is-restamped",
@@ -231,14 +231,14 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a round leaves in a later step of the topology than that of its owners",
     walk: "agreement",
     killedBy: ["core/agreement/rounds.test", "while the topology changes"],
-    edits: [{ file: GATHER, find: "step !== ring.step", replace: "false" }],
+    edits: [{ file: GATHER, find: "topologyVersion !== ring.topologyVersion", replace: "false" }],
   },
   {
     name: "gathered-for-old-nodes",
     defect: "a node whose reply could be too large is asked about several cells",
     walk: "agreement",
     killedBy: ["core/agreement/rounds.test", "share their messages"],
-    edits: [{ file: GATHER, find: "this.parts.shortensReplies(to)", replace: "true" }],
+    edits: [{ file: GATHER, find: "this.deps.shortensReplies(to)", replace: "true" }],
   },
   {
     name: "reply-without-bound",

@@ -46,7 +46,7 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "cli/stores/point-in-time.js",
-        find: "meetsEveryQuorum(owners, readyNodes)",
+        find: "meetsEveryQuorum(replicas, readyNodes)",
         replace: "readyNodes.length > 0",
       },
     ],

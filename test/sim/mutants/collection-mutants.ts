@@ -20,7 +20,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   mutant(
     "same-is-ready",
     "a replica with the same state counts although it is not ready",
-    { file: REPLICA, find: "isReady: answer.isReady", replace: "isReady: true" },
+    { file: REPLICA, find: "isReady: response.isReady", replace: "isReady: true" },
     "is not ready",
   ),
   mutant(

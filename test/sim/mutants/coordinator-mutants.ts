@@ -99,7 +99,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
     edits: [
       { file: WRITE, find: "this.stampAndSend(supersededByUs);", replace: "this.stampAndSend(0);" },
-      { file: WRITE, find: "this.parts.hybridClock.observe(by);", replace: "" },
+      { file: WRITE, find: "this.deps.hybridClock.observe(by);", replace: "" },
     ],
   },
   {
@@ -135,12 +135,12 @@ export const DATACENTER_MUTANTS: readonly Mutant[] = [
     name: "local-quorum-counts-remote-owners",
     defect: "owners of another datacenter count toward LOCAL_QUORUM and LOCAL_ONE",
     needs: hasDatacenters,
-    killedBy: ["core/coordinator/plan.test", "LOCAL_QUORUM at"],
+    killedBy: ["core/coordinator/quorum-plan.test", "LOCAL_QUORUM at"],
     edits: [
       {
         file: PLAN,
-        find: "return [{ owners: ranked(near, here), needed: neededOf(near.length) }];",
-        replace: "return [{ owners: ranked(owners, here), needed: neededOf(near.length) }];",
+        find: "return [{ replicas: ranked(near, here), needed: neededOf(near.length) }];",
+        replace: "return [{ replicas: ranked(replicas, here), needed: neededOf(near.length) }];",
       },
     ],
   },
@@ -164,7 +164,7 @@ export const ASK_MUTANTS: readonly Mutant[] = [
   {
     name: "deadline-off",
     defect: "nothing happens when an operation's deadline has passed",
-    edits: [{ file: ASK, find: "this.after(deadlineMs, onDeadline);", replace: "" }],
+    edits: [{ file: ASK, find: "this.after(timeoutMs, onDeadline);", replace: "" }],
   },
   {
     name: "answers-of-another-question",
@@ -189,9 +189,9 @@ export const ASK_MUTANTS: readonly Mutant[] = [
       },
       {
         file: TALLY,
-        find: "return count(group.owners, ({ node }) => nodes.has(node));",
+        find: "return count(group.replicas, ({ node }) => nodes.has(node));",
         replace:
-          "return Array.isArray(nodes) ? nodes.filter((each) => group.owners.some(({ node }) => node === each)).length : count(group.owners, ({ node }) => nodes.has(node));",
+          "return Array.isArray(nodes) ? nodes.filter((each) => group.replicas.some(({ node }) => node === each)).length : count(group.replicas, ({ node }) => nodes.has(node));",
       },
     ],
   },

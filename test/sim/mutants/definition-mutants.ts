@@ -85,7 +85,7 @@ export const DEFINITION_MUTANTS: readonly DirectedMutant[] = [
     "agreed-by-files",
     "only the files that a node has seen tell whether a dropped bucket was agreed",
     [SHELF, "outcomes of transactions"],
-    [BUCKETS, "unheardMembers(parts).length > 0", "false"],
+    [BUCKETS, "unheardMembers(deps).length > 0", "false"],
   ),
   mutant(
     "drops-old-rows",

@@ -9,13 +9,13 @@ export const DIRECTORY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "directory-trusts-earlier-release",
     defect: "the directory stays in use after a release that does not keep it has run",
-    edits: [{ file: UPKEEP, find: "this.parts.hybridClock.upgradedAtUs", replace: "0" }],
+    edits: [{ file: UPKEEP, find: "this.deps.hybridClock.upgradedAtUs", replace: "0" }],
     killedBy: [TESTS, "earlier release"],
   },
   {
     name: "directory-trusts-copy",
     defect: "the directory of a copied or rebuilt store stays in use",
-    edits: [{ file: UPKEEP, find: "this.parts.world.storage.identity()", replace: "0" }],
+    edits: [{ file: UPKEEP, find: "this.deps.world.storage.identity()", replace: "0" }],
     killedBy: [TESTS, "a copy of the store"],
   },
   {

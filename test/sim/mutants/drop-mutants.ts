@@ -4,7 +4,7 @@ import type { DirectedMutant } from "./mutant.js";
 const COMMANDS = "core/cluster-log/drop.js";
 const PROPOSER = "core/agreement/proposer.js";
 const CLOSED = "core/agreement/transactions/closed-buckets.js";
-const STEP = "core/agreement/transactions/transaction-step.js";
+const STEP = "core/agreement/transactions/transaction-phase.js";
 
 function mutant(
   name: string,
@@ -66,7 +66,7 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "keeps-records",
     "a resolve into a forgotten bucket fails",
-    [STEP, 'if (step.kind !== "verdict")', "if (false)"],
+    [STEP, 'if (phase.kind !== "verdict")', "if (false)"],
     "one of its locks",
   ),
   mutant(
@@ -114,13 +114,13 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "serves-at-the-start",
     "a node that has missed a drop answers before it has fetched the state",
-    ["core/node/early-requests.js", "this.ring.step + 1 >= this.stepOfPeers", "true"],
+    ["core/node/early-requests.js", "this.ring.topologyVersion + 1 >= this.topologyVersionOfPeers", "true"],
     "no old row returns",
   ),
   mutant(
     "purges-new-rows",
     "a node that is behind takes a later generation for dropped",
-    ["core/ring/generations.js", "began <= step &&", ""],
+    ["core/ring/generations.js", "began <= topologyVersion &&", ""],
     "disposable names",
   ),
 ];

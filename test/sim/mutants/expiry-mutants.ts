@@ -13,7 +13,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
     name: "read-expires-by-its-clock",
     defect: "a read hides a value that the proposer has kept",
     edits: [
-      { file: AGREEMENT, find: "agreed.view(state, 0)", replace: "agreed.view(state, this.parts.hybridClock.nowMs())" },
+      { file: AGREEMENT, find: "agreed.view(state, 0)", replace: "agreed.view(state, this.deps.hybridClock.nowMs())" },
     ],
     killedBy: [CLUSTERS, "in random walks"],
   },
@@ -110,7 +110,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "wrong-clock-judges-expiry",
     defect: "a proposer whose clock is off judges a value that expires",
-    edits: [{ file: "core/agreement/proposer.js", find: "this.parts.entryAges.isClockOff", replace: "false" }],
+    edits: [{ file: "core/agreement/proposer.js", find: "this.deps.entryAges.isClockOff", replace: "false" }],
     killedBy: [CLUSTERS, "off by an hour"],
   },
   {

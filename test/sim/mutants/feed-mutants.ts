@@ -4,7 +4,7 @@
  */
 import type { DirectedMutant } from "./mutant.js";
 
-const ANSWERS = "core/feed/journal-answers.js";
+const ANSWERS = "core/feed/journal-responses.js";
 const CURSOR = "core/feed/feed-cursor.js";
 const JOURNALS = "core/feed/journals.js";
 const PAGE = "core/feed/feed-page.js";
@@ -73,7 +73,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-from-one-replica",
     defect: "a key is taken from the node with the entry, and not read at QUORUM",
-    edits: [{ file: PAGE, find: "holders.length < quorumOf(owners.length)", replace: "false" }],
+    edits: [{ file: PAGE, find: "holders.length < quorumOf(replicas.length)", replace: "false" }],
     killedBy: [FAULTS, "the entry of an earlier value comes late"],
   },
   {
@@ -85,7 +85,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-counts-unready",
     defect: "the state of a node that was not ready counts toward the quorum",
-    edits: [{ file: PAGE, find: "answers.get(node)?.isReady === true", replace: "answers.has(node)" }],
+    edits: [{ file: PAGE, find: "responses.get(node)?.isReady === true", replace: "responses.has(node)" }],
     killedBy: [FAULTS, "only with a replica that is not ready"],
   },
   {
@@ -103,7 +103,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-trusts-client-stamps",
     defect: "a copied value is skipped by a timestamp that its client has chosen",
-    edits: [{ file: JOURNALS, find: "this.parts.hasClientStamps(bucket)", replace: "false" }],
+    edits: [{ file: JOURNALS, find: "this.deps.hasClientStamps(bucket)", replace: "false" }],
     killedBy: [FAULTS, "whose clients set the timestamps"],
   },
   {
@@ -121,7 +121,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "horizon-stays-on-its-disk",
     defect: "anti-entropy does not pass the horizon on",
-    edits: [{ file: "core/repair/disk-news.js", find: "this.parts.horizon.hear(horizonUs);", replace: "" }],
+    edits: [{ file: "core/repair/disk-news.js", find: "this.deps.horizon.hear(horizonUs);", replace: "" }],
     killedBy: [FAULTS, "a reader is told if these are gone"],
   },
   {

@@ -54,7 +54,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/rpc/rpc.js",
-        find: "step !== this.topology.step && !this.isNear",
+        find: "topologyVersion !== this.topology.topologyVersion && !this.isNear",
         replace: "false && !this.isNear",
       },
     ],
@@ -64,7 +64,11 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
     name: "keeps-its-old-plan",
     defect: "a request counts the owners of an earlier step, though its frames carry the present one",
     edits: [
-      { file: "core/coordinator/quorum-request.js", find: "this.parts.ring.step !== this.step", replace: "false" },
+      {
+        file: "core/coordinator/quorum-request.js",
+        find: "this.deps.ring.topologyVersion !== this.topologyVersion",
+        replace: "false",
+      },
     ],
     killedBy: [REQUESTS, "a write that began before the change"],
   },
@@ -89,7 +93,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "copies-from-a-majority",
     defect: "a new owner does without an old one that is out of reach, and may be the only one with a write at ONE",
-    edits: [{ file: COPYING, find: "!dead?.includes(source)", replace: "this.parts.isAlive(source)" }],
+    edits: [{ file: COPYING, find: "!dead?.includes(source)", replace: "this.deps.isAlive(source)" }],
     killedBy: [GUARDS, "the only owner of a write at ONE"],
   },
   {
@@ -101,7 +105,13 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "copies-early",
     defect: "a new owner copies from an old one that still takes writes which the new owners do not get",
-    edits: [{ file: "core/repair/sync-scope.js", find: "(scope?.step ?? FIRST_STEP) === ring.step", replace: "true" }],
+    edits: [
+      {
+        file: "core/repair/sync-scope.js",
+        find: "(scope?.step ?? FIRST_TOPOLOGY_VERSION) === ring.topologyVersion",
+        replace: "true",
+      },
+    ],
     killedBy: [GUARDS, "after the copying has begun"],
   },
   {
@@ -119,7 +129,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "copies-are-a-majority",
     defect: "a state counts as decided because a majority has copied it",
-    edits: [{ file: PROPOSER, find: "(isTheirs && owners >= majority)", replace: "owners >= majority" }],
+    edits: [{ file: PROPOSER, find: "(isTheirs && replicas >= majority)", replace: "replicas >= majority" }],
     killedBy: ["core/agreement/agreed-cells.test", "copied"],
   },
   {

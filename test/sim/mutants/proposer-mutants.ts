@@ -43,7 +43,7 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     name: "takeover-ignores-old-members",
     defect: "keys are taken over beside members that do not follow",
     killedBy: [FOLLOWING, "earlier release"],
-    edits: [{ file: CHOICE, find: "!this.parts.doAllFollow()", replace: "false" }],
+    edits: [{ file: CHOICE, find: "!this.deps.doAllFollow()", replace: "false" }],
   },
   {
     name: "writes-follow-for-ever",

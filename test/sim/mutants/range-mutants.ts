@@ -35,7 +35,7 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     needs: hasRanges,
     killedBy: ["core/coordinator/range.test", "if nearly all cells are deleted"],
     edits: [
-      { file: RANGE, find: "if (next === undefined)\n            return this.answer", replace: "return this.answer" },
+      { file: RANGE, find: "if (next === undefined)\n            return this.respond", replace: "return this.respond" },
     ],
   },
   {

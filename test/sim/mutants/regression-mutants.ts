@@ -157,7 +157,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     name: "agreed-key-is-not-read",
     defect: "the simulation expects the repair of a copy of an agreed key that nobody reads",
     killedBy: [RARE_RUNS, "no majority has read"],
-    edits: [{ file: SIMULATION, find: "this.agreedClients?.readAll(LAST_DEADLINE_MS);", replace: "" }],
+    edits: [{ file: SIMULATION, find: "this.agreedClients?.readAll(LAST_TIMEOUT_MS);", replace: "" }],
   },
   {
     name: "mirror-keeps-expired-values",

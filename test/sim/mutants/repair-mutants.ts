@@ -55,7 +55,7 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: SYNC_PARTS,
-        find: "return ageMs >= 0 && ageMs < parts.limits.settleMs;",
+        find: "return ageMs >= 0 && ageMs < deps.limits.settleMs;",
         replace: "return Math.abs(ageMs) < Infinity;",
       },
     ],

@@ -9,7 +9,7 @@ export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
     name: "late-write-is-new",
     defect: "a write that comes late is stamped as a new one, above what its client has written since",
     killedBy: [TESTS, "a first attempt that comes late"],
-    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs", replace: "false" }],
+    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > LATE_SHARE * timeoutMs", replace: "false" }],
   },
   {
     name: "repeated-write-is-skipped",
@@ -59,6 +59,6 @@ export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
     name: "new-owners-vouch-for-stamps",
     defect: "owners that have copied a stamp during the call confirm that it was not ahead",
     killedBy: [TESTS, "when the key has moved during the call"],
-    edits: [{ file: REPEATED, find: "parts.haveOwnersChangedSince(sinceUs)", replace: "false" }],
+    edits: [{ file: REPEATED, find: "deps.haveReplicasChangedSince(sinceUs)", replace: "false" }],
   },
 ];

@@ -109,7 +109,7 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     defect: "a merge that changes nothing does not wait for the pending commit that already has its state",
     needs: withFault("blackout"),
     killedBy: ["core/coordinator/paths.test", "a write that arrives twice"],
-    edits: [{ file: REPLICA, find: "this.parts.world.storage.commit([], onDone);", replace: "onDone();" }],
+    edits: [{ file: REPLICA, find: "this.deps.world.storage.commit([], onDone);", replace: "onDone();" }],
   },
   {
     name: "failed-commit-is-ok",

@@ -52,7 +52,7 @@ export const SEGMENT_MUTANTS: readonly DirectedMutant[] = [
     name: "fetch-begins-anew",
     defect: "after a broken fetch, all rows of the block are fetched again",
     edits: [
-      { file: "core/repair/exchange.js", find: "ours.count <= this.parts.limits.syncBatchRowsMax", replace: "true" },
+      { file: "core/repair/exchange.js", find: "ours.count <= this.deps.limits.syncBatchRowsMax", replace: "true" },
     ],
     killedBy: [WIDE_ROWS, "when again and again the node is killed"],
   },

@@ -13,8 +13,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     "content-with-live-owners",
     "a session gives up what it has seen although an owner is down",
     SESSIONS,
-    "this.owners = owners;",
-    "this.owners = owners.filter(({ alive }) => alive);",
+    "this.replicas = replicas;",
+    "this.replicas = replicas.filter(({ alive }) => alive);",
   ),
   mutant(
     "sets-by-last-stamp",

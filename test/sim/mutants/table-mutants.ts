@@ -14,7 +14,7 @@ export const TABLE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "table-cached-for-ever",
     defect: "a node keeps a definition when the topology changes",
-    edits: [{ file: `${TABLES}/cache.js`, find: "step === this.step", replace: "true" }],
+    edits: [{ file: `${TABLES}/cache.js`, find: "topologyVersion === this.topologyVersion", replace: "true" }],
     killedBy: [UPKEEP, "of concurrent creations"],
   },
   {

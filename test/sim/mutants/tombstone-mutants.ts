@@ -23,7 +23,7 @@ export const HINT_MUTANTS: readonly Mutant[] = [
   {
     name: "hints-count-toward-quorum",
     defect: "a hint counts like an owner's acknowledgement, at every level",
-    killedBy: ["core/coordinator/tally.test", "a hint never counts toward"],
+    killedBy: ["core/coordinator/quorum-tally.test", "a hint never counts toward"],
     edits: [
       {
         file: TALLY,
@@ -74,12 +74,12 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     defect: "a tombstone is collected although some of its owners are down",
     needs: forgets,
     edits: [
-      { file: COLLECTION, find: "owners.every(isAlive)", replace: "owners.some(isAlive)" },
+      { file: COLLECTION, find: "replicas.every(isAlive)", replace: "replicas.some(isAlive)" },
       { file: "core/repair/tombstone-poll.js", find: "?.voters.get(node)", replace: "?.voters.get(node) ?? 0n" },
       {
         file: "core/repair/tombstone-poll.js",
-        find: "candidate.owners.every((owner)",
-        replace: "candidate.owners.some((owner)",
+        find: "candidate.replicas.every((replica)",
+        replace: "candidate.replicas.some((replica)",
       },
     ],
     killedBy: ["core/replica/tombstones.test", "while one owner is down"],
@@ -133,15 +133,15 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     defect: "a node strips values before it has compared its clock",
     killedBy: [LEFTOVERS_TEST, "a sole replica"],
     edits: [
-      { file: COLLECTION, find: "if (!this.parts.isClockCompared())", replace: "if (false)" },
-      { file: STRIP, find: "parts.isClockTrustedSince(written.timeUs)", replace: "true" },
+      { file: COLLECTION, find: "if (!this.deps.isClockCompared())", replace: "if (false)" },
+      { file: STRIP, find: "deps.isClockTrustedSince(written.timeUs)", replace: "true" },
     ],
   },
   {
     name: "stripped-by-lone-clock",
     defect: "a node without peers strips values although its clock may have been set",
     killedBy: [VOTES_TEST, "a lone node"],
-    edits: [{ file: STRIP, find: "parts.isClockTrustedSince(written.timeUs)", replace: "true" }],
+    edits: [{ file: STRIP, find: "deps.isClockTrustedSince(written.timeUs)", replace: "true" }],
   },
   {
     name: "pending-write-loses-entry",
@@ -171,12 +171,12 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     name: "stripped-without-all-owners",
     defect: "a value is stripped although an owner does not find it expired",
     killedBy: [VOTES_TEST, "every owner finds"],
-    edits: [{ file: VOTES, find: "strip(this.parts, agreed,", replace: "strip(this.parts, candidates," }],
+    edits: [{ file: VOTES, find: "strip(this.deps, agreed,", replace: "strip(this.deps, candidates," }],
   },
   {
     name: "stripped-with-client-stamps",
     defect: "values are stripped where clients choose the stamps",
     killedBy: [VOTES_TEST, "clientStamps"],
-    edits: [{ file: STRIP, find: "parts.hasClientStamps(bucket)", replace: "false" }],
+    edits: [{ file: STRIP, find: "deps.hasClientStamps(bucket)", replace: "false" }],
   },
 ];

@@ -18,8 +18,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: STEPS,
-        find: "const { first, since, patienceMs } = step;",
-        replace: 'if (op === undefined) return unchanged("done"); const { first, since, patienceMs } = step;',
+        find: "const { first, since, patienceMs } = phase;",
+        replace: 'if (op === undefined) return unchanged("done"); const { first, since, patienceMs } = phase;',
       },
     ],
   },
@@ -49,7 +49,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
       {
         file: STEPS,
         find: "const own = slotOf(",
-        replace: 'const own = step.kind === "resolve" ? cell.slot : slotOf(',
+        replace: 'const own = phase.kind === "resolve" ? cell.slot : slotOf(',
       },
     ],
   },
@@ -90,9 +90,9 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: STEPS,
-        find: "const obstacle = obstacleTo(cell, request, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equal",
+        find: "const obstacle = obstacleTo(cell, request, phase.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equalBytes",
         replace:
-          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equal",
+          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, phase.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equal",
       },
     ],
   },
@@ -128,13 +128,13 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "barred-attempt-locks",
     defect: "a barred attempt gets the lock that exempts it from the bar",
     killedBy: ["core/agreement/transactions/transaction-change.test", "its own verdict"],
-    edits: [{ file: STEPS, find: "equalBytes(request.row, step.first)", replace: "false" }],
+    edits: [{ file: STEPS, find: "equalBytes(request.row, phase.first)", replace: "false" }],
   },
   {
     name: "refusal-is-not-noted",
     defect: "a call can commit after its client was told of a refusal",
     killedBy: ["core/agreement/transactions/transactions.test", "a late first attempt"],
-    edits: [{ file: STEPS, find: "!step.refuses", replace: "true" }],
+    edits: [{ file: STEPS, find: "!phase.refuses", replace: "true" }],
   },
   {
     name: "no-age-limit",
@@ -152,14 +152,14 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "lost-means-aborted",
     defect: "a first key that is lost gives a verdict",
     killedBy: ["core/agreement/transactions/transaction-faults.test", "may be lost"],
-    edits: [{ file: FINISH, find: "parts.lostData.covers(() => first)", replace: "false" }],
+    edits: [{ file: FINISH, find: "deps.lostData.covers(() => first)", replace: "false" }],
   },
   {
     name: "feeds-show-locks",
     defect: "a feed reports keys whose values have not changed",
     killedBy: ["core/agreement/transactions/transaction-faults.test", "a feed has"],
     edits: [
-      { file: "core/feed/journals.js", find: "!isOnlyTransactionStep(this.parts.storage, change)", replace: "true" },
+      { file: "core/feed/journals.js", find: "!isOnlyTransactionPhase(this.deps.storage, change)", replace: "true" },
     ],
   },
   {

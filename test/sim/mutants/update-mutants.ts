@@ -123,8 +123,8 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: "const record = this.parts.world.storage.latest(row);",
-        replace: "const record = this.parts.world.storage.durable(row);",
+        find: "const record = this.deps.world.storage.latest(row);",
+        replace: "const record = this.deps.world.storage.durable(row);",
       },
     ],
   },
@@ -149,8 +149,8 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: APPLIER,
-        find: "const stored = this.parts.replica.latestRow(request.row);",
-        replace: "const stored = this.parts.replica.latestRow(request.row) ?? { record: undefined, state: undefined };",
+        find: "const stored = this.deps.replica.latestRow(request.row);",
+        replace: "const stored = this.deps.replica.latestRow(request.row) ?? { record: undefined, state: undefined };",
       },
     ],
   },
@@ -233,7 +233,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     defect: "nobody repairs a busy key whose owners disagree on its old ids",
     needs: withChangesOf("counter"),
     killedBy: ["core/repair/surplus-ids.test", "only one owner has"],
-    edits: [{ file: SURPLUS, find: "this.parts.repairRow(row, onDone)", replace: "onDone()" }],
+    edits: [{ file: SURPLUS, find: "this.deps.repairRow(row, onDone)", replace: "onDone()" }],
   },
   {
     name: "further-changes-share-a-stamp",
@@ -254,7 +254,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     defect: "increments with ids share a write that an owner cannot read",
     needs: withChangesOf("counter"),
     killedBy: ["core/coordinator/shared-increments.test", "earlier release"],
-    edits: [{ file: INCREMENTS, find: "parts.canMakeFurther(node)", replace: "true" }],
+    edits: [{ file: INCREMENTS, find: "deps.canMakeFurther(node)", replace: "true" }],
   },
   {
     name: "surplus-forgotten-alone",
@@ -262,7 +262,11 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     needs: withChangesOf("counter"),
     killedBy: ["core/repair/surplus-ids.test", "while an owner is down"],
     edits: [
-      { file: SURPLUS, find: "const owners = this.ownersOf(row);", replace: "const owners = [this.parts.ring.self];" },
+      {
+        file: SURPLUS,
+        find: "const replicas = this.replicasOf(row);",
+        replace: "const replicas = [this.deps.ring.self];",
+      },
     ],
   },
 ];

@@ -329,9 +329,9 @@ class Walk {
     const operation = history.begin(serial, node.id);
     node.suspected = happens(random, 0.6) ? pick(random, this.ids) : undefined;
     const place = locate(node.parts, { bucket: BUCKET, key: KEY });
-    const request = { bucket: BUCKET, key: KEY, deadlineMs: DEADLINE_MS, level: "QUORUM" as const };
+    const request = { bucket: BUCKET, key: KEY, timeoutMs: DEADLINE_MS, level: "QUORUM" as const };
     if (below(random, 10) < 4) {
-      const plan = planFor("QUORUM", place.owners, hereOf(node.parts));
+      const plan = planFor("QUORUM", place.replicas, hereOf(node.parts));
       assert(plan.ok, "all owners are up");
       const read = { ...request, hedge: DEFAULT_HEDGE };
       new AgreedRead(node.parts, read, place, plan, (outcome) => {

@@ -67,7 +67,7 @@ export class TransactionClients {
     const { history } = this.host;
     const operation = history.begin();
     this.host.atSomeNode((node) =>
-      transactionsOf(node).read({ keys: keys.map(addressOf), deadlineMs: DEADLINE_MS }, (outcome) => {
+      transactionsOf(node).read({ keys: keys.map(addressOf), timeoutMs: DEADLINE_MS }, (outcome) => {
         if (!outcome.ok) return done(undefined);
         const versions = new Map(outcome.views.map((view, index) => [keys[index] as number, versionOf(view)]));
         for (const [key, { timeUs }] of versions) operation.seen.set(key, timeUs);
@@ -103,7 +103,7 @@ export class TransactionClients {
     const writes = written.map((key) => ({ ...itemOf(key), op: this.opOf(operation) }));
     const checks = keys.filter((key) => !written.includes(key)).map(itemOf);
     const id = { id: new Uint8Array(ID_BYTES).fill(operation.serial), body: new Uint8Array(BODY_BYTES) };
-    const call = { id, beganMs: clock.wallMs(), deadlineMs: DEADLINE_MS };
+    const call = { id, beganMs: clock.wallMs(), timeoutMs: DEADLINE_MS };
     let sends = 0;
     let isOver = false;
     const onOutcome = (outcome: TransactOutcome) => {

@@ -6,13 +6,13 @@
 import { AgreedCells } from "../../../src/core/agreement/agreed-cells.js";
 import { AGREEMENT, settle } from "../../../src/core/agreement/agreement.js";
 import { AgreementJoin } from "../../../src/core/agreement/agreement-join.js";
-import { AnswerTimes } from "../../../src/core/agreement/answer-times.js";
-import { GatheredRounds } from "../../../src/core/agreement/gathered-rounds.js";
 import { IdPages } from "../../../src/core/agreement/id-pages.js";
 import { LastProposers } from "../../../src/core/agreement/last-proposers.js";
+import { ResponseTimes } from "../../../src/core/agreement/response-times.js";
+import { RoundBatcher } from "../../../src/core/agreement/round-batching.js";
 import { BackupHold } from "../../../src/core/agreement/transactions/backup-hold.js";
 import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
-import type { CoordinatorParts } from "../../../src/core/coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../../../src/core/coordinator/coordinator.js";
 import { quorumOf } from "../../../src/core/coordinator/quorum.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
@@ -20,7 +20,7 @@ import type { Cancel, NodeId, World } from "../../../src/core/ports.js";
 import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { AcceptorStatus } from "../../../src/core/replica/acceptor-status.js";
 import { encodeRecord, stateOfRecord } from "../../../src/core/replica/rows.js";
-import type { Merge, Reply, Request, RowAnswer } from "../../../src/core/rpc/messages.js";
+import type { Merge, Reply, Request, RowResponse } from "../../../src/core/rpc/messages.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { assert } from "../../../src/util/assert.js";
 import { happens, type Random } from "../../../src/util/seeded-random.js";
@@ -48,11 +48,11 @@ export function ringOf(ids: readonly NodeId[]) {
     placements: 1,
     placementOf: () => 0,
     datacenterOf: () => "dc1",
-    step: 1,
+    topologyVersion: 1,
     topology: { aboveUs: 0 },
-    writeOwnerSetsOf: () => [ids],
-    ownersOf: () => ids,
-    readOwnersOf: () => ids,
+    writeReplicaSetsOf: () => [ids],
+    replicasOf: () => ids,
+    readReplicasOf: () => ids,
     ownedBy: () => [0],
     hintCandidates: () => [],
   };
@@ -86,7 +86,7 @@ export class WalkNode {
   readonly acceptorStatus: AcceptorStatus;
   readonly join: AgreementJoin;
   readonly cells: AgreedCells;
-  readonly parts: CoordinatorParts & { readonly lastProposers: LastProposers };
+  readonly parts: CoordinatorDeps & { readonly lastProposers: LastProposers };
   isRunning = true;
   /** The node that this one takes for down, so that their changes of the cell queue at different owners. */
   suspected: NodeId | undefined;
@@ -146,7 +146,7 @@ export class WalkNode {
       budget: { earn: () => {}, spend: () => true, canSpend: true },
       refusal: () => undefined,
       stampRefusal: () => undefined,
-      stepOf: () => walk.ring.step,
+      topologyVersionOf: () => walk.ring.topologyVersion,
       lostData: { covers: () => false },
       bucketRefusal: () => undefined,
       agreement: AGREEMENT,
@@ -187,9 +187,9 @@ export class WalkNode {
       walk.later(() => this.isRunning && send());
       return () => {};
     };
-    const { call } = new GatheredRounds({ ...parts, clock: { after }, shortensReplies: YES });
+    const { call } = new RoundBatcher({ ...parts, clock: { after }, shortensReplies: YES });
     const idPages = new IdPages({ ...parts, mayCut: YES });
-    return new AgreedCells({ ...parts, idPages, call, random: walk.random, answerTimes: new AnswerTimes() });
+    return new AgreedCells({ ...parts, idPages, call, random: walk.random, responseTimes: new ResponseTimes() });
   }
 
   /** What stands in for the ages of entries, by this node's clock. */
@@ -248,7 +248,7 @@ export class WalkNode {
     }
   }
 
-  private read(row: Uint8Array): RowAnswer {
+  private read(row: Uint8Array): RowResponse {
     const record = this.storage.durable(row);
     return { status: record ? "found" : "absent", isReady: true, state: record && stateOfRecord(row, record) };
   }

@@ -14,7 +14,7 @@ import type { LoadPlan } from "../../../src/testing/load/plan.js";
 import { poisson } from "../../../src/testing/load/plan.js";
 import { LoadProcess } from "../../../src/testing/load/process.js";
 import { allErrors, type LoadReport, merged } from "../../../src/testing/load/report.js";
-import { hedgesAmong, NEVER_SENT, NO_ANSWER } from "../../../src/testing/load/sender.js";
+import { hedgesAmong, NEVER_SENT, NO_RESPONSE } from "../../../src/testing/load/sender.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { problem } from "../../cli/harness.js";
 
@@ -155,7 +155,7 @@ test("errors are counted by code, and requests without an answer count with the 
     timeout: 2,
     "status 502": 1,
     ECONNRESET: 1,
-    [NO_ANSWER]: 2,
+    [NO_RESPONSE]: 2,
   });
   assert.deepEqual([answered, writes.count, reads.count], [11, 11 + 2 + 2, 0]);
 });
@@ -176,7 +176,7 @@ test("no more requests are under way than allowed, and all that were due are cou
   const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), 200, 300);
   let due = 0;
   while (schedule.next(0) !== undefined) due++;
-  assert.deepEqual([reads.count, (errors.get(NO_ANSWER) ?? 0) + (errors.get(NEVER_SENT) ?? 0)], [due, due]);
+  assert.deepEqual([reads.count, (errors.get(NO_RESPONSE) ?? 0) + (errors.get(NEVER_SENT) ?? 0)], [due, due]);
 });
 
 test("an idle connection that the node has closed causes no error", async () => {

@@ -11,9 +11,9 @@ import { shown } from "../../output/terminal.js";
 import { ATTEMPTS_MAX, BACKOFF } from "../sender.js";
 
 export const BATCH_ITEMS_MAX = 25;
-const ANSWER_MS_MAX = 30_000;
+const RESPONSE_MS_MAX = 30_000;
 
-interface Answer {
+interface WriteResponse {
   /** The name of DynamoDB's error. */
   readonly error?: string | undefined;
   readonly message?: string;
@@ -31,7 +31,7 @@ export class TableWriter {
     private readonly table: string,
   ) {
     this.routes = urls.map(
-      (_, first) => new Cluster([...urls.slice(first), ...urls.slice(0, first)], ANSWER_MS_MAX, expected),
+      (_, first) => new Cluster([...urls.slice(first), ...urls.slice(0, first)], RESPONSE_MS_MAX, expected),
     );
   }
 
@@ -73,7 +73,7 @@ export class TableWriter {
   }
 
   /** Throws the errors that end the import. */
-  private async ask(operation: string, request: object, turn: number): Promise<Answer> {
+  private async ask(operation: string, request: object, turn: number): Promise<WriteResponse> {
     const response = await (this.routes[turn % this.routes.length] as Cluster).ask({
       method: "POST",
       path: "/",
@@ -87,9 +87,9 @@ export class TableWriter {
         `${response.url} does not serve DynamoDB's API (status ${response.status}); upgrade that node`,
       );
     }
-    const answer = jsonOf(response) as Answer & { readonly __type?: string };
-    const error = answer.__type?.split("#").at(-1);
-    const detail = answer.message ?? "";
+    const received = jsonOf(response) as WriteResponse & { readonly __type?: string };
+    const error = received.__type?.split("#").at(-1);
+    const detail = received.message ?? "";
     if (error === "UnrecognizedClientException") throw failureOf({ code: "unauthorized", detail });
     if (error === "AccessDeniedException") throw failureOf({ code: "forbidden", detail });
     if (error === "ResourceNotFoundException") {
@@ -97,6 +97,6 @@ export class TableWriter {
         `--table: there is no table ${shown(this.table)}; run CreateTable first, or the commands that \`murmur export\` has printed`,
       );
     }
-    return { ...answer, error };
+    return { ...received, error };
   }
 }

@@ -56,8 +56,8 @@ export const AGREEMENT: Lesson = {
           action: "Book five times",
           async run() {
             const options = { headers: { "If-None-Match": "*" }, expected: [204, 412] };
-            const answers = await Promise.all(guests.map(({ at, guest }) => lab.put(at, key, "", guest, options)));
-            const winners = GUESTS.filter((_, index) => answers[index]?.status === 204);
+            const responses = await Promise.all(guests.map(({ at, guest }) => lab.put(at, key, "", guest, options)));
+            const winners = GUESTS.filter((_, index) => responses[index]?.status === 204);
             expect(winners.length === 1, "one of them wins");
             return {
               words: `Only ${winners[0]}; the others have got 412. A majority of the replicas has agreed on each change before the next, by Paxos.`,

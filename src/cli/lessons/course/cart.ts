@@ -1,7 +1,7 @@
 /**
  * The lesson about siblings, with the shopping cart of the Dynamo paper.
  */
-import type { SiblingsAnswer } from "../../../api/answers.js";
+import type { SiblingsResponse } from "../../../api/responses.js";
 import { expect, type Lesson } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 
@@ -44,7 +44,7 @@ export const CART: Lesson = {
             ({ context } = await lab.get(left, key, "r=ALL"));
             await lab.cut([[right], lab.besides(right)]);
             await lab.put(left, key, "w=ONE", OF_ADA, having(context));
-            const answer = await lab.put(right, key, "w=ONE", OF_BEN, having(context));
+            const response = await lab.put(right, key, "w=ONE", OF_BEN, having(context));
             const marks = {
               ...(await lab.settled(owners.slice(0, 2), key, OF_ADA)),
               ...(await lab.settled([right], key, OF_BEN)),
@@ -52,7 +52,7 @@ export const CART: Lesson = {
             return {
               words:
                 "Neither: the cart is always writable. Each write has brought the context of its read, which says “I replace the cart with milk, and nothing else”.",
-              picture: tracePictureOf(answer, { asked: right, verb: "write", owners }, "ONE"),
+              picture: tracePictureOf(response, { asked: right, verb: "write", owners }, "ONE"),
               marks,
             };
           },
@@ -66,9 +66,9 @@ export const CART: Lesson = {
           action: "Heal and read",
           async run() {
             await lab.heal();
-            const answer = await lab.get<SiblingsAnswer>(left, key, "r=ALL", { expected: 300 });
-            const carts = answer.body.siblings.map(({ value }) => JSON.parse(atob(value)) as Cart);
-            context = answer.context;
+            const response = await lab.get<SiblingsResponse>(left, key, "r=ALL", { expected: 300 });
+            const carts = response.body.siblings.map(({ value }) => JSON.parse(atob(value)) as Cart);
+            context = response.context;
             return {
               words:
                 "Both, with the status 300. Neither write knew of the other, so the store does not choose: it keeps them as siblings. A `register` would have dropped the tea.",
@@ -86,12 +86,12 @@ export const CART: Lesson = {
           action: "Write the merged cart",
           async run() {
             await lab.put(left, key, "", MERGED, having(context));
-            const answer = await lab.get<Cart>(right, key, "");
-            expect(answer.status === 200, "one cart is left");
+            const response = await lab.get<Cart>(right, key, "");
+            expect(response.status === 200, "one cart is left");
             return {
               words:
                 "One. The context has named both siblings, so the write has replaced both. Without a context it would have been a third.",
-              picture: { ...fork, joined: named(answer.body) },
+              picture: { ...fork, joined: named(response.body) },
               marks: await lab.settled(owners, key, MERGED),
             };
           },

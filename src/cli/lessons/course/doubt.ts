@@ -37,10 +37,10 @@ export const DOUBT: Lesson = {
             await lab.pause(doubted);
             await lab.untilSeen(lab.besides(doubted), [doubted], "down");
             const tookMs = performance.now() - startedMs;
-            const answer = await lab.put(judge, key, "", "Oslo");
+            const response = await lab.put(judge, key, "", "Oslo");
             return {
               words: `After ${ms(tookMs)} all call it down, and they are wrong. No waiting can tell a dead node from a slow one. So they go on without it, and keep a hint.`,
-              picture: tracePictureOf(answer, { asked: judge, verb: "write", owners }, "QUORUM"),
+              picture: tracePictureOf(response, { asked: judge, verb: "write", owners }, "QUORUM"),
               marks: await opinions(lab, doubted),
             };
           },

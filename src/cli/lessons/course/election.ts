@@ -56,11 +56,11 @@ export const ELECTION: Lesson = {
             const asked = rest[0] as string;
             await lab.kill(first);
             const startedMs = performance.now();
-            const answer = await lab.put(asked, key, "", "Oslo");
+            const response = await lab.put(asked, key, "", "Oslo");
             const second = await leaderAmong(lab, rest);
             return {
-              words: `It took ${ms(answer.elapsedMs)}: keys never pass through the cluster log. Meanwhile the others missed the heartbeat of ${first}. ${second} asked for votes, and led after ${ms(performance.now() - startedMs)}.`,
-              picture: tracePictureOf(answer, { asked, verb: "write", owners, down: [first] }, "QUORUM"),
+              words: `It took ${ms(response.elapsedMs)}: keys never pass through the cluster log. Meanwhile the others missed the heartbeat of ${first}. ${second} asked for votes, and led after ${ms(performance.now() - startedMs)}.`,
+              picture: tracePictureOf(response, { asked, verb: "write", owners, down: [first] }, "QUORUM"),
               marks: marksOf(rest, second),
             };
           },

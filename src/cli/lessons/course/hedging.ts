@@ -25,17 +25,17 @@ export const HEDGING: Lesson = {
     const [asked] = others;
 
     /** Nodes learn who is slow and ask others first. So this slows one that was just asked, until a read meets it. */
-    const readPastStall = (hedge: string, isShown: (answer: NodeResponse, slow: string) => boolean) =>
+    const readPastStall = (hedge: string, isShown: (response: NodeResponse, slow: string) => boolean) =>
       lab.until("a read meets the slow replica", async () => {
         await lab.heal();
         const usual = await lab.retryUntil(asked, { method: "GET", path: pathOf(key, "hedge=never") });
         const slow = callsOf(usual.timing)[0]?.node as string;
         await lab.slow(slow, { percent: 100, delayMs: STALL_MS });
         const request = { method: "GET", path: pathOf(key, `r=QUORUM&hedge=${hedge}`) } as const;
-        const answer = await lab.sendOnce(asked, request);
-        if (!isDone(answer) || !isShown(answer, slow)) return undefined;
-        lab.show(asked, request, answer);
-        return { answer, slow, picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM") };
+        const response = await lab.sendOnce(asked, request);
+        if (!isDone(response) || !isShown(response, slow)) return undefined;
+        lab.show(asked, request, response);
+        return { answer: response, slow, picture: tracePictureOf(response, { asked, verb: "read", owners }, "QUORUM") };
       });
     const roleOf = ({ timing }: NodeResponse, id: string) => callsOf(timing).find(({ node }) => node === id)?.role;
 
@@ -51,9 +51,13 @@ export const HEDGING: Lesson = {
           action: "Read without hedging",
           async run() {
             await lab.retryUntil(asked, { method: "PUT", path: pathOf(key, "w=ALL"), body: "Lisbon" });
-            const { answer, slow, picture } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
+            const {
+              answer: response,
+              slow,
+              picture,
+            } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
             return {
-              words: `${ms(answer.elapsedMs)}. A read is as slow as the slowest replica that it has asked, here ${slow}. The third one had the value, and was idle.`,
+              words: `${ms(response.elapsedMs)}. A read is as slow as the slowest replica that it has asked, here ${slow}. The third one had the value, and was idle.`,
               picture,
             };
           },
@@ -66,9 +70,13 @@ export const HEDGING: Lesson = {
           answer: 0,
           action: "Read with hedging",
           async run() {
-            const { answer, slow, picture } = await readPastStall("10ms", (got, id) => roleOf(got, id) === "late");
+            const {
+              answer: response,
+              slow,
+              picture,
+            } = await readPastStall("10ms", (got, id) => roleOf(got, id) === "late");
             return {
-              words: `${ms(answer.elapsedMs)}. The spare replica has answered first, and the question to ${slow} was cancelled. That is a hedged read.`,
+              words: `${ms(response.elapsedMs)}. The spare replica has answered first, and the question to ${slow} was cancelled. That is a hedged read.`,
               picture,
             };
           },

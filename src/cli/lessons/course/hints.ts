@@ -38,11 +38,11 @@ export const HINTS: Lesson = {
             await lab.put(asked, key, "w=ALL", "Lisbon");
             await lab.kill(gone);
             await lab.untilSeen([asked], [gone], "down");
-            const answer = await lab.put(asked, key, "w=QUORUM", "Oslo");
+            const response = await lab.put(asked, key, "w=QUORUM", "Oslo");
             await lab.until(`there is a hint for ${gone}`, async () => (await lab.hintsFor(gone)) > 0);
             return {
               words: `Two of three replicas are left, and two are enough. Another node keeps a note of the write for ${gone}: a hint.`,
-              picture: tracePictureOf(answer, { asked, verb: "write", owners, down: [gone] }, "QUORUM"),
+              picture: tracePictureOf(response, { asked, verb: "write", owners, down: [gone] }, "QUORUM"),
               marks: await marksWhileAway(),
             };
           },
@@ -109,11 +109,11 @@ function askReturned(lab: Lab, key: string, owners: readonly string[], gone: str
     answer: 1,
     action: `Read from ${gone}`,
     async run() {
-      const answer = await lab.get(gone, key, "r=ONE");
-      expect(answer.body === "Oslo", `${gone} has the new value`);
+      const response = await lab.get(gone, key, "r=ONE");
+      expect(response.body === "Oslo", `${gone} has the new value`);
       return {
         words: `Oslo. ${gone} was dead for a while, and none of your requests has failed.`,
-        picture: tracePictureOf(answer, { asked: gone, verb: "read", owners }, "ONE"),
+        picture: tracePictureOf(response, { asked: gone, verb: "read", owners }, "ONE"),
         marks: await lab.copies(owners, key, "Oslo"),
       };
     },

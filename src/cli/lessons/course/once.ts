@@ -25,8 +25,8 @@ export const ONCE: Lesson = {
     const adding = (query: string) => ({ method: "POST", path: pathOf(key, query), body: { add: 1 } }) as const;
     const named = { "Idempotency-Key": "visit-4711" };
     const count = async () => {
-      const answer = await lab.retryUntil<Count>(asked, { method: "GET", path: pathOf(key, "r=ALL") }, [200, 404]);
-      return answer.status === 200 ? answer.body.value : 0;
+      const response = await lab.retryUntil<Count>(asked, { method: "GET", path: pathOf(key, "r=ALL") }, [200, 404]);
+      return response.status === 200 ? response.body.value : 0;
     };
     const marksOf = (value: number) =>
       Object.fromEntries(owners.map((id) => [id, { fill: "full", text: `counts ${value}` } as const]));
@@ -36,11 +36,11 @@ export const ONCE: Lesson = {
       lab.until("an increment is made, but times out", async () => {
         const request = { ...adding(`w=ALL&timeout=${timeoutMs}ms`), headers };
         await lab.slow(late, { percent: 100, delayMs: LATE_MS });
-        const answer = await lab.sendOnce(asked, request);
+        const response = await lab.sendOnce(asked, request);
         await lab.heal();
         if ((await count()) < total) return undefined;
-        lab.show(asked, request, answer);
-        return tracePictureOf(answer, { asked, verb: "write", owners }, "ALL");
+        lab.show(asked, request, response);
+        return tracePictureOf(response, { asked, verb: "write", owners }, "ALL");
       });
 
     return {
@@ -72,11 +72,11 @@ export const ONCE: Lesson = {
           answer: 1,
           action: "Add 1 again",
           async run() {
-            const answer = await lab.ask<Count>(asked, adding("w=ALL"));
-            expect(answer.body.value === 2, "the visit counts twice");
+            const response = await lab.ask<Count>(asked, adding("w=ALL"));
+            expect(response.body.value === 2, "the visit counts twice");
             return {
               words: "2, for one visit. To the cluster a repeated request looks exactly like a second visitor.",
-              picture: tracePictureOf(answer, { asked, verb: "write", owners }, "ALL"),
+              picture: tracePictureOf(response, { asked, verb: "write", owners }, "ALL"),
               marks: marksOf(2),
             };
           },
@@ -91,8 +91,8 @@ export const ONCE: Lesson = {
           async run() {
             // An idempotent write reads first, so the time must be enough for one late answer, and not for two.
             const picture = await addIntoTimeout(3, 1.8 * LATE_MS, named);
-            const answer = await lab.ask<Count>(late, adding("w=ALL"), { headers: named });
-            expect(answer.body.value === 3, "the visit with an idempotency key counts once");
+            const response = await lab.ask<Count>(late, adding("w=ALL"), { headers: named });
+            expect(response.body.value === 3, "the visit with an idempotency key counts once");
             return {
               words: `3. The idempotency key is stored with the counter, so even ${late} knew the second request, and has only answered it.`,
               picture,

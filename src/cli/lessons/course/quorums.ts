@@ -32,10 +32,10 @@ export const QUORUMS: Lesson = {
           answer: 1,
           action: "Write it",
           async run() {
-            const answer = await lab.put(asked, key, "w=QUORUM", "Lisbon");
+            const response = await lab.put(asked, key, "w=QUORUM", "Lisbon");
             return {
-              words: `It went to all three, and you had your answer after ${ms(answer.elapsedMs)}, when two had stored it. The level says how many to wait for, not how many get it.`,
-              picture: tracePictureOf(answer, { asked, verb: "write", owners }, "QUORUM"),
+              words: `It went to all three, and you had your answer after ${ms(response.elapsedMs)}, when two had stored it. The level says how many to wait for, not how many get it.`,
+              picture: tracePictureOf(response, { asked, verb: "write", owners }, "QUORUM"),
               marks: await lab.settled(owners, key, "Lisbon"),
             };
           },
@@ -50,12 +50,12 @@ export const QUORUMS: Lesson = {
           async run() {
             await lab.cut([[far], lab.besides(far)]);
             await lab.put(near, key, "w=QUORUM", "Oslo");
-            const answer = await lab.get(far, key, "r=ONE");
-            expect(answer.body === "Lisbon", `${far} has the old value`);
+            const response = await lab.get(far, key, "r=ONE");
+            expect(response.body === "Lisbon", `${far} has the old value`);
             return {
               words:
                 "Lisbon, quickly and without a warning. Two replicas were written and one was read: 2 + 1 is not more than 3, so the read can miss the write.",
-              picture: tracePictureOf(answer, { asked: far, verb: "read", owners }, "ONE"),
+              picture: tracePictureOf(response, { asked: far, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },
@@ -69,11 +69,11 @@ export const QUORUMS: Lesson = {
           action: "Read twice",
           async run() {
             await lab.get(far, key, "r=QUORUM", { expected: 503 });
-            const answer = await lab.get(asked, key, "r=QUORUM");
-            expect(answer.body === "Oslo", "a quorum has the new value");
+            const response = await lab.get(asked, key, "r=QUORUM");
+            expect(response.body === "Oslo", "a quorum has the new value");
             return {
               words: `${far} finds no second replica, and refuses. Any two replicas include one of the two that were written: you get the last write, or an error.`,
-              picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM"),
+              picture: tracePictureOf(response, { asked, verb: "read", owners }, "QUORUM"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },

@@ -31,14 +31,14 @@ export const REPAIR: Lesson = {
           action: "Partition and write",
           async run() {
             await lab.put(writer, key, "w=ALL", "Lisbon");
-            // Neither a hint nor anti-entropy may reach the owner that is behind, however long the learner thinks.
+            // Neither a hint nor anti-entropy may reach the replica that is behind, however long the learner thinks.
             await lab.cut([[behind], lab.besides(behind, reader)], [[reader], [writer]]);
-            const answer = await lab.put(writer, key, "w=QUORUM", "Oslo");
+            const response = await lab.put(writer, key, "w=QUORUM", "Oslo");
             const marks = await lab.copies(owners, key, "Oslo");
             expect(marks[behind]?.fill === "hollow", `${behind} misses the write`);
             return {
               words: `Two. ${behind} still says Lisbon, and no node that has the new value can reach it.`,
-              picture: tracePictureOf(answer, { asked: writer, verb: "write", owners }, "QUORUM"),
+              picture: tracePictureOf(response, { asked: writer, verb: "write", owners }, "QUORUM"),
               marks,
             };
           },
@@ -51,11 +51,11 @@ export const REPAIR: Lesson = {
           answer: 1,
           action: "Read at QUORUM",
           async run() {
-            const answer = await lab.get(reader, key, "r=QUORUM");
-            expect(answer.body === "Oslo", "the newer value wins");
+            const response = await lab.get(reader, key, "r=QUORUM");
+            expect(response.body === "Oslo", "the newer value wins");
             return {
               words: `Oslo. It is no vote: each value has a timestamp, and the higher one wins. ${reader} has seen that ${behind} was behind.`,
-              picture: tracePictureOf(answer, { asked: reader, verb: "read", owners }, "QUORUM"),
+              picture: tracePictureOf(response, { asked: reader, verb: "read", owners }, "QUORUM"),
               marks: { [behind]: { fill: "hollow", text: "has answered with the older value" } },
             };
           },
@@ -68,11 +68,11 @@ export const REPAIR: Lesson = {
           answer: 1,
           action: `Read from ${behind}`,
           async run() {
-            const answer = await lab.get(behind, key, "r=ONE");
-            expect(answer.body === "Oslo", `the read has repaired ${behind}`);
+            const response = await lab.get(behind, key, "r=ONE");
+            expect(response.body === "Oslo", `the read has repaired ${behind}`);
             return {
               words: `Oslo. Your last read has written it to ${behind}, before it answered you. So once a read at \`QUORUM\` has shown a value, no later one goes back to an older one.`,
-              picture: tracePictureOf(answer, { asked: behind, verb: "read", owners }, "ONE"),
+              picture: tracePictureOf(response, { asked: behind, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },

@@ -33,11 +33,11 @@ export const SESSIONS: Lesson = {
             await lab.put(near, key, "w=ALL", "Lisbon");
             await lab.cut([[far], lab.besides(far)]);
             ({ seen } = await lab.put(near, key, "w=ONE&seen=", "Oslo"));
-            const answer = await lab.get(far, key, "r=ONE");
-            expect(answer.body === "Lisbon", `${far} has the old value`);
+            const response = await lab.get(far, key, "r=ONE");
+            expect(response.body === "Lisbon", `${far} has the old value`);
             return {
               words: `Lisbon, as if she had saved nothing. ${far} cannot know that it is behind. But Eva can: the answer to her write has told her its timestamp, and a session keeps that.`,
-              picture: tracePictureOf(answer, { asked: far, verb: "read", owners }, "ONE"),
+              picture: tracePictureOf(response, { asked: far, verb: "read", owners }, "ONE"),
               marks: { ...(await lab.settled([near, other], key, "Oslo")), ...(await lab.copies([far], key, "Oslo")) },
             };
           },
@@ -50,8 +50,8 @@ export const SESSIONS: Lesson = {
           answer: 2,
           action: "Read in the session",
           async run() {
-            const answer = await lab.get(far, key, `r=ONE&seen=${seen}`, { expected: 503 });
-            expect(problemOf(answer).code === "behind", `${far} notices that it is behind`);
+            const response = await lab.get(far, key, `r=ONE&seen=${seen}`, { expected: 503 });
+            expect(problemOf(response).code === "behind", `${far} notices that it is behind`);
             return {
               words: `It refuses, because its value is older than what Eva has seen. If it could reach ${near} or ${other}, it would fetch Oslo and answer with that.`,
               marks: await lab.copies(owners, key, "Oslo"),
@@ -66,11 +66,11 @@ export const SESSIONS: Lesson = {
           answer: 0,
           action: `Read from ${other}`,
           async run() {
-            const answer = await lab.get(other, key, `r=ONE&seen=${seen}`);
-            expect(answer.body === "Oslo", "the session reads its own write");
+            const response = await lab.get(other, key, `r=ONE&seen=${seen}`);
+            expect(response.body === "Oslo", "the session reads its own write");
             return {
               words: `One. ${other} has what the session has seen, and answers Oslo from its own disk. Only a read that meets a stale replica costs more.`,
-              picture: tracePictureOf(answer, { asked: other, verb: "read", owners }, "ONE"),
+              picture: tracePictureOf(response, { asked: other, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },

@@ -4,7 +4,7 @@
 
 import { tokenOf } from "../../../util/hash.js";
 import type { RequestTime } from "../../../util/request-time.js";
-import type { CoordinatorParts, Failed } from "../../coordinator/coordinator.js";
+import type { CoordinatorDeps, Failed } from "../../coordinator/coordinator.js";
 import type { NodeId } from "../../ports.js";
 import { placementOfRow } from "../../replica/rows.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
@@ -46,11 +46,8 @@ export function seenUsOf(condition: Condition): number | undefined {
 }
 
 /** Transactions overlap in any way, also across buckets. So all that have the same placement have the same keeper. */
-export function keepersOf(
-  { ring }: CoordinatorParts,
-  keys: readonly { readonly row: Uint8Array }[],
-): readonly NodeId[] {
-  return ring.writeOwnerSetsOf(Math.min(...keys.map(({ row }) => placementOfRow(row))), 0)[0] ?? [];
+export function keepersOf({ ring }: CoordinatorDeps, keys: readonly { readonly row: Uint8Array }[]): readonly NodeId[] {
+  return ring.writeReplicaSetsOf(Math.min(...keys.map(({ row }) => placementOfRow(row))), 0)[0] ?? [];
 }
 
 export class RequestTicket {
@@ -111,8 +108,8 @@ export class RequestTicket {
     const names = lost.map(({ name }) => name);
     this.tickets.noteContended(names);
     if (isNamedWrite) this.tickets.announce(names);
-    const deadlineMs = time.elapsedMs + time.remainingMs;
-    const longestMs = Math.max(deadlineMs / 4, Math.min(REFUSAL_WAIT_MS, deadlineMs / 2));
+    const timeoutMs = time.elapsedMs + time.remainingMs;
+    const longestMs = Math.max(timeoutMs / 4, Math.min(REFUSAL_WAIT_MS, timeoutMs / 2));
     const untilMs = isNamedWrite ? Math.min(longestMs, time.elapsedMs + NAMED_REFUSAL_WAIT_MS) : longestMs;
     const answer = (status: Status) =>
       done({ ...refusal, failure: { ...refusal.failure, turn: status === "late" ? "later" : "now" } });
@@ -143,7 +140,7 @@ export class RequestTicket {
     const timeoutMs = Math.max(1, waitMs + (time.remainingMs - waitMs) / 4);
     this.held = { keeper, number };
     tickets.take(keeper, { kind: "take-ticket", number, keys, caller, waitMs, ...terms }, timeoutMs, (reply) => {
-      // Without an answer the request goes ahead, as if there were no queue.
+      // Without a response the request goes ahead, as if there were no queue.
       const status = reply?.status ?? "granted";
       const hasMoved = reply?.status === "granted" && this.keeper !== keeper && time.elapsedMs < untilMs;
       if (status === "again" || hasMoved) {

@@ -28,7 +28,7 @@ interface Entry {
   readonly from: NodeId;
   readonly request: TicketRequest;
   readonly keys: readonly TicketKey[];
-  /** It is undefined once the entry has its answer. */
+  /** It is undefined once the entry has its response. */
   reply: ((reply: TicketReply) => void) | undefined;
   cancelTimer: Cancel;
   isContended: boolean;
@@ -36,10 +36,10 @@ interface Entry {
   lapses: number;
 }
 
-interface QueueParts {
+interface QueueDeps {
   readonly self: NodeId;
   readonly clock: Pick<Clock, "nowMs" | "after">;
-  readonly later: (step: () => void) => void;
+  readonly later: (callback: () => void) => void;
 }
 
 export class TicketQueue {
@@ -51,10 +51,10 @@ export class TicketQueue {
   private readonly kept = new TransientMap<string, Entry>();
   private readonly versions = new TransientMap<string, number>();
 
-  constructor(private readonly parts: QueueParts) {}
+  constructor(private readonly deps: QueueDeps) {}
 
   take(from: NodeId, request: TicketRequest, reply: (reply: TicketReply) => void): void {
-    const { clock } = this.parts;
+    const { clock } = this.deps;
     const { number, caller, hasLost } = request;
     const id = `${from} ${number}`;
     if (this.entries.has(id)) return;
@@ -120,8 +120,8 @@ export class TicketQueue {
   private grant(entry: Entry): void {
     const { hasLost, caller, holdMs } = entry.request;
     entry.cancelTimer();
-    entry.cancelTimer = this.parts.clock.after(holdMs, () => this.onLapsed(entry));
-    this.answer(entry, "granted");
+    entry.cancelTimer = this.deps.clock.after(holdMs, () => this.onLapsed(entry));
+    this.respond(entry, "granted");
     if (!hasLost) return;
     if (caller !== undefined) this.kept.set(caller.name, entry);
     else for (const next of this.attempts.remove([entry])) this.grant(next);
@@ -134,7 +134,7 @@ export class TicketQueue {
       for (const loser of behind) loser.lapses++;
       const weary = behind.filter(({ lapses }) => lapses >= LAPSES_MAX);
       this.dismiss([entry, ...weary], "outdated");
-    } else if (from === this.parts.self) this.remove([entry]);
+    } else if (from === this.deps.self) this.remove([entry]);
     else {
       // If its node has died, each of its other requests would hold up the queue for as long again.
       const others = [...this.entries.values()].filter((other) => other.from === from && other.reply !== undefined);
@@ -143,14 +143,14 @@ export class TicketQueue {
   }
 
   private dismiss(entries: readonly Entry[], status: TicketReply["status"]): void {
-    for (const entry of entries) this.answer(entry, status);
+    for (const entry of entries) this.respond(entry, status);
     this.remove(entries);
   }
 
-  private answer(entry: Entry, status: TicketReply["status"]): void {
+  private respond(entry: Entry, status: TicketReply["status"]): void {
     const { reply, isContended } = entry;
     entry.reply = undefined;
-    if (reply !== undefined) this.parts.later(() => reply({ kind: "ticket-reply", status, isContended }));
+    if (reply !== undefined) this.deps.later(() => reply({ kind: "ticket-reply", status, isContended }));
   }
 
   private remove(entries: readonly Entry[]): void {

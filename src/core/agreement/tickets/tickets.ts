@@ -7,7 +7,7 @@
  */
 
 import { TransientMap } from "../../../util/transient-map.js";
-import type { CoordinatorParts } from "../../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../../coordinator/coordinator.js";
 import type { NodeId } from "../../ports.js";
 import type { MessageOf } from "../../rpc/messages.js";
 import type { Rpc } from "../../rpc/rpc.js";
@@ -30,7 +30,7 @@ export interface TicketPeers {
   readonly isAble: (node: NodeId) => boolean;
 }
 
-type TicketParts = Pick<CoordinatorParts, "self" | "clock" | "later" | "isAlive">;
+type TicketDeps = Pick<CoordinatorDeps, "self" | "clock" | "later" | "isAlive">;
 
 export class Tickets {
   private readonly queue: TicketQueue;
@@ -44,12 +44,12 @@ export class Tickets {
 
   /** Without `peers`, all requests wait in this node's queue. */
   constructor(
-    private readonly parts: TicketParts,
+    private readonly deps: TicketDeps,
     private readonly peers?: TicketPeers,
   ) {
-    this.queue = new TicketQueue(parts);
+    this.queue = new TicketQueue(deps);
     // A keeper may still have tickets of this node's former process.
-    this.lastNumber = Math.max(0, Math.floor(parts.clock.wallMs())) * 100;
+    this.lastNumber = Math.max(0, Math.floor(deps.clock.wallMs())) * 100;
   }
 
   onRequest(
@@ -72,14 +72,14 @@ export class Tickets {
 
   noteContended(names: readonly string[]): void {
     for (const name of names) {
-      this.contendedUntil.set(name, this.parts.clock.nowMs() + CONTENDED_MS);
+      this.contendedUntil.set(name, this.deps.clock.nowMs() + CONTENDED_MS);
       if (this.contendedUntil.size > CONTENDED_MAX) this.contendedUntil.deleteOldest();
     }
   }
 
   /** Tells all nodes of contended keys, since one whose requests always win would never notice. */
   announce(names: readonly string[]): void {
-    const nowMs = this.parts.clock.nowMs();
+    const nowMs = this.deps.clock.nowMs();
     if (nowMs < this.announcedMs + ANNOUNCE_MS) return;
     this.announcedMs = nowMs;
     for (const peer of this.peers?.others ?? []) {
@@ -88,14 +88,14 @@ export class Tickets {
   }
 
   keeperOf(names: readonly string[], candidates: readonly NodeId[]): NodeId {
-    const { self } = this.parts;
+    const { self } = this.deps;
     if (!names.some((name) => this.isContended(name))) return self;
     return candidates.find((node) => node === self || this.isUsable(node)) ?? self;
   }
 
   /** `done` is called once. It gets undefined if the keeper has refused, or was silent for `timeoutMs`. */
   take(keeper: NodeId, request: TicketRequest, timeoutMs: number, done: (reply?: TicketReply) => void): void {
-    const { self, clock } = this.parts;
+    const { self, clock } = this.deps;
     const contended = request.keys.flatMap(({ name }) => (this.isContended(name) ? name : []));
     const onReply = (reply?: TicketReply) => {
       // Requests that take tickets have no conflicts, so their keys stay contended for as long as they have to wait.
@@ -133,16 +133,16 @@ export class Tickets {
   }
 
   end(keeper: NodeId, request: MessageOf<"end-ticket">): void {
-    if (keeper === this.parts.self) this.queue.end(keeper, request);
+    if (keeper === this.deps.self) this.queue.end(keeper, request);
     else if (this.peers?.isAble(keeper)) this.peers.rpc.tell(keeper, request);
   }
 
   isContended(name: string): boolean {
     const untilMs = this.contendedUntil.get(name);
-    return untilMs !== undefined && untilMs > this.parts.clock.nowMs();
+    return untilMs !== undefined && untilMs > this.deps.clock.nowMs();
   }
 
   private isUsable(peer: NodeId): boolean {
-    return this.peers?.isAble(peer) === true && this.parts.isAlive(peer);
+    return this.peers?.isAble(peer) === true && this.deps.isAlive(peer);
   }
 }

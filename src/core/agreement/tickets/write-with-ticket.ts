@@ -3,7 +3,7 @@
  */
 
 import { RequestTime } from "../../../util/request-time.js";
-import { type CoordinatorParts, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/coordinator.js";
+import { type CoordinatorDeps, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/coordinator.js";
 import { write } from "../../coordinator/write.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
 import { RequestTicket, ticketKeyOf } from "./request-ticket.js";
@@ -13,25 +13,25 @@ import type { Tickets } from "./tickets.js";
 const WAITING_SHARE = 0.25;
 
 export function writeWithTicket(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   tickets: Tickets,
   request: WriteRequest,
   done: (outcome: WriteOutcome) => void,
 ): void {
-  const { row, owners } = locate(parts, request);
-  const time = new RequestTime(parts.clock, request.deadlineMs);
-  const waiting = new RequestTime(parts.clock, WAITING_SHARE * request.deadlineMs);
+  const { row, replicas } = locate(deps, request);
+  const time = new RequestTime(deps.clock, request.timeoutMs);
+  const waiting = new RequestTime(deps.clock, WAITING_SHARE * request.timeoutMs);
   const keys = [ticketKeyOf(row, false, request.condition)];
   // Clients send a write to the proposer of its key, so a queue at that node costs no message.
   const ticket = new RequestTicket(tickets, {
     keys,
-    keepers: owners.map(({ node }) => node),
+    keepers: replicas.map(({ node }) => node),
     time: waiting,
     caller: request.caller,
   });
   // A single write locks nothing, so it goes ahead even without a ticket.
   ticket.take(() =>
-    write(parts, { ...request, deadlineMs: time.remainingMs }, (outcome) => {
+    write(deps, { ...request, timeoutMs: time.remainingMs }, (outcome) => {
       const isUnmet = !outcome.ok && outcome.failure.kind === "unmet";
       ticket.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, isUnmet ? keys : []);
       if (!isUnmet) done(outcome);

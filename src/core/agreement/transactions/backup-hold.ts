@@ -5,20 +5,21 @@
  * That state includes all that was decided before the first snapshot. It may include anything that was sent before the last
  * one, even if only a minority had accepted it.
  *
- * Three steps of a transaction rely on what is decided at another key:
+ * Three phases of a transaction rely on what is decided at another key:
  *
  *   decide    on the locks
  *   resolve   on the decision, or on the bar if it drops the lock
  *   clear     on all locks being resolved
  *
- * During the hold no node sends one of these. So each such step in a backup was sent before the first snapshot, and the
- * backup has what it relies on. Steps that are still on their way therefore do no harm. It would not be enough to hold
- * decisions and clearings: one that a minority has accepted can be completed or barred between two snapshots.
+ * During the hold no node sends one of these. So each such phase in a backup was sent before the first snapshot, and
+ * the backup has what it relies on. Phases that are still on their way therefore do no harm. It would not be enough to
+ * hold decisions and clearings: one that a minority has accepted can be completed or barred between two snapshots.
  *
- * Safety needs no clock. A node counts the steps that it sends, and the backup compares the counts before and after.
+ * Safety needs no clock. A node counts the phases that it sends, and the backup compares the counts before and after.
  *
- * The cuts of the archive are snapshots too, which each node takes by its own clock. Near a cut, a step waits for as long as
- * the clocks may differ. If what the step relies on came after one node's cut, the step then comes after the cuts of all.
+ * The cuts of the archive are snapshots too, which each node takes by its own clock. Near a cut, a phase waits for as
+ * long as the clocks may differ. If what the phase relies on came after one node's cut, the phase then comes after the
+ * cuts of all.
  */
 
 import { CUT_SKEW_MS_MAX, nextCutMs } from "../../config/archive.js";
@@ -50,8 +51,8 @@ export class BackupHold {
     private readonly hasArchive = false,
   ) {}
 
-  /** The number of steps that this process has let pass. */
-  get stepsSent(): number {
+  /** The number of phases that this process has let pass. */
+  get phasesSent(): number {
     return this.steps;
   }
 
@@ -67,7 +68,7 @@ export class BackupHold {
 
   /**
    * Calls `begin` when an attempt may lock its keys, which is at once without a hold. The attempt calls `onEnd` once, when
-   * it sends no more steps. This only keeps keys free for single reads and writes during the hold.
+   * it sends no more phases. This only keeps keys free for single reads and writes during the hold.
    */
   beforeAttempt(begin: (onEnd: () => void) => void): Cancel {
     return this.runOrWait(this.isTaken, () => {
@@ -79,8 +80,8 @@ export class BackupHold {
     });
   }
 
-  /** Calls `send` when a step that decides, resolves or clears may leave, which is at once without a hold. */
-  beforeStep(send: () => void): Cancel {
+  /** Calls `send` when a phase that decides, resolves or clears may leave, which is at once without a hold. */
+  beforePhase(send: () => void): Cancel {
     const pass = () =>
       this.runOrWait(this.phase === "held", () => {
         this.steps++;
@@ -94,14 +95,16 @@ export class BackupHold {
     return () => cancel();
   }
 
-  /** Like `beforeStep`, for a step that cannot wait here. Returns whether it may go on. */
-  tryStep(): boolean {
+  /** Like `beforePhase`, for a phase that cannot wait here. Returns whether it may go on. */
+  tryPhase(): boolean {
     if (this.phase === "held" || this.delayForCutMs() > 0) return false;
     this.steps++;
     return true;
   }
 
-  /** Begins the hold for at most `forMs`, or joins it without making it longer. `onHeld` comes when steps have stopped. */
+  /**
+   * Begins the hold for at most `forMs`, or joins it without making it longer. `onHeld` comes when phases have stopped.
+   */
   take({ name, awaited }: Holder, forMs: number, onHeld: () => void): void {
     if (this.phase === "free") {
       this.phase = "draining";

@@ -12,17 +12,17 @@ import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
 import type { Read, Row } from "../../ports.js";
-import type { SyncParts } from "../../repair/blocks.js";
+import type { SyncDeps } from "../../repair/blocks.js";
 import { isPossibleRow } from "../../repair/scrub.js";
 import { rowOfAgreementKey } from "../../replica/acceptor.js";
-import { BucketWalk, type BucketWalkParts } from "../../replica/bucket-walk.js";
+import { BucketWalk, type BucketWalkDeps } from "../../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../../replica/derived.js";
 import { isPageRow } from "../../replica/page-rows.js";
 import { ownsAt } from "../../replica/readiness.js";
 
-type ClosedBucketsParts = BucketWalkParts &
-  Pick<SyncParts, "storage" | "ring" | "jobs" | "replica"> & {
+type ClosedBucketsDeps = BucketWalkDeps &
+  Pick<SyncDeps, "storage" | "ring" | "jobs" | "replica"> & {
     /** Brings a cell to a decided state, and finishes the transaction in its slot. */
     readonly settle: (row: Uint8Array) => void;
   };
@@ -53,8 +53,8 @@ export class ClosedBuckets implements Job, Deriver {
   private readonly job: JobRun;
   private readonly closing = new Map<string, Closing>();
 
-  constructor(private readonly parts: ClosedBucketsParts) {
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: ClosedBucketsDeps) {
+    this.job = deps.jobs.add(this);
   }
 
   start(): void {
@@ -63,7 +63,7 @@ export class ClosedBuckets implements Job, Deriver {
   }
 
   follow(): void {
-    const closed = this.parts.ring.topology.drops?.closed;
+    const closed = this.deps.ring.topology.drops?.closed;
     if (closed === undefined) return;
     for (const bucket of this.closing.keys()) if (!closed.has(bucket)) this.closing.delete(bucket);
     for (const bucket of closed.keys()) {
@@ -107,13 +107,13 @@ export class ClosedBuckets implements Job, Deriver {
   }
 
   private search(step: JobStep, bucket: string, closing: Closing): void {
-    const { ring, limits } = this.parts;
+    const { ring, limits } = this.deps;
     const { walk, open } = closing;
     if (walk === undefined) {
       const placement = ring.topology.drops?.closed.get(bucket)?.placement as number;
       // A scan does not show what was accepted before the drop until that is durable.
       return step.commit([], () => {
-        closing.walk = new BucketWalk(this.parts, bucket, placement);
+        closing.walk = new BucketWalk(this.deps, bucket, placement);
         return busy();
       });
     }
@@ -141,7 +141,7 @@ export class ClosedBuckets implements Job, Deriver {
         // The cell goes to the end, so that those without a majority do not hold up the others.
         open.set(name, cell);
         settled++;
-        this.parts.settle(cell.row);
+        this.deps.settle(cell.row);
       }
     }
     if (settled > 0) step.end(blocked(UNTIL_FINISHED, SETTLE_PAUSE_MS));
@@ -149,9 +149,9 @@ export class ClosedBuckets implements Job, Deriver {
   }
 
   private isOpen({ row, ballot }: Cell): boolean {
-    // The present owners have copied the cell, and report on it.
-    if (!ownsAt(this.parts.ring, row)) return false;
-    const stored = this.parts.replica.latestRow(row);
+    // The present replicas have copied the cell, and report on it.
+    if (!ownsAt(this.deps.ring, row)) return false;
+    const stored = this.deps.replica.latestRow(row);
     // The row is damaged, and is being fetched from the other replicas.
     if (stored === undefined) return true;
     const decided = decoded(stored.state);

@@ -14,12 +14,12 @@ export function parkedUntilMs({ untilMs, request: { timeoutMs } }: QueuedRequest
   return untilMs - timeoutMs + Math.min(PARKED_MS_MAX, timeoutMs / 4);
 }
 
-export function takesSlot({ request: { step } }: QueuedRequest): boolean {
-  return step?.kind === "lock" || step?.kind === "decide";
+export function takesSlot({ request: { step: phase } }: QueuedRequest): boolean {
+  return phase?.kind === "lock" || phase?.kind === "decide";
 }
 
-export function freesSlot({ request: { step } }: QueuedRequest): boolean {
-  return step?.kind === "resolve" || step?.kind === "clear";
+export function freesSlot({ request: { step: phase } }: QueuedRequest): boolean {
+  return phase?.kind === "resolve" || phase?.kind === "clear";
 }
 
 export function parkedAmong(queue: readonly QueuedRequest[], slot: Slot, nowMs: number): QueuedRequest[] {
@@ -30,10 +30,10 @@ export function parkedAmong(queue: readonly QueuedRequest[], slot: Slot, nowMs: 
   return queue.filter((one) => nowMs < parkedUntilMs(one) && meetsSlot(one) && waitsFor(one, slot));
 }
 
-function waitsFor({ request: { step, op, version } }: QueuedRequest, slot: Slot): boolean {
+function waitsFor({ request: { step: phase, op, version } }: QueuedRequest, slot: Slot): boolean {
   // A single write below the version of the lock will need a new one anyway.
-  if (step === undefined) return op !== undefined && slot.kind === "lock" && compareStamps(version, slot.attempt) > 0;
-  if (step.kind !== "lock" && step.kind !== "decide") return false;
+  if (phase === undefined) return op !== undefined && slot.kind === "lock" && compareStamps(version, slot.attempt) > 0;
+  if (phase.kind !== "lock" && phase.kind !== "decide") return false;
   // An attempt must not wait for an older one, which may be waiting for it.
-  return slot.kind === "record" || compareStamps(step.kind === "lock" ? step.since : version, slot.since) < 0;
+  return slot.kind === "record" || compareStamps(phase.kind === "lock" ? phase.since : version, slot.since) < 0;
 }

@@ -13,10 +13,10 @@ import { placementOfRow } from "../../replica/rows.js";
 import type { Caller, TicketKey } from "../../rpc/ticket-messages.js";
 import { keepersOf, RequestTicket, seenUsOf, ticketKeyOf } from "../tickets/request-ticket.js";
 import { checkTogether } from "./read-together.js";
-import { type Call, type Item, refusalWith, Transaction } from "./transaction.js";
+import { type Item, refusalWith, Transaction, type TransactionCall } from "./transaction.js";
 import type { FailedItem, TransactOutcome, TransactRequest } from "./transaction-api.js";
-import { CONTENDED, failedWith, type TransactionParts } from "./transaction-attempt.js";
-import { sendStep } from "./transaction-step.js";
+import { CONTENDED, failedWith, type TransactionDeps } from "./transaction-attempt.js";
+import { sendPhase } from "./transaction-phase.js";
 import { starvingChecks } from "./validation.js";
 
 const REFUSING_SHARE = 0.75;
@@ -30,26 +30,26 @@ export class QueuedTransaction {
 
   /** `done` is called exactly once. */
   constructor(
-    private readonly parts: TransactionParts,
-    private readonly call: Omit<Call, "beforeRetry" | "lockedChecks" | "takeover"> & {
+    private readonly deps: TransactionDeps,
+    private readonly call: Omit<TransactionCall, "beforeRetry" | "lockedChecks" | "takeover"> & {
       readonly caller: Caller | undefined;
     },
     private readonly done: (outcome: TransactOutcome) => void,
   ) {
     const { first, others, time, caller } = call;
     this.items = [first, ...others];
-    const keepers = keepersOf(parts, this.items);
-    this.lockedChecks = starvingChecks(parts, others, caller);
+    const keepers = keepersOf(deps, this.items);
+    this.lockedChecks = starvingChecks(deps, others, caller);
     const keys = this.items.map((item) =>
       this.lockedChecks.includes(item) ? { ...keyOf(item), isShared: false } : keyOf(item),
     );
-    this.ticket = new RequestTicket(parts.tickets, { keys, keepers, time, caller });
+    this.ticket = new RequestTicket(deps.tickets, { keys, keepers, time, caller });
   }
 
   begin(): void {
     const isOutdated = ({ row, wanted }: Item) => {
       const seenUs = seenUsOf(wanted.condition) ?? 0;
-      return seenUs > 0 && seenUs < this.parts.versionHere(row).timeUs;
+      return seenUs > 0 && seenUs < this.deps.versionHere(row).timeUs;
     };
     this.outdated = this.items.filter(isOutdated);
     if (this.outdated.length > 0) this.refuseWithoutLocks();
@@ -65,11 +65,11 @@ export class QueuedTransaction {
   }
 
   private run(): void {
-    const { parts, call, ticket, lockedChecks } = this;
+    const { deps, call, ticket, lockedChecks } = this;
     const beforeRetry = (retry: () => void) =>
       ticket.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
     const transaction: Transaction = new Transaction(
-      parts,
+      deps,
       withFields(call, { lockedChecks, beforeRetry, takeover: this.takeover }),
       (outcome) => {
         const failed = outcome.ok ? undefined : outcome.failed;
@@ -86,12 +86,12 @@ export class QueuedTransaction {
 
   /** The keys for which this node proposes itself: see last-proposers.ts. */
   private get takeover(): Takeover | undefined {
-    const { parts, call } = this;
+    const { deps, call } = this;
     // Where transactions have no id, as those of Redis and DynamoDB, single writes have none either, and would need one.
     if (call.id === undefined || call.others.length === 0) return undefined;
-    if (!this.ticket.isAtKeeper(parts.self)) return "idle";
+    if (!this.ticket.isAtKeeper(deps.self)) return "idle";
     // A member that is no replica sees no ballots, and would hand the keys back to their first replicas all the time.
-    const hasOutsiders = ({ row }: Item) => [...parts.ring.hintCandidates(placementOfRow(row), 0)].length > 0;
+    const hasOutsiders = ({ row }: Item) => [...deps.ring.hintCandidates(placementOfRow(row), 0)].length > 0;
     return this.items.some(hasOutsiders) ? "idle" : "unlocked";
   }
 
@@ -108,8 +108,8 @@ export class QueuedTransaction {
       if (failed.length === 0) return time.isMostlyOver ? this.done(CONTENDED) : this.awaitTicket();
       if (id === undefined) return this.refuse(failed);
       // The call itself may have made the later versions. And no other attempt of it may commit after this refusal.
-      const step = { kind: "verdict", beganMs, refuses: isFirst !== true } as const;
-      sendStep(this.parts, { row: first.row, attempt: NO_VERSION, step, wanted: { id } }, time, (verdict) => {
+      const phase = { kind: "verdict", beganMs, refuses: isFirst !== true } as const;
+      sendPhase(this.deps, { row: first.row, attempt: NO_VERSION, step: phase, wanted: { id } }, time, (verdict) => {
         if ("failure" in verdict)
           this.done({ ok: false, failure: { ...verdict.failure, mayHaveApplied: isFirst !== true } });
         else if (verdict.status === "barred" || verdict.status === "call-refused") this.refuse(failed);
@@ -120,19 +120,19 @@ export class QueuedTransaction {
 
   /** A refusal must come before the client's own timeout, after which the client would not know the outcome. */
   private refusingTime(): RequestTime {
-    return new RequestTime(this.parts.clock, REFUSING_SHARE * this.call.time.remainingMs);
+    return new RequestTime(this.deps.clock, REFUSING_SHARE * this.call.time.remainingMs);
   }
 
   private findUnmet(items: readonly Item[], time: RequestTime, done: (failed: FailedItem[]) => void): void {
     each<Item, TransactOutcome>(
       items.filter(({ wanted }) => wanted.condition.kind !== "always"),
-      (item, onChecked) => checkTogether(this.parts, [item], time, onChecked),
+      (item, onChecked) => checkTogether(this.deps, [item], time, onChecked),
       (checks) => done(checks.flatMap((check) => (check.ok ? [] : (check.failed ?? [])))),
     );
   }
 
   private refuse(failed: readonly FailedItem[]): void {
-    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
+    this.deps.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
     const refusal = refusalWith(failed) as Failed;
     // Who finds a name taken does not try again, and other protocols have turns of their own (server/edge/queues/key-turns.ts).
     const mayRunAgain = ({ wanted }: Item) => this.call.caller !== undefined || wanted.condition.kind === "versions";
@@ -146,15 +146,15 @@ export class QueuedTransaction {
 
 /** Makes no attempt, and only goes on with the wait of a call that was refused before its ticket had come. */
 export function resumeWaiting(
-  parts: TransactionParts,
-  { first, others, time }: Pick<Call, "first" | "others" | "time">,
+  deps: TransactionDeps,
+  { first, others, time }: Pick<TransactionCall, "first" | "others" | "time">,
   { caller, onlyWaits }: TransactRequest,
   done: (outcome: TransactOutcome) => void,
 ): void {
   const items = [first, ...others];
   const keepers =
-    onlyWaits === "put" ? locateRow(parts, first.row).owners.map(({ node }) => node) : keepersOf(parts, items);
-  const ticket = new RequestTicket(parts.tickets, { keys: items.map(keyOf), keepers, time, caller, onlyWaits: true });
+    onlyWaits === "put" ? locateRow(deps, first.row).replicas.map(({ node }) => node) : keepersOf(deps, items);
+  const ticket = new RequestTicket(deps.tickets, { keys: items.map(keyOf), keepers, time, caller, onlyWaits: true });
   ticket.awaitNextRun(failedWith("unmet", "this request has only waited for its turn"), [keyOf(first)], done);
 }
 

@@ -18,7 +18,7 @@ import { NO_VERSION } from "../../crdt/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
-import type { TransactionStep } from "../../rpc/agreement-messages.js";
+import type { TransactionPhase } from "../../rpc/agreement-messages.js";
 import { holds } from "../agreed-rules.js";
 import { keepersOf, RequestTicket, ticketKeyOf } from "../tickets/request-ticket.js";
 import { failedItem, type Item, refusalWith } from "./transaction.js";
@@ -33,13 +33,13 @@ import {
   PATIENCE_MS,
   type SlotEnd,
   sendWhenFree,
-  type TransactionParts,
+  type TransactionDeps,
 } from "./transaction-attempt.js";
 
 export type LocatedKey = Pick<Item, "address" | "row">;
 type Done = (outcome: ReadTogetherOutcome) => void;
 
-/** After so many rounds the read takes a ticket, or locks its keys anew. */
+/** After so many rounds the read takes a ticket, or locks its keys again. */
 const ROUNDS_MAX = 3;
 
 export class ReadTogether {
@@ -48,7 +48,7 @@ export class ReadTogether {
   private patienceMs = PATIENCE_MS;
 
   constructor(
-    private readonly parts: TransactionParts,
+    private readonly deps: TransactionDeps,
     private readonly keys: readonly LocatedKey[],
     private readonly time: RequestTime,
     private readonly allowance?: Allowance,
@@ -56,16 +56,16 @@ export class ReadTogether {
 
   /** `done` is called exactly once. */
   begin(done: Done): void {
-    const { parts, keys } = this;
+    const { deps, keys } = this;
     // A version that was made before this read, and is still found by it, was current when the read began.
-    const here = keys.length > 1 ? keys.map(({ row }) => parts.versionHere(row)) : undefined;
+    const here = keys.length > 1 ? keys.map(({ row }) => deps.versionHere(row)) : undefined;
     this.readRounds(ROUNDS_MAX, here, (outcome) => (outcome === undefined ? this.readWithTicket(done) : done(outcome)));
   }
 
   private readWithTicket(done: Done): void {
-    const { parts, time } = this;
+    const { deps, time } = this;
     const keys = this.keys.map(({ row }) => ticketKeyOf(row, true));
-    const ticket = new RequestTicket(parts.tickets, { keys, keepers: keepersOf(parts, this.keys), time });
+    const ticket = new RequestTicket(deps.tickets, { keys, keepers: keepersOf(deps, this.keys), time });
     const end: Done = (outcome) => {
       ticket.end();
       done(outcome);
@@ -91,11 +91,11 @@ export class ReadTogether {
       level: "QUORUM",
       hedge: DEFAULT_HEDGE,
       readRepair: true,
-      deadlineMs: this.time.remainingMs,
+      timeoutMs: this.time.remainingMs,
     } as const;
     each<LocatedKey, ReadOutcome>(
       this.keys,
-      ({ address: { bucket, key, sort } }, onRead) => read(this.parts, { bucket, key, sort, ...options }, onRead),
+      ({ address: { bucket, key, sort } }, onRead) => read(this.deps, { bucket, key, sort, ...options }, onRead),
       (outcomes) => {
         const failed = outcomes.find((outcome) => !outcome.ok);
         if (failed !== undefined) return done(failed);
@@ -109,30 +109,30 @@ export class ReadTogether {
   }
 
   private readLocked(done: Done): void {
-    const { parts, time } = this;
+    const { deps, time } = this;
     const onLocks = (attempt: Attempt, locks: readonly SlotEnd[]) => {
       const end = (outcome?: ReadTogetherOutcome) => {
-        dropLocks(parts, attempt, locks);
+        dropLocks(deps, attempt, locks);
         if (outcome !== undefined) done(outcome);
         else
-          awaitOlder(parts, locks, time, (failure) => (failure ? done({ ok: false, failure }) : this.readLocked(done)));
+          awaitOlder(deps, locks, time, (failure) => (failure ? done({ ok: false, failure }) : this.readLocked(done)));
       };
       if (locks.some(blockerIn)) return end();
       // If these rounds fail too, they may need longer than writers wait.
       this.patienceMs += PATIENCE_MS;
       this.readRounds(ROUNDS_MAX, undefined, end);
     };
-    beginAttempt(parts, 0, time, (attempt) => this.lock(attempt, (locks) => onLocks(attempt, locks)), done);
+    beginAttempt(deps, 0, time, (attempt) => this.lock(attempt, (locks) => onLocks(attempt, locks)), done);
   }
 
   private lock({ version }: Attempt, done: (locks: SlotEnd[]) => void): void {
     this.since ??= version;
-    const { parts, time, since } = this;
-    const beganMs = Math.floor(parts.hybridClock.nowMs());
+    const { deps, time, since } = this;
+    const beganMs = Math.floor(deps.hybridClock.nowMs());
     const lockOne = ({ row }: LocatedKey, onEnd: (end: SlotEnd) => void) => {
       // This attempt never commits, so each key can give the verdict on its own lock.
-      const step: TransactionStep = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
-      sendWhenFree(parts, { row, attempt: version, step }, since, time, onEnd);
+      const phase: TransactionPhase = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
+      sendWhenFree(deps, { row, attempt: version, step: phase }, since, time, onEnd);
     };
     each(this.keys, lockOne, done);
   }
@@ -140,13 +140,13 @@ export class ReadTogether {
 
 /** Tests conditions on the values of one moment. */
 export function checkTogether(
-  parts: TransactionParts,
+  deps: TransactionDeps,
   items: readonly Item[],
   time: RequestTime,
   done: (outcome: TransactOutcome) => void,
   allowance?: Allowance,
 ): void {
-  new ReadTogether(parts, items, time, allowance).begin((outcome) => {
+  new ReadTogether(deps, items, time, allowance).begin((outcome) => {
     if (!outcome.ok) return done(outcome);
     const failed = outcome.views.flatMap((view, index) => {
       const item = items[index] as Item;

@@ -46,7 +46,7 @@ export interface TransactRequest extends Checked {
   readonly bytesMax?: number | undefined;
   /** The memory for the reads of a transaction that has no writes. */
   readonly allowance?: Allowance | undefined;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 /** A write or check that has stopped its transaction. */
@@ -71,7 +71,7 @@ export type TransactOutcome =
 export interface ReadTogetherRequest extends Checked {
   readonly keys: readonly TransactionKey[];
   readonly allowance?: Allowance | undefined;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 /** The values that the keys had at one moment, in the order of the request. */

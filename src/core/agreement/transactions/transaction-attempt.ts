@@ -9,7 +9,7 @@ import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failed,
   type Failure,
   type FailureKind,
@@ -21,23 +21,23 @@ import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { Tickets } from "../tickets/tickets.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
-import { HELD, lookAt, type StepOrder, sendStep } from "./transaction-step.js";
+import { HELD, lookAt, type PhaseOrder, sendPhase } from "./transaction-phase.js";
 
 export interface Attempt {
   readonly version: Stamp;
-  /** To be called once, when the attempt sends no more steps. */
+  /** To be called once, when the attempt sends no more phases. */
   readonly onEnd: () => void;
 }
 
-export interface TransactionParts extends CoordinatorParts {
-  /** The attempts of this node that may still send steps. */
+export interface TransactionDeps extends CoordinatorDeps {
+  /** The attempts of this node that may still send phases. */
   readonly attempts: Set<Attempt>;
   readonly tickets: Tickets;
   /** A version that a key has had: see own-rows.ts. */
   readonly versionHere: (row: Uint8Array) => Stamp;
 }
 
-/** The answer to a step that needs the slot of a row. */
+/** The response to a phase that needs the slot of a row. */
 export type SlotEnd = ProposalEnd & { readonly row: Uint8Array };
 
 /** For how long others wait for a lock, unless its attempt asks for more. */
@@ -47,19 +47,19 @@ export const CONTENDED: Failed = failedWith("timeout", "too many other requests 
 
 /** Stamps an attempt, as soon as no backup holds it back. */
 export function beginAttempt(
-  parts: TransactionParts,
+  deps: TransactionDeps,
   aboveUs: number,
   time: RequestTime,
   onBegun: (attempt: Attempt) => void,
   onFailed: (outcome: Failed) => void,
 ): void {
-  const cancelDeadline = parts.clock.after(time.remainingMs, () => {
+  const cancelDeadline = deps.clock.after(time.remainingMs, () => {
     cancelWait();
     onFailed({ ok: false, failure: HELD });
   });
-  const cancelWait = parts.backupHold.beforeAttempt((release) => {
+  const cancelWait = deps.backupHold.beforeAttempt((release) => {
     cancelDeadline();
-    parts.hybridClock.tick(aboveUs, (version) => {
+    deps.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined) {
         release();
         return onFailed(
@@ -67,28 +67,28 @@ export function beginAttempt(
         );
       }
       const onEnd = () => {
-        parts.attempts.delete(attempt);
+        deps.attempts.delete(attempt);
         release();
       };
       const attempt: Attempt = { version, onEnd };
-      parts.attempts.add(attempt);
+      deps.attempts.add(attempt);
       onBegun(attempt);
     });
   });
 }
 
-/** Sends a step that needs the slot of its cell, again and again while that has a record or a younger lock. */
+/** Sends a phase that needs the slot of its cell, again and again while that has a record or a younger lock. */
 export function sendWhenFree(
-  parts: CoordinatorParts,
-  order: StepOrder,
+  deps: CoordinatorDeps,
+  order: PhaseOrder,
   since: Stamp,
   time: RequestTime,
   done: (end: SlotEnd) => void,
 ): void {
   const { row } = order;
-  const waiter = new SlotWaiter(parts, row, time, since);
+  const waiter = new SlotWaiter(deps, row, time, since);
   const send = (): void =>
-    sendStep(parts, order, time, (end) => {
+    sendPhase(deps, order, time, (end) => {
       const slot = blockerIn(end);
       if (slot === undefined || waiter.givesWayTo(slot)) done(withFields(end, { row }));
       else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, row })));
@@ -98,16 +98,16 @@ export function sendWhenFree(
 
 /** Waits until the older locks that an attempt has met are gone. */
 export function awaitOlder(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   ends: readonly SlotEnd[],
   time: RequestTime,
   done: (failure: Failure | undefined) => void,
 ): void {
   const awaitOne = (end: SlotEnd, onGone: typeof done) => {
     const { row } = end;
-    const waiter = new SlotWaiter(parts, row, time);
+    const waiter = new SlotWaiter(deps, row, time);
     const look = ({ attempt }: Slot) =>
-      lookAt(parts, row, time, (found) => {
+      lookAt(deps, row, time, (found) => {
         if ("failure" in found) onGone({ ...found.failure, mayHaveApplied: false });
         else waitFor(slotOf(found.state, attempt));
       });
@@ -122,10 +122,10 @@ export function blockerIn(end: ProposalEnd): Slot | undefined {
   return "failure" in end || end.status !== "locked" ? undefined : end.state?.slot;
 }
 
-/** Ends an attempt that can never commit. `locks` are the answers to its locks. */
-export function dropLocks(parts: CoordinatorParts, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
+/** Ends an attempt that can never commit. `locks` are the responses to its locks. */
+export function dropLocks(deps: CoordinatorDeps, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
   const rows = locks.flatMap((end) => ("failure" in end || end.status === "done" ? [end.row] : []));
-  resolve(parts, { rows, attempt: version, isCommitted: false }, cleanupTime(parts), onEnd);
+  resolve(deps, { rows, attempt: version, isCommitted: false }, cleanupTime(deps), onEnd);
 }
 
 export function failedWith(kind: FailureKind, detail: string): Failed {

@@ -1,7 +1,7 @@
 /**
- * What each step of a transaction makes of one agreed cell. Pure. transaction.ts has the order of the steps.
+ * What each phase of a transaction makes of one agreed cell. Pure. transaction.ts has the order of the phases.
  *
- * Any step may be made twice, or long after its sender has given up: by a second proposer, or because a minority had
+ * Any phase may be made twice, or long after its sender has given up: by a second proposer, or because a minority had
  * accepted it and a later ballot finds it. None of that does harm:
  *
  * - A late `decide` meets the bar, or the version that it has made itself.
@@ -20,9 +20,9 @@ import type { ChangeId } from "../../crdt/operation.js";
 import { type Slot, TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { skewMsMax } from "../../replica/entry-age.js";
-import type { AgreedRequest, TransactionStep } from "../../rpc/agreement-messages.js";
+import type { AgreedRequest, TransactionPhase } from "../../rpc/agreement-messages.js";
 import {
-  type Answer,
+  type AgreedResponse,
   findId,
   holds,
   type Judgement,
@@ -31,38 +31,38 @@ import {
   written,
 } from "../agreed-rules.js";
 
-type StepRequest = AgreedRequest & { readonly row: Uint8Array; readonly version: Stamp };
-type StepOf<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
+type PhaseRequest = AgreedRequest & { readonly row: Uint8Array; readonly version: Stamp };
+type PhaseOf<Kind extends TransactionPhase["kind"]> = Extract<TransactionPhase, { kind: Kind }>;
 
 /** The share of the largest message that a value and a waiting value may fill. The rest is for ids and names. */
 const VALUES_SHARE_MAX = 0.75;
 
-export function judgeStep(
+export function judgePhase(
   cell: Agreed,
-  request: StepRequest,
-  step: TransactionStep,
+  request: PhaseRequest,
+  phase: TransactionPhase,
   moment: JudgingContext,
 ): Judgement {
   const own = slotOf(cell, request.version);
-  switch (step.kind) {
+  switch (phase.kind) {
     case "lock":
-      return own === undefined ? lock(cell, request, step, moment) : unchanged("done");
+      return own === undefined ? lock(cell, request, phase, moment) : unchanged("done");
     case "decide":
-      return decide(cell, request, step, moment);
+      return decide(cell, request, phase, moment);
     case "verdict":
-      return own?.kind === "record" ? unchanged("done", own.attempt) : bar(cell, request, step, moment);
+      return own?.kind === "record" ? unchanged("done", own.attempt) : bar(cell, request, phase, moment);
     case "resolve": {
       if (own?.kind !== "lock") return unchanged("done");
       // A bar of 0 stops nothing. It tells a replica that has missed the lock that this state is no news for its feed.
       const dropped = { ...cell, barredUs: cell.barredUs ?? 0 };
       const resolved =
-        step.isCommitted && own.op !== undefined ? written(cell, own.op, own.attempt, own.fence) : dropped;
+        phase.isCommitted && own.op !== undefined ? written(cell, own.op, own.attempt, own.fence) : dropped;
       return changed({ ...resolved, slot: undefined }, moment);
     }
     case "clear":
       return own?.kind === "record" ? changed(withFields(cell, { slot: undefined }), moment) : unchanged("done");
     default:
-      return unreachable(step);
+      return unreachable(phase);
   }
 }
 
@@ -72,28 +72,28 @@ export function slotOf(cell: Agreed | undefined, attempt: Stamp): Slot | undefin
   return slot !== undefined && compareStamps(slot.attempt, attempt) === 0 ? slot : undefined;
 }
 
-function lock(cell: Agreed, request: StepRequest, step: StepOf<"lock">, moment: JudgingContext): Judgement {
+function lock(cell: Agreed, request: PhaseRequest, phase: PhaseOf<"lock">, moment: JudgingContext): Judgement {
   const { version: attempt, op, fence = 0 } = request;
-  const obstacle = obstacleTo(cell, request, step.beganMs, moment);
+  const obstacle = obstacleTo(cell, request, phase.beganMs, moment);
   if (obstacle !== undefined) return unchanged(obstacle);
-  if (equalBytes(request.row, step.first) && isBarred(cell, attempt)) return unchanged("barred");
+  if (equalBytes(request.row, phase.first) && isBarred(cell, attempt)) return unchanged("barred");
   const roomBytes = Math.min(moment.limits.frameBytesMax, moment.limits.peerQueueBytesMax) * VALUES_SHARE_MAX;
   if (op?.kind === "put" && cell.value.length + op.value.length > roomBytes) return unchanged("too-large");
-  const { first, since, patienceMs } = step;
+  const { first, since, patienceMs } = phase;
   return changed(withFields(cell, { slot: { kind: "lock", attempt, first, since, patienceMs, op, fence } }), moment);
 }
 
 /** The commit: one change writes the first key, the name of the call, and the record. */
-function decide(cell: Agreed, request: StepRequest, step: StepOf<"decide">, moment: JudgingContext): Judgement {
+function decide(cell: Agreed, request: PhaseRequest, phase: PhaseOf<"decide">, moment: JudgingContext): Judgement {
   const { version: attempt, op, id, fence = 0 } = request;
   const earlier = outcomeOfCall(cell, id, moment);
   if (earlier !== undefined) return { kind: "same", ...earlier };
   if (op === undefined || id === undefined || isBarred(cell, attempt)) return unchanged("barred");
-  const obstacle = obstacleTo(cell, request, step.beganMs, moment);
+  const obstacle = obstacleTo(cell, request, phase.beganMs, moment);
   if (obstacle !== undefined) return unchanged(obstacle);
-  const calls = withCall(cell, id, attempt, step.beganMs, moment);
+  const calls = withCall(cell, id, attempt, phase.beganMs, moment);
   if (calls === undefined) return unchanged("too-many-ids");
-  const { others } = step;
+  const { others } = phase;
   const slot: Slot | undefined = others.length === 0 ? undefined : { kind: "record", attempt, others };
   return changed(withFields(written(cell, op, attempt, fence), { calls, slot }), moment);
 }
@@ -101,10 +101,10 @@ function decide(cell: Agreed, request: StepRequest, step: StepOf<"decide">, mome
 /** Why an attempt can neither lock the cell nor commit at it, if so. */
 function obstacleTo(
   cell: Agreed,
-  request: StepRequest,
+  request: PhaseRequest,
   beganMs: number,
   moment: JudgingContext,
-): Answer["status"] | undefined {
+): AgreedResponse["status"] | undefined {
   const { version, op, condition, fence } = request;
   if (isTooOld(Math.min(beganMs, version.timeUs / 1000), moment)) return "too-old";
   if (cell.slot !== slotOf(cell, version)) return "locked";
@@ -113,21 +113,28 @@ function obstacleTo(
   return op !== undefined && version.timeUs <= cell.version.timeUs ? "overtaken" : undefined;
 }
 
-/** The verdict on an attempt without a record: it can never commit from now on. The answer is about its whole call. */
-function bar(cell: Agreed, { version, id }: StepRequest, step: StepOf<"verdict">, moment: JudgingContext): Judgement {
+/**
+ * The verdict on an attempt without a record: it can never commit from now on. The response is about its whole call.
+ */
+function bar(
+  cell: Agreed,
+  { version, id }: PhaseRequest,
+  phase: PhaseOf<"verdict">,
+  moment: JudgingContext,
+): Judgement {
   const slot = slotOf(cell, version) === undefined ? cell.slot : undefined;
   const barred = isBarred(cell, version)
     ? cell
     : withFields(cell, { slot, barredUs: Math.max(cell.barredUs ?? 0, version.timeUs) });
-  const answerWith = (state: Agreed, status: Answer["status"], made = NO_VERSION): Judgement =>
+  const answerWith = (state: Agreed, status: AgreedResponse["status"], made = NO_VERSION): Judgement =>
     state === cell ? unchanged(status, made) : { ...changed(state, moment), answer: { status, version: made } };
   if (id === undefined) return answerWith(barred, "barred");
   const earlier = outcomeOfCall(cell, id, moment);
   if (earlier !== undefined) return answerWith(barred, earlier.status, earlier.version);
   // The name may have been forgotten, so its absence proves nothing.
-  if (isTooOld(step.beganMs, moment)) return answerWith(barred, "too-old");
-  if (!step.refuses) return answerWith(barred, "barred");
-  const calls = withCall(cell, id, NO_VERSION, step.beganMs, moment);
+  if (isTooOld(phase.beganMs, moment)) return answerWith(barred, "too-old");
+  if (!phase.refuses) return answerWith(barred, "barred");
+  const calls = withCall(cell, id, NO_VERSION, phase.beganMs, moment);
   return calls === undefined ? answerWith(barred, "too-many-ids") : answerWith({ ...barred, calls }, "call-refused");
 }
 
@@ -143,7 +150,7 @@ function isTooOld(beganMs: number, { nowMs }: JudgingContext): boolean {
   return nowMs > beganMs + TRANSACTION_AGE_MS_MAX;
 }
 
-function outcomeOfCall(cell: Agreed, id: ChangeId | undefined, moment: JudgingContext): Answer | undefined {
+function outcomeOfCall(cell: Agreed, id: ChangeId | undefined, moment: JudgingContext): AgreedResponse | undefined {
   const call = id === undefined ? undefined : findId(cell, "calls", id, moment);
   if (call === undefined) return undefined;
   if (call === "other-body") return { status: "id-reused", version: NO_VERSION };
@@ -176,7 +183,7 @@ function neededMs(limits: Limits): number {
   return TRANSACTION_AGE_MS_MAX + skewMsMax(limits);
 }
 
-/** A state without its values and ids, which may be large: what a coordinator needs to know of a step's outcome. */
+/** A state without its values and ids, which may be large: what a coordinator needs to know of a phase's outcome. */
 export function outlineOf(state: Agreed): Agreed {
   const slot = state.slot?.kind === "lock" ? { ...state.slot, op: undefined } : state.slot;
   return { ...state, value: NO_BYTES, known: NO_CHANGES, calls: undefined, pages: undefined, slot };
@@ -186,6 +193,6 @@ function changed(state: Agreed, { ballot }: JudgingContext): Judgement & { kind:
   return { kind: "next", state: { ...state, stamp: ballot } };
 }
 
-function unchanged(status: Answer["status"], version = NO_VERSION): Judgement {
+function unchanged(status: AgreedResponse["status"], version = NO_VERSION): Judgement {
   return { kind: "same", status, version };
 }

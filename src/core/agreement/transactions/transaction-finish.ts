@@ -5,12 +5,12 @@
 
 import { each } from "../../../util/each.js";
 import { RequestTime } from "../../../util/request-time.js";
-import { type CoordinatorParts, type Failure, failureBeforeSending } from "../../coordinator/coordinator.js";
+import { type CoordinatorDeps, type Failure, failureBeforeSending } from "../../coordinator/coordinator.js";
 import type { CommitRecord, Lock, Slot } from "../../crdt/slot.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import { slotOf } from "./transaction-change.js";
-import { failureIn, PLAIN_VERDICT, sendStep } from "./transaction-step.js";
+import { failureIn, PLAIN_VERDICT, sendPhase } from "./transaction-phase.js";
 
 type OnEnd = (failure: Failure | undefined) => void;
 
@@ -29,21 +29,21 @@ export const OUTCOME_LOST: Failure = failureBeforeSending(
 
 /** Applies the waiting changes in an attempt's locks, or drops them. The outcome must be certain. */
 export function resolve(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   { rows, attempt, isCommitted }: { rows: readonly Uint8Array[]; attempt: Stamp; isCommitted: boolean },
   time: RequestTime,
   done: OnEnd,
 ): void {
   each<Uint8Array, ProposalEnd>(
     rows,
-    (row, onEnd) => sendStep(parts, { row, attempt, step: { kind: "resolve", isCommitted } }, time, onEnd),
+    (row, onEnd) => sendPhase(deps, { row, attempt, step: { kind: "resolve", isCommitted } }, time, onEnd),
     (ends) => done(failureIn(ends)),
   );
 }
 
 /** Resolves all locks of a committed attempt, and then clears its record. */
 export function complete(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   first: Uint8Array,
   record: CommitRecord,
   time: RequestTime,
@@ -51,51 +51,51 @@ export function complete(
 ): void {
   const { attempt, others } = record;
   const end: OnEnd = (failure) => {
-    parts.completing.delete(nameOf(attempt));
+    deps.completing.delete(nameOf(attempt));
     done(failure);
   };
-  parts.completing.add(nameOf(attempt));
-  resolve(parts, { rows: others, attempt, isCommitted: true }, time, (unresolved) => {
+  deps.completing.add(nameOf(attempt));
+  resolve(deps, { rows: others, attempt, isCommitted: true }, time, (unresolved) => {
     // Without the record, a lock that is left would be dropped.
     if (unresolved !== undefined) return end(unresolved);
-    sendStep(parts, { row: first, attempt, step: { kind: "clear" } }, time, (cleared) => end(failureIn([cleared])));
+    sendPhase(deps, { row: first, attempt, step: { kind: "clear" } }, time, (cleared) => end(failureIn([cleared])));
   });
 }
 
 /** Frees the slot of a row. The slot must be from a decided state. */
-export function finish(parts: CoordinatorParts, row: Uint8Array, slot: Slot, time: RequestTime, done: OnEnd): void {
-  if (slot.kind === "lock") return finishLock(parts, row, slot, time, done);
-  parts.meter.count("murmur_transactions_finished_by_others_total", { outcome: "committed" });
-  complete(parts, row, slot, time, done);
+export function finish(deps: CoordinatorDeps, row: Uint8Array, slot: Slot, time: RequestTime, done: OnEnd): void {
+  if (slot.kind === "lock") return finishLock(deps, row, slot, time, done);
+  deps.meter.count("murmur_transactions_finished_by_others_total", { outcome: "committed" });
+  complete(deps, row, slot, time, done);
 }
 
 function finishLock(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   row: Uint8Array,
   { first, attempt }: Lock,
   time: RequestTime,
   done: OnEnd,
 ): void {
   // A first key that is lost looks like one at which nothing has committed. A loss may also become known meanwhile.
-  const isLost = () => parts.lostData.covers(() => first);
+  const isLost = () => deps.lostData.covers(() => first);
   if (isLost()) return done(OUTCOME_LOST);
-  sendStep(parts, { row: first, attempt, step: PLAIN_VERDICT }, time, (verdict) => {
+  sendPhase(deps, { row: first, attempt, step: PLAIN_VERDICT }, time, (verdict) => {
     if ("failure" in verdict) return done(verdict.failure);
     if (isLost()) return done(OUTCOME_LOST);
     const record = slotOf(verdict.state, attempt);
     const isCommitted = record?.kind === "record";
-    parts.meter.count("murmur_transactions_finished_by_others_total", {
+    deps.meter.count("murmur_transactions_finished_by_others_total", {
       outcome: isCommitted ? "committed" : "aborted",
     });
     // The caller waits only for its own row, since another one may have no majority.
-    resolve(parts, { rows: [row], attempt, isCommitted }, time, done);
-    if (isCommitted && !parts.completing.has(nameOf(attempt)))
-      complete(parts, first, record, cleanupTime(parts), () => {});
+    resolve(deps, { rows: [row], attempt, isCommitted }, time, done);
+    if (isCommitted && !deps.completing.has(nameOf(attempt)))
+      complete(deps, first, record, cleanupTime(deps), () => {});
   });
 }
 
-/** The time for steps for which no client waits. What is left after it is finished by others. */
-export function cleanupTime({ clock, limits }: CoordinatorParts): RequestTime {
+/** The time for phases for which no client waits. What is left after it is finished by others. */
+export function cleanupTime({ clock, limits }: CoordinatorDeps): RequestTime {
   return new RequestTime(clock, limits.requestDeadlineMs);
 }
 
@@ -111,7 +111,7 @@ export class SlotWaiter {
   private metAtMs = 0;
 
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly row: Uint8Array,
     private readonly time: RequestTime,
     /** When a writer began. A reader has no need to be faster than anybody. */
@@ -135,7 +135,7 @@ export class SlotWaiter {
 
   /** Calls `done` when it is worth trying again, or with the reason why the request fails. */
   wait(slot: Slot, done: OnEnd): void {
-    const { parts, time } = this;
+    const { deps, time } = this;
     if (!this.isWaitingFor(slot)) {
       this.attempt = slot.attempt;
       this.metAtMs = time.elapsedMs;
@@ -145,15 +145,15 @@ export class SlotWaiter {
     if (time.remainingMs <= 2 * pauseMs) {
       done(failureBeforeSending("timeout", "QUORUM", "a transaction had this key locked until the timeout"));
     } else if (this.isDue(slot, waitedMs)) {
-      finish(parts, this.row, slot, time, (failure) => done(failure && blockedBy(failure)));
-    } else parts.clock.after(pauseMs, () => done(undefined));
+      finish(deps, this.row, slot, time, (failure) => done(failure && blockedBy(failure)));
+    } else deps.clock.after(pauseMs, () => done(undefined));
   }
 
   private isDue(slot: Slot, waitedMs: number): boolean {
-    const nowMs = this.parts.hybridClock.nowMs();
+    const nowMs = this.deps.hybridClock.nowMs();
     // The attempt may have been stamped by a clock that is ahead.
     const ageMs = Math.max(waitedMs, nowMs - slot.attempt.timeUs / 1000);
-    if (slot.kind === "record") return ageMs >= RECORD_PATIENCE_MS && !this.parts.completing.has(nameOf(slot.attempt));
+    if (slot.kind === "record") return ageMs >= RECORD_PATIENCE_MS && !this.deps.completing.has(nameOf(slot.attempt));
     const { since } = this;
     const isStarving = since !== undefined && nowMs - since.timeUs / 1000 >= STARVING_MS;
     return ageMs >= slot.patienceMs || (isStarving && compareStamps(since, slot.since) < 0);

@@ -1,14 +1,14 @@
 /**
- * One transaction at its coordinator, after Percolator (Peng and Dabek 2010). Each step is an agreed change of one cell
- * (transaction-change.ts). An attempt is named by the version that it gives to all keys that it writes.
+ * One transaction at its coordinator, after Percolator (Peng and Dabek 2010). Each phase is an agreed change of one
+ * cell (transaction-change.ts). An attempt is named by the version that it gives to all keys that it writes.
  *
  *   lock      the written keys, side by side. The first one seldom needs a lock, unless there are checks
  *   validate  the checks, by reading their keys (validation.ts)
- *   decide    at the first key. This is the commit, and the client gets its answer
+ *   decide    at the first key. This is the commit, and the client gets its response
  *   resolve   each lock, whose waiting change is then made
  *   clear     the record of the commit
  *
- * Once `decide` was sent, only the first key knows the outcome. So unless the answer is a commit, no lock is dropped
+ * Once `decide` was sent, only the first key knows the outcome. So unless the response is a commit, no lock is dropped
  * before a `verdict` has barred the attempt there.
  */
 
@@ -22,7 +22,7 @@ import { BODY_BYTES, type ChangeId, ID_BYTES } from "../../crdt/operation.js";
 import { TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
 import { compareStamps, type Stamp, writeStamp } from "../../crdt/stamp.js";
 import { versionsAboveUs } from "../../ring/generations.js";
-import type { AgreedRequest, TransactionStep } from "../../rpc/agreement-messages.js";
+import type { AgreedRequest, TransactionPhase } from "../../rpc/agreement-messages.js";
 import { REFUSAL_DETAILS, unmetText, type Versioned } from "../agreed-rules.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { FailedItem, TransactionKey, TransactOutcome, TransactRequest } from "./transaction-api.js";
@@ -36,10 +36,10 @@ import {
   PATIENCE_MS,
   type SlotEnd,
   sendWhenFree,
-  type TransactionParts,
+  type TransactionDeps,
 } from "./transaction-attempt.js";
 import { cleanupTime, complete } from "./transaction-finish.js";
-import { failureIn, type StepOrder, sendStep } from "./transaction-step.js";
+import { failureIn, type PhaseOrder, sendPhase } from "./transaction-phase.js";
 import { Validation } from "./validation.js";
 
 /** A write or a check. */
@@ -49,7 +49,7 @@ export interface Item extends Pick<FailedItem, "list" | "index"> {
   readonly wanted: Pick<AgreedRequest, "op" | "condition" | "fence">;
 }
 
-export interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
+export interface TransactionCall extends Pick<TransactRequest, "id" | "isFirst"> {
   /** The write with the lowest row, so that all attempts of a call choose the same one. */
   readonly first: Item;
   readonly others: readonly Item[];
@@ -62,7 +62,7 @@ export interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
   readonly beforeRetry: (retry: () => void) => void;
 }
 
-/** The answer to the lock, the validation or the decision of an item. */
+/** The response to the lock, the validation or the decision of an item. */
 export type ItemEnd = SlotEnd & { readonly item: Item };
 
 /** The longest time for which a slow transaction asks others to wait. */
@@ -71,8 +71,8 @@ const PATIENCE_MS_MAX = 16_000;
 /** Makes readers wait at the lock of a first key. It is never applied, because the decision brings the real change. */
 const PLACEHOLDER = { kind: "delete" } as const;
 
-/** The answers after which another attempt would fare no better. */
-const FINAL_ANSWERS: Readonly<Record<string, readonly [FailureKind, string]>> = {
+/** The responses after which another attempt would fare no better. */
+const FINAL_RESPONSES: Readonly<Record<string, readonly [FailureKind, string]>> = {
   "id-reused": ["id-reused", REFUSAL_DETAILS["id-reused"]],
   "too-old": [
     "timeout",
@@ -99,25 +99,25 @@ export class Transaction {
   private since = NO_VERSION;
   private patienceMs = PATIENCE_MS;
   private attemptBeganMs = 0;
-  /** The answers to the locks of the present attempt. */
+  /** The responses to the locks of the present attempt. */
   private locks: readonly ItemEnd[] = [];
-  /** The answers to its validation. */
+  /** The responses to its validation. */
   private validations: readonly ItemEnd[] = [];
   /** Whether the checked keys have changed so often that only locks can hold them still. */
   private locksChecks = false;
 
   /** `done` is called exactly once. */
   constructor(
-    private readonly parts: TransactionParts,
-    private readonly call: Call,
+    private readonly deps: TransactionDeps,
+    private readonly call: TransactionCall,
     private readonly done: (outcome: TransactOutcome) => void,
   ) {}
 
   begin(aboveUs = 0): void {
-    const aheadUs = this.leadMs === 0 ? 0 : Math.floor((this.parts.hybridClock.nowMs() + this.leadMs) * 1000);
-    const droppedUs = lastDroppedUs(this.parts, this.call);
+    const aheadUs = this.leadMs === 0 ? 0 : Math.floor((this.deps.hybridClock.nowMs() + this.leadMs) * 1000);
+    const droppedUs = lastDroppedUs(this.deps, this.call);
     beginAttempt(
-      this.parts,
+      this.deps,
       Math.max(aboveUs, aheadUs, droppedUs),
       this.call.time,
       (attempt) => this.lock(attempt),
@@ -168,7 +168,7 @@ export class Transaction {
     const { first, beganMs, time } = this.call;
     if (this.since === NO_VERSION) this.since = attempt.version;
     this.attemptBeganMs = time.elapsedMs;
-    const step: TransactionStep = {
+    const phase: TransactionPhase = {
       kind: "lock",
       first: first.row,
       beganMs,
@@ -177,7 +177,7 @@ export class Transaction {
     };
     each<Item, ItemEnd>(
       this.lockedBy(attempt),
-      (item, onEnd) => this.send(attempt, item, step, onEnd),
+      (item, onEnd) => this.send(attempt, item, phase, onEnd),
       (ends) => {
         this.locks = ends;
         this.validations = [];
@@ -187,7 +187,7 @@ export class Transaction {
   }
 
   private validate(attempt: Attempt): void {
-    new Validation(this.parts, this.unlockedChecks, this.since, this.call.time).begin((ends) => {
+    new Validation(this.deps, this.unlockedChecks, this.since, this.call.time).begin((ends) => {
       if (ends === undefined) {
         this.locksChecks = true;
         return this.abort(attempt, []);
@@ -212,10 +212,10 @@ export class Transaction {
     });
   }
 
-  private send({ version }: Attempt, item: Item, step: TransactionStep, done: (end: ItemEnd) => void): void {
-    const wanted = step.kind === "decide" ? withFields(item.wanted, { id: this.id }) : item.wanted;
-    const order = { row: item.row, attempt: version, step, wanted, takeover: this.call.takeover };
-    sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done(withFields(end, { item })));
+  private send({ version }: Attempt, item: Item, phase: TransactionPhase, done: (end: ItemEnd) => void): void {
+    const wanted = phase.kind === "decide" ? withFields(item.wanted, { id: this.id }) : item.wanted;
+    const order = { row: item.row, attempt: version, step: phase, wanted, takeover: this.call.takeover };
+    sendWhenFree(this.deps, order, this.since, this.call.time, (end) => done(withFields(end, { item })));
   }
 
   /**
@@ -226,7 +226,7 @@ export class Transaction {
     const { id, isFirst, time } = this.call;
     // Once the client has heard of a refusal, an attempt at another coordinator must not commit.
     const refuses = id !== undefined && isFirst !== true && failedItemsIn(ends).length > 0;
-    sendStep(this.parts, this.verdictOrder(barred, refuses), time, (verdict) => {
+    sendPhase(this.deps, this.verdictOrder(barred, refuses), time, (verdict) => {
       if ("failure" in verdict) return this.giveUp(attempt, verdict.failure);
       if (isCommitOf(attempt, verdict)) return this.commit(attempt);
       if (verdict.status === "barred") return this.abort(attempt, ends);
@@ -238,13 +238,13 @@ export class Transaction {
     });
   }
 
-  private verdictOrder(version: Stamp, refuses: boolean): StepOrder {
+  private verdictOrder(version: Stamp, refuses: boolean): PhaseOrder {
     const { first, beganMs } = this.call;
     return { row: first.row, attempt: version, step: { kind: "verdict", beganMs, refuses }, wanted: { id: this.id } };
   }
 
   private commit(attempt: Attempt): void {
-    this.parts.meter.count("murmur_transaction_commits_total");
+    this.deps.meter.count("murmur_transaction_commits_total");
     this.complete(attempt);
     this.done({ ok: true, context: contextOf(attempt.version) });
   }
@@ -261,7 +261,7 @@ export class Transaction {
 
   private retry(last: Stamp, ends: readonly ItemEnd[]): void {
     const { time } = this.call;
-    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "retried" });
+    this.deps.meter.count("murmur_transaction_conflicts_total", { outcome: "retried" });
     const states = ends.flatMap((end) => ("failure" in end ? [] : (end.state ?? [])));
     const ageMs = Math.max(
       time.elapsedMs - this.attemptBeganMs,
@@ -278,7 +278,7 @@ export class Transaction {
       last.timeUs,
       ...states.flatMap(({ version, barredUs = 0, slot }) => [version.timeUs, barredUs, slot?.attempt.timeUs ?? 0]),
     );
-    awaitOlder(this.parts, ends, time, (failure) => {
+    awaitOlder(this.deps, ends, time, (failure) => {
       if (failure !== undefined) this.done({ ok: false, failure });
       else if (time.remainingMs <= 1) this.done(CONTENDED);
       else this.call.beforeRetry(() => this.begin(aboveUs));
@@ -287,7 +287,7 @@ export class Transaction {
 
   /** Tells the client that the outcome is unknown, and tries for a while longer to free the keys. */
   private giveUp(attempt: Attempt, failure: Failure): void {
-    sendStep(this.parts, this.verdictOrder(attempt.version, false), cleanupTime(this.parts), (verdict) => {
+    sendPhase(this.deps, this.verdictOrder(attempt.version, false), cleanupTime(this.deps), (verdict) => {
       if ("failure" in verdict) attempt.onEnd();
       else if (isCommitOf(attempt, verdict)) this.complete(attempt);
       else this.dropLocks(attempt);
@@ -296,19 +296,22 @@ export class Transaction {
   }
 
   private complete({ version, onEnd }: Attempt): void {
-    const { parts, call } = this;
+    const { deps, call } = this;
     const others = this.lockedOthers.map(({ row }) => row);
     if (others.length === 0) onEnd();
-    else complete(parts, call.first.row, { kind: "record", attempt: version, others }, cleanupTime(parts), onEnd);
+    else complete(deps, call.first.row, { kind: "record", attempt: version, others }, cleanupTime(deps), onEnd);
   }
 
   private dropLocks(attempt: Attempt): void {
-    dropLocks(this.parts, attempt, this.locks);
+    dropLocks(this.deps, attempt, this.locks);
   }
 }
 
 /** A time that no version in the dropped generations of a call's buckets exceeds, or 0 if there are none. */
-export function lastDroppedUs({ ring }: TransactionParts, { first, others }: Pick<Call, "first" | "others">): number {
+export function lastDroppedUs(
+  { ring }: TransactionDeps,
+  { first, others }: Pick<TransactionCall, "first" | "others">,
+): number {
   const { drops } = ring.topology;
   if (drops === undefined) return 0;
   return Math.max(...[first, ...others].map(({ address }) => versionsAboveUs(drops, address.bucket)));
@@ -328,7 +331,7 @@ function isRefusal(ends: readonly ItemEnd[]): boolean {
 }
 
 function finalFailureIn(ends: readonly ProposalEnd[]): Failure | undefined {
-  const final = ends.map((end) => FINAL_ANSWERS[statusOf(end)]).find((answer) => answer !== undefined);
+  const final = ends.map((end) => FINAL_RESPONSES[statusOf(end)]).find((response) => response !== undefined);
   return final && failedWith(...final).failure;
 }
 

@@ -20,7 +20,7 @@ import { planFor } from "../../coordinator/quorum.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import { publicNameOf } from "../../ring/generations.js";
-import { READING, withAbleOwners } from "../forwarded-proposal.js";
+import { READING, withAbleReplicas } from "../forwarded-proposal.js";
 import { QueuedTransaction, resumeWaiting } from "./queued-transaction.js";
 import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
 import { type Item, lastDroppedUs } from "./transaction.js";
@@ -34,7 +34,7 @@ import {
   type TransactOutcome,
   type TransactRequest,
 } from "./transaction-api.js";
-import { failedWith, type TransactionParts } from "./transaction-attempt.js";
+import { failedWith, type TransactionDeps } from "./transaction-attempt.js";
 import { OUTCOME_LOST } from "./transaction-finish.js";
 
 type Done = (outcome: TransactOutcome) => void;
@@ -52,19 +52,19 @@ function refusalAfterDrop(isFirst: boolean): Failed {
 }
 
 export class Transactions {
-  private readonly parts: TransactionParts;
+  private readonly deps: TransactionDeps;
 
   constructor(
-    parts: Omit<TransactionParts, "attempts">,
+    deps: Omit<TransactionDeps, "attempts">,
     /** The members that are not known to have the ability `transactions`. */
     private readonly unableMembers: () => readonly NodeId[],
   ) {
-    this.parts = { ...parts, attempts: new Set() };
+    this.deps = { ...deps, attempts: new Set() };
   }
 
-  /** Whether this node has no steps left to send. They go on after a client has its answer. */
+  /** Whether this node has no phases left to send. They go on after a client has its response. */
   get isIdle(): boolean {
-    return this.parts.attempts.size === 0 && this.parts.completing.size === 0;
+    return this.deps.attempts.size === 0 && this.deps.completing.size === 0;
   }
 
   /** Reads several keys as they were at one moment; `done` is called exactly once. */
@@ -72,34 +72,33 @@ export class Transactions {
     const keys = request.keys.map((address) => this.located(address));
     const refusal = this.refusalOfKeys(keys);
     if (refusal !== undefined) return done(refusal);
-    const time = new RequestTime(this.parts.clock, request.deadlineMs);
-    new ReadTogether(this.parts, keys, time, request.allowance).begin(done);
+    const time = new RequestTime(this.deps.clock, request.timeoutMs);
+    new ReadTogether(this.deps, keys, time, request.allowance).begin(done);
   }
 
   /** Makes all writes or none; `done` is called exactly once. */
   transact(request: TransactRequest, done: Done): void {
-    const { parts } = this;
+    const { deps } = this;
     const writes = request.writes.map((write, index) => this.itemOf(write, "writes", index));
     const checks = request.checks.map((check, index) => this.itemOf(check, "checks", index));
     const items = [...writes, ...checks];
-    const beganMs = Math.max(0, Math.floor(request.beganMs ?? parts.hybridClock.nowMs()));
+    const beganMs = Math.max(0, Math.floor(request.beganMs ?? deps.hybridClock.nowMs()));
     const refusal = this.refusalOfKeys(items) ?? this.refusalOfCall(items, beganMs, request.bytesMax);
     if (refusal !== undefined) return done(refusal);
-    const time = new RequestTime(parts.clock, request.deadlineMs);
+    const time = new RequestTime(deps.clock, request.timeoutMs);
     const [first] = writes.sort((a, b) => compareBytes(a.row, b.row));
-    if (first === undefined) return checkTogether(parts, checks, time, done, request.allowance);
+    if (first === undefined) return checkTogether(deps, checks, time, done, request.allowance);
     const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
     const call = { id, isFirst, caller, first, others, beganMs, time };
     const mayHaveCommitted = id !== undefined && request.beganMs !== undefined;
-    if (mayHaveCommitted && beganMs * 1000 < lastDroppedUs(parts, call))
-      return done(refusalAfterDrop(isFirst === true));
-    if (request.onlyWaits === undefined) new QueuedTransaction(parts, call, done).begin();
-    else resumeWaiting(parts, call, request, done);
+    if (mayHaveCommitted && beganMs * 1000 < lastDroppedUs(deps, call)) return done(refusalAfterDrop(isFirst === true));
+    if (request.onlyWaits === undefined) new QueuedTransaction(deps, call, done).begin();
+    else resumeWaiting(deps, call, request, done);
   }
 
   private located(address: TransactionKey): LocatedKey {
-    return { address, row: locate(this.parts, address).row };
+    return { address, row: locate(this.deps, address).row };
   }
 
   private itemOf(given: TransactionKey & Partial<TransactionWrite>, list: Item["list"], index: number): Item {
@@ -132,18 +131,18 @@ export class Transactions {
   }
 
   private refusalOfKey({ address: { bucket }, row }: LocatedKey): Failure | undefined {
-    const { parts } = this;
-    const refusal = refusalToBegin(parts, { bucket, level: "QUORUM" }, parts.stampRefusal());
+    const { deps } = this;
+    const refusal = refusalToBegin(deps, { bucket, level: "QUORUM" }, deps.stampRefusal());
     if (refusal !== undefined) return refusal;
-    if (!isAgreed(parts, bucket)) {
+    if (!isAgreed(deps, bucket)) {
       return failedWith(
         "type-mismatch",
         `transactions need buckets with \`writes: agreed\`, and "${publicNameOf(bucket)}" is none`,
       ).failure;
     }
-    if (parts.lostData.covers(() => row)) return OUTCOME_LOST;
-    const { owners, otherLayoutOwners } = withAbleOwners(parts, locateRow(parts, row));
-    const plan = planFor("QUORUM", owners, hereOf(parts), otherLayoutOwners);
+    if (deps.lostData.covers(() => row)) return OUTCOME_LOST;
+    const { replicas, otherLayoutReplicas } = withAbleReplicas(deps, locateRow(deps, row));
+    const plan = planFor("QUORUM", replicas, hereOf(deps), otherLayoutReplicas);
     return plan.ok ? undefined : failureBeforeSending(plan.kind, "QUORUM", plan.detail, plan);
   }
 
@@ -160,7 +159,7 @@ export class Transactions {
     if (bytes > bytesMax) {
       return failedWith("too-large", `a transaction writes at most ${bytesMax} bytes, and this one has ${bytes}`);
     }
-    if (beganMs <= this.parts.hybridClock.nowMs() + skewMsMax(this.parts.limits)) return undefined;
+    if (beganMs <= this.deps.hybridClock.nowMs() + skewMsMax(this.deps.limits)) return undefined;
     return failedWith(
       "clock-skew",
       "the beginning of the transaction lies in the future: check the clock of the client",

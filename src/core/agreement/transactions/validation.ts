@@ -9,7 +9,7 @@
 
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
-import type { CoordinatorParts } from "../../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
@@ -17,9 +17,9 @@ import type { Caller } from "../../rpc/ticket-messages.js";
 import { holds } from "../agreed-rules.js";
 import { seenUsOf } from "../tickets/request-ticket.js";
 import type { Item, ItemEnd } from "./transaction.js";
-import type { TransactionParts } from "./transaction-attempt.js";
+import type { TransactionDeps } from "./transaction-attempt.js";
 import { SlotWaiter } from "./transaction-finish.js";
-import { lookAt } from "./transaction-step.js";
+import { lookAt } from "./transaction-phase.js";
 
 const ROUNDS_MAX = 3;
 /** A call starves when it has tried for as long as so many runs take, and at least for this time. */
@@ -30,16 +30,16 @@ const STARVING_MS_MIN = 100;
  * The checks of a starving call whose keys still change. They get locks, since a lock tests its key a round sooner after
  * the client's read, and so may fit between two writes where a validation never does.
  */
-export function starvingChecks(parts: TransactionParts, items: readonly Item[], caller: Caller | undefined): Item[] {
+export function starvingChecks(deps: TransactionDeps, items: readonly Item[], caller: Caller | undefined): Item[] {
   if (caller === undefined) return [];
-  if (caller.ageMs < Math.max(STARVING_MS_MIN, STARVING_RUNS * (caller.runMs + parts.tickets.usualMs))) return [];
-  const recentUs = (parts.hybridClock.nowMs() - caller.ageMs / 2) * 1000;
+  if (caller.ageMs < Math.max(STARVING_MS_MIN, STARVING_RUNS * (caller.runMs + deps.tickets.usualMs))) return [];
+  const recentUs = (deps.hybridClock.nowMs() - caller.ageMs / 2) * 1000;
   return items.filter(({ list, wanted }) => list === "checks" && (seenUsOf(wanted.condition) ?? 0) > recentUs);
 }
 
 export class Validation {
   constructor(
-    private readonly parts: CoordinatorParts,
+    private readonly deps: CoordinatorDeps,
     private readonly checks: readonly Item[],
     /** The version of the transaction's first attempt. */
     private readonly since: Stamp,
@@ -64,11 +64,11 @@ export class Validation {
   }
 
   private test(item: Item, done: (end: ItemEnd) => void): void {
-    const { parts, time, since } = this;
+    const { deps, time, since } = this;
     const { row, wanted } = item;
-    const waiter = new SlotWaiter(parts, row, time, since);
+    const waiter = new SlotWaiter(deps, row, time, since);
     const look = (hasWaited: boolean): void =>
-      lookAt(parts, row, time, (end) => {
+      lookAt(deps, row, time, (end) => {
         if ("failure" in end) return done({ ...end, row, item });
         const slot = end.state?.slot;
         // Another lock than the one that was met has come during this test, so the version below it is new enough.

@@ -10,9 +10,9 @@ import type { Collectable } from "../../rpc/messages.js";
 import type { Voters } from "../tombstone-poll.js";
 
 export interface FirstVote {
-  /** The running time at which all owners had answered. */
+  /** The running time at which all replicas had answered. */
   readonly atMs: number;
-  /** The owners and their incarnations: see `namesOf`. */
+  /** The replicas and their incarnations: see `namesOf`. */
   readonly voters: string;
   /** The moment before they were asked. */
   readonly moment: LayoutMoment;
@@ -39,8 +39,8 @@ export function deadRowsIn(batches: readonly Batch[]): number {
 export function putBatch(key: Uint8Array, { rows, firstVote, failures }: Batch): Write {
   const writer = new Writer().varint(failures).u8(firstVote === undefined ? 0 : 1);
   if (firstVote !== undefined) {
-    const { step, logId, logIndex } = firstVote.moment;
-    writer.u53(firstVote.atMs).text(firstVote.voters).u53(step).text(logId).u53(logIndex);
+    const { step: topologyVersion, logId, logIndex } = firstVote.moment;
+    writer.u53(firstVote.atMs).text(firstVote.voters).u53(topologyVersion).text(logId).u53(logIndex);
   }
   for (const { row, upToUs, digest } of rows) writer.long(row).varint(upToUs).short(digest);
   return ownRecord(key, writer.finish());

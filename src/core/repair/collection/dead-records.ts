@@ -8,7 +8,7 @@
 import { compareBytes } from "../../../util/bytes.js";
 import { entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
 import { positionAfter } from "../../replica/rows.js";
-import type { SyncParts } from "../blocks.js";
+import type { SyncDeps } from "../blocks.js";
 import type { Lane, Schedule } from "./schedule.js";
 
 /** Why dead records can grow, by the label of the metric, and in words that follow "because". */
@@ -38,7 +38,7 @@ const SAMPLE_MS_MAX = (24 * 3_600_000) / SAMPLES;
 /** Fewer dead records are nobody's concern. */
 const RECORDS_MIN = 1000;
 
-interface DeadRecordsParts extends Pick<SyncParts, "storage" | "limits" | "entryAges" | "meter"> {
+interface DeadRecordsDeps extends Pick<SyncDeps, "storage" | "limits" | "entryAges" | "meter"> {
   readonly schedule: Schedule;
 }
 
@@ -55,16 +55,16 @@ export class DeadRecords {
   /** Whether the last count has reached the end of the due entries. */
   isCounted = false;
 
-  constructor(private readonly parts: DeadRecordsParts) {}
+  constructor(private readonly deps: DeadRecordsDeps) {}
 
   get count(): number {
-    const { batchedRows } = this.parts.schedule.progress;
+    const { batchedRows } = this.deps.schedule.progress;
     return [...this.counted.values()].reduce((sum, { entries }) => sum + entries, batchedRows);
   }
 
   /** Counts entries that have become due, in at most so many full scans. Throws StorageDamage. */
   countDue(scansMax: number): void {
-    const { schedule, storage, limits, entryAges } = this.parts;
+    const { schedule, storage, limits, entryAges } = this.deps;
     if (this.generation !== schedule.progress.generation) this.counted.clear();
     this.generation = schedule.progress.generation;
     let scansLeft = scansMax;
@@ -95,7 +95,7 @@ export class DeadRecords {
 
   /** Takes a sample if one is due, and sets the gauges. Without a cause, the last one stays. */
   observe(cause = this.cause): void {
-    const { schedule, meter } = this.parts;
+    const { schedule, meter } = this.deps;
     const { progress } = schedule;
     const deadRecords = this.count;
     const nowMs = progress.runningMs();
@@ -111,7 +111,7 @@ export class DeadRecords {
 
   /** Undefined unless the dead records have grown for a day. */
   growth(): DeadRecordGrowth | undefined {
-    const { sampledAtMs, sinceMs } = this.parts.schedule.progress.growth;
+    const { sampledAtMs, sinceMs } = this.deps.schedule.progress.growth;
     const { count: records, cause } = this;
     const forMs = sampledAtMs - sinceMs;
     if (forMs < SAMPLES * this.sampleMs || records < RECORDS_MIN) return undefined;
@@ -119,6 +119,6 @@ export class DeadRecords {
   }
 
   private get sampleMs(): number {
-    return Math.min(SAMPLE_MS_MAX, entriesGoneAfterMs(this.parts.limits));
+    return Math.min(SAMPLE_MS_MAX, entriesGoneAfterMs(this.deps.limits));
   }
 }

@@ -10,10 +10,10 @@ import type { Read, Row, Storage, Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { ALL_ROWS, isRow, partitionBounds, partitionOfRow, placementOfRow } from "../../replica/rows.js";
 import { readSlice, shareOfWalk } from "../../replica/slice.js";
-import type { SyncParts } from "../blocks.js";
+import type { SyncDeps } from "../blocks.js";
 import { ENTRY_BYTES, type Schedule } from "./schedule.js";
 
-export interface ScheduleWalkParts extends Pick<SyncParts, "jobs" | "ring" | "limits"> {
+export interface ScheduleWalkDeps extends Pick<SyncDeps, "jobs" | "ring" | "limits"> {
   readonly storage: Pick<Storage, "scan" | "claimRoom">;
   readonly schedule: Schedule;
 }
@@ -23,31 +23,31 @@ export class ScheduleWalk implements Job {
   readonly priority = "yielding";
   private readonly job: JobRun;
 
-  constructor(private readonly parts: ScheduleWalkParts) {
-    this.job = parts.jobs.add(this);
-    parts.schedule.onGeneration = () => {
+  constructor(private readonly deps: ScheduleWalkDeps) {
+    this.job = deps.jobs.add(this);
+    deps.schedule.onGeneration = () => {
       if (this.job.isRunning) this.start();
     };
   }
 
   /** The first commit also makes those rows durable that were written without an entry of this generation. */
   start(): void {
-    const { progress } = this.parts.schedule;
+    const { progress } = this.deps.schedule;
     this.job.startWith((step) => (this.isComplete ? step.end(idle()) : step.commit([progress.record()], () => busy())));
   }
 
   shareDone(): number {
-    return this.isComplete ? 1 : shareOfWalk(this.parts.schedule.progress.walkedTo, this.parts.ring.placements);
+    return this.isComplete ? 1 : shareOfWalk(this.deps.schedule.progress.walkedTo, this.deps.ring.placements);
   }
 
   nextReads(): Read[] {
-    const { schedule, limits } = this.parts;
+    const { schedule, limits } = this.deps;
     const bounds = [...schedule.abandonedBounds(), { from: schedule.progress.walkedTo, to: ALL_ROWS.to }];
     return bounds.map((each) => ({ ...each, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax }));
   }
 
   step(step: JobStep): void {
-    const { storage, schedule, limits } = this.parts;
+    const { storage, schedule, limits } = this.deps;
     const { progress } = schedule;
     const deletes = this.abandoned().map(({ key }) => ({ key, value: undefined }));
     if (deletes.length > 0) return step.commit(deletes, () => busy());
@@ -66,12 +66,12 @@ export class ScheduleWalk implements Job {
   }
 
   private get isComplete(): boolean {
-    return this.parts.schedule.isWalked;
+    return this.deps.schedule.isWalked;
   }
 
   /** Records that cannot be read stay until the store is rebuilt, which begins another generation. */
   private abandoned(): Row[] {
-    const { storage, schedule, limits } = this.parts;
+    const { storage, schedule, limits } = this.deps;
     return schedule
       .abandonedBounds()
       .flatMap(({ from, to }) =>
@@ -80,13 +80,13 @@ export class ScheduleWalk implements Job {
   }
 
   private entryOf({ key: row, value: record }: Row): Write | undefined {
-    const { schedule } = this.parts;
+    const { schedule } = this.deps;
     return isRow(row) ? schedule.entryFor(row, record, schedule.dueOf(row, record)) : undefined;
   }
 
   /** The first position from this one on with rows that this node leads: it leads only a few of the partitions. */
   private nextLed(position: Uint8Array): Uint8Array {
-    const { ring, schedule } = this.parts;
+    const { ring, schedule } = this.deps;
     let first = partitionOfRow(position, ring.partitions);
     for (let placement = placementOfRow(position); placement < ring.placements; placement++, first = 0) {
       for (let partition = first; partition < ring.partitions; partition++) {

@@ -7,9 +7,9 @@
  *     storage key | 8 | generation | queue | lane | time | start of the row's digest | row |
  *     bytes         1   4            1       4      8      4                           the rest
  *
- * The leader of a row is its first owner. A *lane* has the partitions with the same owners, so that a node which is down
- * holds up only the rows that it must vote on. With the digest an entry stands for one state: whoever has dealt with it can
- * delete it, even if the row was written meanwhile.
+ * The leader of a row is its first replica. A *lane* has the partitions with the same replicas, so that a node which is
+ * down holds up only the rows that it must vote on. With the digest an entry stands for one state: whoever has dealt
+ * with it can delete it, even if the row was written meanwhile.
  *
  * Whenever entries may be missing, a new *generation* begins, and schedule-walk.ts reads the rows once.
  */
@@ -51,7 +51,7 @@ const INCOMPLETE = " incomplete";
 
 export interface Lane {
   readonly number: number;
-  readonly owners: readonly NodeId[];
+  readonly replicas: readonly NodeId[];
 }
 
 export interface ScheduleEntry {
@@ -60,7 +60,7 @@ export interface ScheduleEntry {
   readonly row: Uint8Array;
 }
 
-export interface ScheduleParts extends Pick<World, "storage" | "clock" | "random"> {
+export interface ScheduleDeps extends Pick<World, "storage" | "clock" | "random"> {
   readonly limits: Limits;
   readonly ring: Pick<Ring, "self" | "topology" | "partitions">;
   readonly hybridClock: Pick<HybridClock, "actor" | "upgradedAtUs">;
@@ -81,28 +81,31 @@ export class Schedule {
   private readonly waits: Waits;
   private entriesWithoutRoom = 0;
 
-  constructor(private readonly parts: ScheduleParts) {
-    this.progress = new CollectionProgress(parts.storage, parts.clock);
-    this.waits = { idKeptMs: parts.limits.idKeptMs, floorLagMs: parts.floorLagMs };
+  constructor(private readonly deps: ScheduleDeps) {
+    this.progress = new CollectionProgress(deps.storage, deps.clock);
+    this.waits = { idKeptMs: deps.limits.idKeptMs, floorLagMs: deps.floorLagMs };
     this.follow();
   }
 
-  /** Begins anew if this node leads other partitions, may have lost records, or has run as a release without a schedule. */
+  /**
+   * Begins again if this node leads other partitions, may have lost records, or has run as a release without a
+   * schedule.
+   */
   follow(): void {
-    const { ring, hybridClock, storage } = this.parts;
+    const { ring, hybridClock, storage } = this.deps;
     const layout = ring.topology.old;
     if (layout !== this.layout) this.makeLanes(layout);
     const basis = `${layout.version} ${hybridClock.actor} ${storage.identity()} ${hybridClock.upgradedAtUs}`;
     if (basis === this.progress.basis) return;
     // The entries that exist are collected first, which makes room for the missing ones.
-    if (basis + INCOMPLETE === this.progress.basis && !this.hasRoomToBeginAnew()) return;
+    if (basis + INCOMPLETE === this.progress.basis && !this.hasRoomToBeginAgain()) return;
     this.progress.basis = basis;
-    this.beginAnew();
+    this.beginAgain();
   }
 
-  beginAnew(): void {
+  beginAgain(): void {
     // The number is drawn, because the record with the last one may be damaged.
-    this.progress.generation = this.parts.random.u32() >>> 1;
+    this.progress.generation = this.deps.random.u32() >>> 1;
     this.progress.walkedTo = ALL_ROWS.from;
     this.progress.batchedRows = 0;
     this.onGeneration?.();
@@ -120,7 +123,7 @@ export class Schedule {
   derive(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void {
     const lane = this.laneOfRow(row);
     if (lane === undefined) return;
-    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    const lattice = this.deps.latticeOf(bucketOfRow(row));
     if (before !== undefined) {
       const due = quickDueOf(lattice, before.subarray(DIGEST_BYTES), this.waits);
       if (typeof due !== "string") batch.push({ key: this.entryKey(lane, row, before, due), value: undefined });
@@ -132,14 +135,14 @@ export class Schedule {
   /** An entry can be larger than the value that a delete frees, so entries must not use up the reserve for deletes. */
   private mayAdd({ key }: Write): boolean {
     if (key[QUEUE_OFFSET] === QUEUES.expiry) return true;
-    if (!this.parts.storage.claimRoom(ENTRY_BYTES)) return ++this.entriesWithoutRoom <= SPARE_ENTRIES;
+    if (!this.deps.storage.claimRoom(ENTRY_BYTES)) return ++this.entriesWithoutRoom <= SPARE_ENTRIES;
     this.entriesWithoutRoom = 0;
     return true;
   }
 
   /** A new generation voids the votes that would free the disk. So while any wait, it needs room beyond the reserve. */
-  private hasRoomToBeginAnew(): boolean {
-    return this.isWalked && this.parts.storage.claimRoom(this.progress.batchedRows > 0 ? 2 * ENTRY_BYTES : ENTRY_BYTES);
+  private hasRoomToBeginAgain(): boolean {
+    return this.isWalked && this.deps.storage.claimRoom(this.progress.batchedRows > 0 ? 2 * ENTRY_BYTES : ENTRY_BYTES);
   }
 
   private noteIncomplete(): Write {
@@ -152,7 +155,7 @@ export class Schedule {
    * would pile them up. Such an entry therefore lies no further ahead than the state is old, or than one wait.
    */
   dueOf(row: Uint8Array, record: Uint8Array): Due {
-    const { latticeOf, entryAges, limits } = this.parts;
+    const { latticeOf, entryAges, limits } = this.deps;
     const lattice = latticeOf(bucketOfRow(row));
     const encoded = record.subarray(DIGEST_BYTES);
     const due = dueOf(lattice, encoded, this.waits);
@@ -196,7 +199,7 @@ export class Schedule {
       return reading();
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
-      this.beginAnew();
+      this.beginAgain();
       return undefined;
     }
   }
@@ -214,7 +217,7 @@ export class Schedule {
 
   /** The entry of a row whose due time is unknown. Its time is rounded up, so that many writes make one entry. */
   private lookKey(lane: Lane, row: Uint8Array): Uint8Array {
-    const { limits, entryAges } = this.parts;
+    const { limits, entryAges } = this.deps;
     const stepMs = Math.ceil(Math.max(limits.reapIntervalMs, entriesGoneAfterMs(limits) / LOOKS_PER_WAIT));
     const atMs = (Math.floor((entryAges.nowUs() / 1000 - skewMsMax(limits)) / stepMs) + 1) * stepMs;
     return this.keyAt("vote", lane.number, atMs, row.length).u32(ANY_STATE).raw(row).finish();
@@ -222,27 +225,27 @@ export class Schedule {
 
   /** A row that is overdue, such as a tombstone with an old stamp, queues up behind those that are due now. */
   private notOverdue(due: DueTime): DueTime {
-    const { entryAges, isClockCompared } = this.parts;
+    const { entryAges, isClockCompared } = this.deps;
     const atMs = entryAges.passedMs + 1;
     return due.atMs < atMs && isClockCompared() && !entryAges.isClockOff ? { work: due.work, atMs } : due;
   }
 
   private laneOfRow(row: Uint8Array): Lane | undefined {
-    return this.laneOf[placementOfRow(row)]?.[partitionOfRow(row, this.parts.ring.partitions)];
+    return this.laneOf[placementOfRow(row)]?.[partitionOfRow(row, this.deps.ring.partitions)];
   }
 
   /** The placement of a new bucket comes last, so the lanes that exist keep their numbers. */
   private makeLanes(layout: Layout): void {
-    const byOwners = new Map<string, Lane>();
-    const laneWith = (owners: readonly NodeId[]) => {
-      if (owners[0] !== this.parts.ring.self) return undefined;
-      const name = [...owners].sort().join();
-      if (!byOwners.has(name)) byOwners.set(name, { number: byOwners.size, owners });
-      return byOwners.get(name);
+    const byReplicas = new Map<string, Lane>();
+    const laneWith = (replicas: readonly NodeId[]) => {
+      if (replicas[0] !== this.deps.ring.self) return undefined;
+      const name = [...replicas].sort().join();
+      if (!byReplicas.has(name)) byReplicas.set(name, { number: byReplicas.size, replicas });
+      return byReplicas.get(name);
     };
     this.layout = layout;
     this.laneOf = layout.owners.map((partitions) => partitions.map(laneWith));
-    this.lanes = [...byOwners.values()];
+    this.lanes = [...byReplicas.values()];
   }
 }
 

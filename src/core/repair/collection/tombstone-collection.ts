@@ -1,11 +1,12 @@
 /**
- * Tombstone collection: deletes tombstones and expired values for good, once all owners of a row agree.
+ * Tombstone collection: deletes tombstones and expired values for good, once all replicas of a row agree.
  *
  * This job works off the schedule (schedule.ts) in rounds. A round takes entries and batches that are due, holds their
  * votes side by side (votes.ts), and stores what is left in one commit. A round that a crash interrupts is made again.
  *
- * Most of the work is done by the owners, where no throttle sees it, so the job sets its own pace. While it keeps up, one
- * vote is under way for a quarter of the time. The further it is behind, the more votes are, until the backlog shrinks.
+ * Most of the work is done by the replicas, where no throttle sees it, so the job sets its own pace. While it keeps up,
+ * one vote is under way for a quarter of the time. The further it is behind, the more votes are, until the backlog
+ * shrinks.
  */
 
 import { each } from "../../../util/each.js";
@@ -17,15 +18,15 @@ import type { Read, Write } from "../../ports.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
 import { positionAfter } from "../../replica/rows.js";
 import { isAtRest } from "../../replica/tombstones.js";
-import type { SyncParts } from "../blocks.js";
+import type { SyncDeps } from "../blocks.js";
 import { type Batch, batchIn, deadRowsIn, putBatch } from "./batch.js";
 import { DeadRecords, type GrowthCause } from "./dead-records.js";
-import { entryIn, type Lane, type ScheduleEntry, type ScheduleParts, timeInKey } from "./schedule.js";
-import { secondVoteMs, type VoteResult, Votes, type VotesParts } from "./votes.js";
+import { entryIn, type Lane, type ScheduleDeps, type ScheduleEntry, timeInKey } from "./schedule.js";
+import { secondVoteMs, type VoteResult, Votes, type VotesDeps } from "./votes.js";
 
-export type TombstoneCollectionParts = VotesParts &
-  Pick<ScheduleParts, "isClockCompared"> &
-  Pick<SyncParts, "clock" | "random" | "isAlive" | "jobs">;
+export type TombstoneCollectionDeps = VotesDeps &
+  Pick<ScheduleDeps, "isClockCompared"> &
+  Pick<SyncDeps, "clock" | "random" | "isAlive" | "jobs">;
 
 /** The rows of one vote. `lagMs` says for how long they have been due. */
 type Task = { readonly lane: Lane; readonly lagMs: number } & (
@@ -35,7 +36,7 @@ type Task = { readonly lane: Lane; readonly lagMs: number } & (
 
 /** The jitter of the pause after a round that has left nothing due. */
 export const COLLECT_INTERVAL_SPREAD = 0.2;
-/** The most rows of one vote. Each owner reads them in one turn, while its requests wait. */
+/** The most rows of one vote. Each replica reads them in one turn, while its requests wait. */
 const VOTE_ROWS = 128;
 /** A small vote still takes its messages and commits, so it counts as this share of a full one. */
 const VOTE_SHARE_MIN = 1 / 16;
@@ -61,10 +62,10 @@ export class TombstoneCollection implements Job {
   /** Each round begins with another lane. */
   private rounds = 0;
 
-  constructor(private readonly parts: TombstoneCollectionParts) {
-    this.deadRecords = new DeadRecords(parts);
-    this.votes = new Votes(parts);
-    this.job = parts.jobs.add(this);
+  constructor(private readonly deps: TombstoneCollectionDeps) {
+    this.deadRecords = new DeadRecords(deps);
+    this.votes = new Votes(deps);
+    this.job = deps.jobs.add(this);
   }
 
   get priority(): Priority {
@@ -77,7 +78,7 @@ export class TombstoneCollection implements Job {
 
   stop(): void {
     this.job.stop();
-    this.parts.storage.commit([this.parts.schedule.progress.record()], () => {});
+    this.deps.storage.commit([this.deps.schedule.progress.record()], () => {});
   }
 
   /** The heads of the queues are read all the time, so they are cached. Each vote reads ahead for its own rows. */
@@ -86,7 +87,7 @@ export class TombstoneCollection implements Job {
   }
 
   step(step: JobStep): void {
-    const { schedule, clock } = this.parts;
+    const { schedule, clock } = this.deps;
     schedule.follow();
     const begunMs = clock.nowMs();
     const { generation } = schedule.progress;
@@ -107,21 +108,21 @@ export class TombstoneCollection implements Job {
 
   /** What keeps some or all lanes from voting. */
   private obstacle(): { readonly cause: GrowthCause; readonly until: string } | undefined {
-    const { ring, entryAges, schedule, isAlive } = this.parts;
+    const { ring, entryAges, schedule, isAlive } = this.deps;
     if (!isAtRest(ring.topology)) return { cause: "layout", until: "the change of the layout has ended" };
     if (entryAges.isClockOff) return { cause: "clock", until: "the clock of this node is right" };
-    const down = schedule.lanes.flatMap(({ owners }) => owners).find((owner) => !isAlive(owner));
+    const down = schedule.lanes.flatMap(({ replicas }) => replicas).find((replica) => !isAlive(replica));
     return down === undefined ? undefined : { cause: "node-down", until: `${down} is up` };
   }
 
   /** As many due batches as the pace allows, and as many due entries. Throws StorageDamage. */
   private dueTasks(): { tasks: Task[]; isAll: boolean } {
-    const { schedule, ring, entryAges, isAlive } = this.parts;
+    const { schedule, ring, entryAges, isAlive } = this.deps;
     // Nobody else votes on the rows of a sole replica, so a wrong clock at its start would strip living values.
-    if (!this.parts.isClockCompared()) return { tasks: [], isAll: true };
+    if (!this.deps.isClockCompared()) return { tasks: [], isAll: true };
     this.deadRecords.countDue(Math.ceil(this.pace));
     if (entryAges.isClockOff) return { tasks: [], isAll: true };
-    const open = isAtRest(ring.topology) ? schedule.lanes.filter(({ owners }) => owners.every(isAlive)) : [];
+    const open = isAtRest(ring.topology) ? schedule.lanes.filter(({ replicas }) => replicas.every(isAlive)) : [];
     const first = this.rounds++ % Math.max(1, open.length);
     const lanes = [...open.slice(first), ...open.slice(0, first)];
     const tasks: Task[] = [];
@@ -139,7 +140,7 @@ export class TombstoneCollection implements Job {
   }
 
   private *dueBatches(lanes: readonly Lane[]): Iterable<Task> {
-    const { schedule, storage } = this.parts;
+    const { schedule, storage } = this.deps;
     const nowMs = schedule.progress.runningMs();
     for (const lane of lanes) {
       const { from, to } = schedule.dueBounds("batch", lane.number, nowMs);
@@ -150,7 +151,7 @@ export class TombstoneCollection implements Job {
   }
 
   private *dueEntries(lanes: readonly Lane[]): Iterable<Task> {
-    const { schedule, storage, entryAges } = this.parts;
+    const { schedule, storage, entryAges } = this.deps;
     const { passedMs } = entryAges;
     for (const lane of lanes) {
       const { from, to } = schedule.dueBounds("vote", lane.number, passedMs);
@@ -166,12 +167,12 @@ export class TombstoneCollection implements Job {
   }
 
   private get voteRows(): number {
-    return Math.min(VOTE_ROWS, this.parts.limits.scanRowsMax);
+    return Math.min(VOTE_ROWS, this.deps.limits.scanRowsMax);
   }
 
   /** The pace is highest when the job is behind by the wait between the votes, so that dead records have doubled. */
   private setPace(tasks: readonly Task[], isAll: boolean): void {
-    const { clock, limits, meter } = this.parts;
+    const { clock, limits, meter } = this.deps;
     const lagMs = Math.max(0, ...tasks.map((task) => task.lagMs));
     meter.gauge("murmur_tombstone_lag_seconds", lagMs / 1000);
     this.behindSinceMs = isAll ? undefined : (this.behindSinceMs ?? clock.nowMs());
@@ -181,7 +182,7 @@ export class TombstoneCollection implements Job {
   }
 
   private hold(task: Task, onResult: (result: VoteResult) => void): void {
-    const { storage, jobs } = this.parts;
+    const { storage, jobs } = this.deps;
     const vote = () => {
       if (!this.job.isRunning) return;
       if ("batch" in task) this.votes.onBatch(task.lane, task.batch, onResult);
@@ -196,7 +197,7 @@ export class TombstoneCollection implements Job {
 
   /** Replaces the tasks by what is left of them. That takes no more room, so it works on a full disk too. */
   private store(step: JobStep, tasks: readonly Task[], results: readonly VoteResult[], onDurable: () => Outcome): void {
-    const { schedule, limits } = this.parts;
+    const { schedule, limits } = this.deps;
     const { progress } = schedule;
     const { generation, batchedRows } = progress;
     const writes = tasks.flatMap((task, index) => this.writesAfter(task, results[index] as VoteResult));
@@ -219,20 +220,20 @@ export class TombstoneCollection implements Job {
   private writesAfter(task: Task, { batches, writes }: VoteResult): Write[] {
     const puts = batches
       .filter(({ rows }) => rows.length > 0)
-      .map((batch) => putBatch(this.parts.schedule.newBatchKey(task.lane, this.dueMsOf(batch)), batch));
+      .map((batch) => putBatch(this.deps.schedule.newBatchKey(task.lane, this.dueMsOf(batch)), batch));
     return [...("batch" in task ? [{ key: task.key, value: undefined }] : writes), ...puts];
   }
 
   /** Failed votes are repeated with exponential backoff. */
   private dueMsOf({ firstVote, failures }: Batch): number {
-    const { limits, schedule } = this.parts;
+    const { limits, schedule } = this.deps;
     if (firstVote !== undefined && failures === 0) return secondVoteMs(firstVote, limits);
     const pauseMs = Math.min(limits.reapIntervalMs * 2 ** (failures - 2), entriesGoneAfterMs(limits) * RETRY_SHARE_MAX);
     return schedule.progress.runningMs() + pauseMs;
   }
 
   private isSaveDue(): boolean {
-    const { limits, schedule } = this.parts;
+    const { limits, schedule } = this.deps;
     const unsavedMs = schedule.progress.runningMs() - schedule.progress.savedAtMs;
     return this.deadRecords.count > 0 && unsavedMs > Math.min(SAVE_MS_MAX, entriesGoneAfterMs(limits) * SAVE_SHARE);
   }
@@ -247,13 +248,13 @@ export class TombstoneCollection implements Job {
 
   /** `tookMs` is the duration of a round that has left something due. */
   private outcomeAfter(cause: GrowthCause | undefined, tookMs: number | undefined): Outcome {
-    const { random, limits } = this.parts;
+    const { random, limits } = this.deps;
     const obstacle = this.obstacle();
     this.deadRecords.observe(obstacle?.cause ?? cause);
     if (tookMs !== undefined) return busy(Math.min(limits.reapIntervalMs, tookMs * (1 / this.pace - 1)));
     const pauseMs = jitter(random, limits.reapIntervalMs, COLLECT_INTERVAL_SPREAD);
     if (obstacle === undefined) return done(pauseMs);
-    return blocked(obstacle.until, this.deadRecords.isCounted || !this.parts.isClockCompared() ? pauseMs : 0);
+    return blocked(obstacle.until, this.deadRecords.isCounted || !this.deps.isClockCompared() ? pauseMs : 0);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The votes of tombstone collection, as the leader of the rows holds them. core/replica/tombstones.ts has the rules.
  *
- *     due entries  ->  first vote  ->  a batch waits for hours  ->  second vote  ->  all owners delete the rows
+ *     due entries  ->  first vote  ->  a batch waits for hours  ->  second vote  ->  all replicas delete the rows
  *
  * A row that was written meanwhile drops out, because that write has made a new entry. A page of ids is deleted right
  * after its first vote: it hides no older state that could come back.
@@ -17,17 +17,17 @@ import { digestOfRecord } from "../../replica/rows.js";
 import type { Tombstones } from "../../replica/tombstones.js";
 import type { LayoutHistory } from "../../ring/topology.js";
 import type { Collectable } from "../../rpc/messages.js";
-import type { SyncParts } from "../blocks.js";
-import { type Candidate, collectAtOwners, pollVotes, type Unanimous } from "../tombstone-poll.js";
+import type { SyncDeps } from "../blocks.js";
+import { type Candidate, collectAtReplicas, pollVotes, type Unanimous } from "../tombstone-poll.js";
 import { type Batch, type FirstVote, namesOf } from "./batch.js";
 import { isShared, type Lane, type Schedule, type ScheduleEntry, standsFor } from "./schedule.js";
-import { type StripParts, strip, strippedOf } from "./strip.js";
+import { type StripDeps, strip, strippedOf } from "./strip.js";
 
-export interface VotesParts extends StripParts, Pick<SyncParts, "storage"> {
+export interface VotesDeps extends StripDeps, Pick<SyncDeps, "storage"> {
   readonly schedule: Schedule;
   readonly tombstones: Pick<Tombstones, "collectable">;
   readonly layoutHistory: LayoutHistory;
-  /** Reads a row from all its owners, and repairs those that are behind. */
+  /** Reads a row from all its replicas, and repairs those that are behind. */
   readonly repairRow: (row: Uint8Array, onDone: () => void) => void;
   /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
   readonly mayCollect: (row: Uint8Array) => boolean;
@@ -42,15 +42,15 @@ export interface VoteResult {
   readonly heldRows: number;
 }
 
-/** `stripped` is the state without its expired values, if the owners are to get that before the wait. */
+/** `stripped` is the state without its expired values, if the replicas are to get that before the wait. */
 type Dying = Candidate & { readonly stripped: Uint8Array | undefined };
 
 export class Votes {
-  constructor(private readonly parts: VotesParts) {}
+  constructor(private readonly deps: VotesDeps) {}
 
   /** Holds the first vote on the rows of due entries. If they are large, only the first entries are dealt with. */
-  onEntries({ owners }: Lane, entries: readonly ScheduleEntry[], onDone: (result: VoteResult) => void): void {
-    const { storage, tombstones, limits } = this.parts;
+  onEntries({ replicas }: Lane, entries: readonly ScheduleEntry[], onDone: (result: VoteResult) => void): void {
+    const { storage, tombstones, limits } = this.deps;
     const candidates: Dying[] = [];
     const writes: Write[] = [];
     let bytes = 0;
@@ -63,14 +63,14 @@ export class Votes {
       if (record === undefined || (record !== NO_BYTES && !standsFor(entry, record))) continue;
       const collectable = unlessDamaged(() => tombstones.collectable(row, record, undefined), undefined);
       if (collectable === undefined) writes.push(...this.laterEntry(row, record));
-      else candidates.push({ ...collectable, owners, stripped: strippedOf(this.parts, collectable, record) });
+      else candidates.push({ ...collectable, replicas, stripped: strippedOf(this.deps, collectable, record) });
     }
     this.vote(candidates, { firstVote: undefined, failures: 0 }, (batches) => onDone({ batches, writes, heldRows: 0 }));
   }
 
   /** Holds the next vote on the rows of a batch that is due. */
-  onBatch({ owners }: Lane, batch: Batch, onDone: (result: VoteResult) => void): void {
-    const { storage, mayCollect, repairRow } = this.parts;
+  onBatch({ replicas }: Lane, batch: Batch, onDone: (result: VoteResult) => void): void {
+    const { storage, mayCollect, repairRow } = this.deps;
     const isFirst = batch.firstVote === undefined;
     const held: Collectable[] = [];
     const candidates: Dying[] = [];
@@ -81,10 +81,11 @@ export class Votes {
       }
       const record = unlessDamaged(() => storage.durable(voted.row), NO_BYTES);
       if (record === undefined || (record !== NO_BYTES && !this.isUnchanged(voted, record))) continue;
-      candidates.push({ ...voted, owners, stripped: isFirst ? strippedOf(this.parts, voted, record) : undefined });
+      candidates.push({ ...voted, replicas, stripped: isFirst ? strippedOf(this.deps, voted, record) : undefined });
     }
     this.vote(candidates, batch, (batches) => {
-      // Owners may differ in old ids for good: quorums need not ask all, and anti-entropy skips rows that keep changing.
+      // Replicas may differ in old ids for good: quorums need not ask all, and anti-entropy skips rows that keep
+      // changing.
       const disputed = batches.flatMap(({ rows, failures }) =>
         failures > 0 ? rows.filter(({ upToUs }) => upToUs > 0) : [],
       );
@@ -98,7 +99,7 @@ export class Votes {
 
   /** A write that is not durable yet may share the entry that is deleted now, so it needs another one. */
   private entryOfPending(entry: ScheduleEntry, durable: Uint8Array | undefined): Write[] {
-    const { storage, schedule } = this.parts;
+    const { storage, schedule } = this.deps;
     const latest = isShared(entry) ? unlessDamaged(() => storage.latest(entry.row), undefined) : undefined;
     if (latest === undefined || equalBytes(latest, durable ?? NO_BYTES)) return [];
     const next = schedule.entryFor(entry.row, latest, "unknown");
@@ -107,7 +108,7 @@ export class Votes {
 
   /** The entry for a row of which nothing can be collected yet. */
   private laterEntry(row: Uint8Array, record: Uint8Array): Write[] {
-    const { schedule, entryAges } = this.parts;
+    const { schedule, entryAges } = this.deps;
     const due = schedule.dueOf(row, record);
     const isOverdue = typeof due !== "string" && due.work === "vote" && due.atMs <= entryAges.passedMs;
     const entry = schedule.entryFor(row, record, isOverdue ? "unknown" : due);
@@ -116,32 +117,32 @@ export class Votes {
 
   private isUnchanged({ row, upToUs, digest }: Collectable, record: Uint8Array): boolean {
     if (upToUs === 0) return equalBytes(digestOfRecord(record), digest);
-    const present = unlessDamaged(() => this.parts.tombstones.collectable(row, record, upToUs), undefined);
+    const present = unlessDamaged(() => this.deps.tombstones.collectable(row, record, upToUs), undefined);
     return present !== undefined && equalBytes(present.digest, digest);
   }
 
   /** One poll serves as either vote: it is the second if a first one still holds. */
   private vote(candidates: readonly Dying[], batch: Omit<Batch, "rows">, onDone: (batches: Batch[]) => void): void {
-    const { schedule, layoutHistory, meter } = this.parts;
+    const { schedule, layoutHistory, meter } = this.deps;
     const moment = layoutHistory.now();
     const askedAtMs = schedule.progress.runningMs();
-    pollVotes(this.parts, candidates, (unanimous) => {
+    pollVotes(this.deps, candidates, (unanimous) => {
       const voters = namesOf(unanimous[0]?.voters ?? new Map());
       const { firstVote } = batch;
       const isSecond = firstVote !== undefined && this.stillHolds(firstVote, voters, askedAtMs);
       const kept = firstVote === undefined ? 0 : candidates.length - (isSecond ? unanimous.length : 0);
       if (kept > 0) meter.count("murmur_tombstone_votes_broken_total", {}, kept);
       if (isSecond) {
-        collectAtOwners(this.parts, unanimous, (collected) => onDone([failed(batch, without(candidates, collected))]));
+        collectAtReplicas(this.deps, unanimous, (collected) => onDone([failed(batch, without(candidates, collected))]));
         return;
       }
       const vote = { atMs: schedule.progress.runningMs(), voters, moment };
       const pages = unanimous.filter(({ candidate }) => isPageRow(candidate.row));
       const agreed = without(unanimous, pages).map(({ candidate }: Unanimous<Dying>) => candidate);
       // A stripped row is a new state, with an entry and a first vote of its own.
-      strip(this.parts, agreed, (stripped) => {
+      strip(this.deps, agreed, (stripped) => {
         const waiting = { rows: without(agreed, stripped), firstVote: vote, failures: 0 };
-        collectAtOwners(this.parts, pages, (collected) =>
+        collectAtReplicas(this.deps, pages, (collected) =>
           onDone([waiting, failed(batch, without(candidates, [...agreed, ...collected]))]),
         );
       });
@@ -149,7 +150,7 @@ export class Votes {
   }
 
   private stillHolds(first: FirstVote, voters: string, askedAtMs: number): boolean {
-    const { limits, layoutHistory } = this.parts;
+    const { limits, layoutHistory } = this.deps;
     // The limits may have been raised since the batch was stored.
     if (askedAtMs < secondVoteMs(first, limits)) return false;
     // During a change, even a cancelled one, other nodes had the rows, and may have sent older states on their way.
@@ -158,7 +159,7 @@ export class Votes {
 }
 
 /** The running time from which no entry from before a first vote is accepted. The 1 makes up for rounding. */
-export function secondVoteMs({ atMs }: FirstVote, limits: VotesParts["limits"]): number {
+export function secondVoteMs({ atMs }: FirstVote, limits: VotesDeps["limits"]): number {
   return atMs + 1 + entriesGoneAfterMs(limits);
 }
 

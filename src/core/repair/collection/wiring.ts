@@ -3,21 +3,21 @@
  */
 
 import type { Merkle } from "../../replica/merkle/tree.js";
-import { Schedule, type ScheduleParts } from "./schedule.js";
-import { ScheduleWalk, type ScheduleWalkParts } from "./schedule-walk.js";
-import { TombstoneCollection, type TombstoneCollectionParts } from "./tombstone-collection.js";
+import { Schedule, type ScheduleDeps } from "./schedule.js";
+import { ScheduleWalk, type ScheduleWalkDeps } from "./schedule-walk.js";
+import { TombstoneCollection, type TombstoneCollectionDeps } from "./tombstone-collection.js";
 
-export interface CollectionParts {
+export interface CollectionDeps {
   readonly schedule: Schedule;
   readonly scheduleWalk: ScheduleWalk;
   readonly tombstoneCollection: TombstoneCollection;
 }
 
-type Needed = Omit<ScheduleParts & ScheduleWalkParts & TombstoneCollectionParts, "schedule">;
+type Needed = Omit<ScheduleDeps & ScheduleWalkDeps & TombstoneCollectionDeps, "schedule">;
 
-export function openCollection(parts: Needed & { readonly merkle: Pick<Merkle, "deriveWith"> }): CollectionParts {
-  const schedule = new Schedule(parts);
-  parts.merkle.deriveWith(schedule);
-  const all = { ...parts, schedule };
+export function openCollection(deps: Needed & { readonly merkle: Pick<Merkle, "deriveWith"> }): CollectionDeps {
+  const schedule = new Schedule(deps);
+  deps.merkle.deriveWith(schedule);
+  const all = { ...deps, schedule };
   return { schedule, scheduleWalk: new ScheduleWalk(all), tombstoneCollection: new TombstoneCollection(all) };
 }

@@ -4,7 +4,7 @@
 
 import { compareBytes, Writer } from "../../../util/bytes.js";
 import type { Row, Storage } from "../../ports.js";
-import type { Owners } from "../readiness.js";
+import type { Ownership } from "../readiness.js";
 import { ALL_ROWS, placementOfRow, positionAfter, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../rows.js";
 import {
   addRecord,
@@ -44,7 +44,7 @@ export class LeafCheck implements TreeWatcher {
   private long: LongLeaf | undefined;
 
   constructor(
-    private readonly owners: Owners,
+    private readonly ownership: Ownership,
     private readonly merkle: Merkle,
   ) {
     this.perPlacement = merkle.leaves.perPlacement;
@@ -65,14 +65,14 @@ export class LeafCheck implements TreeWatcher {
 
   /** The number of leaves of all placements. */
   get total(): number {
-    return this.perPlacement * this.owners.placements;
+    return this.perPlacement * this.ownership.placements;
   }
 
   /** The leaf of a row or position. */
   numberOf(position: Uint8Array): number {
     if ((position[0] as number) < SPACE.rows) return 0;
     const placement = position[1] ?? 0;
-    if ((position[0] as number) > SPACE.rows || placement >= this.owners.placements) return this.total;
+    if ((position[0] as number) > SPACE.rows || placement >= this.ownership.placements) return this.total;
     const address = Buffer.alloc(TOKEN_END);
     address.set(position.subarray(0, TOKEN_END));
     return placement * this.perPlacement + this.merkle.leaves.leafOfRow(address);
@@ -80,7 +80,7 @@ export class LeafCheck implements TreeWatcher {
 
   /** The position where a leaf begins. */
   startOf(leaf: number): Uint8Array {
-    if (leaf >= this.total) return Uint8Array.of(SPACE.rows, this.owners.placements);
+    if (leaf >= this.total) return Uint8Array.of(SPACE.rows, this.ownership.placements);
     if (leaf === 0) return ALL_ROWS.from;
     const shift = BigInt(TOKEN_BITS - Math.log2(this.perPlacement));
     const writer = new Writer(TOKEN_END).u8(SPACE.rows).u8(Math.floor(leaf / this.perPlacement));
@@ -159,16 +159,16 @@ export class LeafCheck implements TreeWatcher {
 }
 
 /** Whether a row belongs to any leaf. */
-export function hasLeaf(owners: Owners, row: Uint8Array): boolean {
-  return row.length >= TOKEN_END && placementOfRow(row) < owners.placements;
+export function hasLeaf(ownership: Ownership, row: Uint8Array): boolean {
+  return row.length >= TOKEN_END && placementOfRow(row) < ownership.placements;
 }
 
 /**
  * The first sum that differs from the durable rows; undefined if all are right. Reads all rows, for the simulator and
  * tests only. Throws StorageDamage.
  */
-export function treeFault(storage: Storage, owners: Owners, merkle: Merkle): string | undefined {
-  const fresh = new Leaves(owners, merkle.leaves.perPartition);
+export function treeFault(storage: Storage, ownership: Ownership, merkle: Merkle): string | undefined {
+  const fresh = new Leaves(ownership, merkle.leaves.perPartition);
   for (const { key, value } of storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER)) {
     fresh.change(key, undefined, value);
   }

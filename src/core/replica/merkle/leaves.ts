@@ -13,7 +13,7 @@ import { assert } from "../../../util/assert.js";
 import { equalBytes, wordAt } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import { SUM_DIGEST_BYTES, type TokenBlock } from "../../rpc/sync-messages.js";
-import type { Owners } from "../readiness.js";
+import type { Ownership } from "../readiness.js";
 import { partitionOfRow, placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
 
 /** The sum of a set of rows: four words of digest, then the number of rows. */
@@ -118,18 +118,18 @@ export class Leaves {
 
   /** `perPartition` must be a power of two. */
   constructor(
-    private readonly owners: Owners,
+    private readonly ownership: Ownership,
     /** How many leaves a partition has. */
     readonly perPartition: number,
   ) {
-    this.perPlacement = owners.partitions * perPartition;
+    this.perPlacement = ownership.partitions * perPartition;
     this.bits = Math.log2(this.perPlacement);
     this.addPlacements();
   }
 
   /** Adds empty partitions for the placements that the layout has got. */
   addPlacements(): void {
-    const { placements, partitions } = this.owners;
+    const { placements, partitions } = this.ownership;
     while (this.placements.length < placements) {
       this.placements.push(Array.from({ length: partitions }, () => ({ root: newSum(), leaves: undefined })));
     }
@@ -274,13 +274,16 @@ function equalWords(a: Uint32Array | undefined, b: Uint32Array | undefined): boo
  * The number of leaves in each partition, so that a node has at most `treeLeavesMax`. Two nodes may have different
  * numbers.
  */
-export function leavesPerPartition(owners: Owners, { treeLeavesMax }: Pick<Limits, "treeLeavesMax">): number {
-  const owned = placementsOf(owners).reduce((sum, placement) => sum + owners.ownedBy(owners.self, placement).length, 0);
+export function leavesPerPartition(ownership: Ownership, { treeLeavesMax }: Pick<Limits, "treeLeavesMax">): number {
+  const owned = placementsOf(ownership).reduce(
+    (sum, placement) => sum + ownership.ownedBy(ownership.self, placement).length,
+    0,
+  );
   // A node that waits to be added may get any of the partitions.
-  const affordable = Math.floor(Math.log2(treeLeavesMax / (owned || owners.placements * owners.partitions)));
+  const affordable = Math.floor(Math.log2(treeLeavesMax / (owned || ownership.placements * ownership.partitions)));
   return 2 ** Math.min(LEAF_BITS_MAX, Math.max(0, affordable));
 }
 
-export function placementsOf(owners: Owners): number[] {
-  return Array.from({ length: owners.placements }, (_, placement) => placement);
+export function placementsOf(ownership: Ownership): number[] {
+  return Array.from({ length: ownership.placements }, (_, placement) => placement);
 }

@@ -6,7 +6,7 @@
  */
 import { own, typeOf, VALUE_TYPES, type ValueType } from "../values/value.js";
 import type { Reader } from "./reader.js";
-import type { Call, Operand } from "./tree.js";
+import type { FunctionCall, Operand } from "./tree.js";
 
 /** A call is a whole test, an operand of a test, or an operand of an update. */
 type Place = "test" | "operand" | "update";
@@ -36,7 +36,7 @@ export function parseOperand(reader: Reader, place: "operand" | "update"): Opera
   return { kind: "path", path: reader.path() };
 }
 
-export function parseCall(reader: Reader, place: Place): Call {
+export function parseCall(reader: Reader, place: Place): FunctionCall {
   const name = reader.word();
   const signature = own(FUNCTIONS, name);
   reader.countOperator();

@@ -51,7 +51,7 @@ export function documentOf(
 }
 
 /** Makes an item of what `pick` returns for the value at each path. Maps and lists that get nothing are left out. */
-export function gather<Leaf>(
+export function addToBatch<Leaf>(
   tree: PathTree<Leaf>,
   item: Item,
   pick: (value: AttributeValue | undefined, leaf: Leaf) => AttributeValue | undefined,

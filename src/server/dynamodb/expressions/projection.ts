@@ -2,7 +2,7 @@
  * Projections: the parts of an item that a read returns.
  */
 import type { Item } from "../values/value.js";
-import { addPath, gather } from "./paths.js";
+import { addPath, addToBatch } from "./paths.js";
 import type { Reader } from "./reader.js";
 import type { PathTree } from "./tree.js";
 
@@ -17,7 +17,7 @@ export function parseProjection(reader: Reader): Projection {
 }
 
 export function project(projection: Projection, item: Item): Item {
-  return gather(projection, item, (value) => value);
+  return addToBatch(projection, item, (value) => value);
 }
 
 /** The attributes with which the paths begin. */

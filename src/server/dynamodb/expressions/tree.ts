@@ -11,7 +11,7 @@ export type Path = readonly [string, ...PathStep[]];
 export type PathTree<Leaf> = Map<PathStep, PathTree<Leaf> | Leaf>;
 
 /** The parser has checked the name of a call, and the number of its operands. `+` and `-` are calls too. */
-export interface Call {
+export interface FunctionCall {
   readonly kind: "call";
   readonly name: string;
   readonly operands: readonly Operand[];
@@ -20,7 +20,7 @@ export interface Call {
 export type Operand =
   | { readonly kind: "path"; readonly path: Path }
   | { readonly kind: "value"; readonly value: AttributeValue }
-  | Call;
+  | FunctionCall;
 
 export type Comparator = "=" | "<>" | "<" | "<=" | ">" | ">=";
 type Predicate = "attribute_exists" | "attribute_not_exists" | "attribute_type" | "begins_with" | "contains";

@@ -6,7 +6,7 @@ import { checkDepth } from "../values/check.js";
 import { calculate } from "../values/number.js";
 import { ITEM_BYTES_MAX, valueBytes } from "../values/size.js";
 import { type AttributeValue, type Item, membersOf, typeOf } from "../values/value.js";
-import { documentOf, gather, valueAt } from "./paths.js";
+import { addToBatch, documentOf, valueAt } from "./paths.js";
 import type { Action, Operand, PathStep, PathTree, Update } from "./tree.js";
 
 export function checkKeyUntouched(update: Update, keyNames: readonly string[]): void {
@@ -54,12 +54,12 @@ export function applyUpdate(update: Update, before: Item): Item {
 
 /** What `UPDATED_OLD` returns. */
 export function updatedOld(update: Update, before: Item): Item {
-  return gather(update.actions, before, (old) => old);
+  return addToBatch(update.actions, before, (old) => old);
 }
 
 /** What `UPDATED_NEW` returns. The new item cannot tell it, because the elements of its lists may have moved. */
 export function updatedNew(update: Update, before: Item): Item {
-  return gather<Action>(update.actions, before, (old, action) => resultOf(action, old, before, update.isLegacy));
+  return addToBatch<Action>(update.actions, before, (old, action) => resultOf(action, old, before, update.isLegacy));
 }
 
 function resultOf(

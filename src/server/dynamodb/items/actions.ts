@@ -10,7 +10,7 @@ import { DynamoError, invalid } from "../errors.js";
 import { holds } from "../expressions/condition.js";
 import type { Expressions } from "../expressions/request.js";
 import { applyUpdate, checkKeyUntouched, createsItem } from "../expressions/update.js";
-import type { Call } from "../operation.js";
+import type { OperationCall } from "../operation.js";
 import type { Table } from "../tables/table.js";
 import { ITEM_BYTES_MAX, itemBytes } from "../values/size.js";
 import type { Item } from "../values/value.js";
@@ -49,9 +49,9 @@ export class Action implements Target, ItemChange {
   /** What a put stores, which does not depend on the stored item. */
   readonly put: Pick<Edit, "op" | "writtenBytes"> | undefined;
 
-  /** `needsOld` says that the answer depends on the item that is replaced. */
+  /** `needsOld` says that the response depends on the item that is replaced. */
   constructor(
-    call: Call,
+    call: OperationCall,
     readonly table: Table,
     private readonly kind: ActionKind,
     request: ActionRequest,

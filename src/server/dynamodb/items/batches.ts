@@ -8,7 +8,7 @@ import { DynamoError, excerpt, invalid } from "../errors.js";
 import { GET_MEMBERS } from "../expressions/parameters.js";
 import { type Projection, project } from "../expressions/projection.js";
 import { expressionsOf } from "../expressions/request.js";
-import type { Call, Input, Output } from "../operation.js";
+import type { Input, OperationCall, Output } from "../operation.js";
 import { attributes, flag, list, map, required, structure, type TypeOf, validateInSlices } from "../shapes.js";
 import { tableName } from "../tables/names.js";
 import type { Table } from "../tables/table.js";
@@ -51,7 +51,7 @@ interface TableReads {
   readonly unprocessed: Item[];
 }
 
-export async function batchGetItem(cells: Cells, input: Input, call: Call): Promise<Output> {
+export async function batchGetItem(cells: Cells, input: Input, call: OperationCall): Promise<Output> {
   checkCounts(input, "BatchGetItem", READS_MAX, countOfReads);
   const batch = await validateInSlices(BATCH_GET, input, cells.slices);
   const parts: TableReads[] = [];
@@ -90,7 +90,7 @@ export async function batchGetItem(cells: Cells, input: Input, call: Call): Prom
   return `{"Responses":{${responses.join(",")}},${rest.slice(1)}`;
 }
 
-export async function batchWriteItem(changes: Changes, input: Input, call: Call): Promise<Output> {
+export async function batchWriteItem(changes: Changes, input: Input, call: OperationCall): Promise<Output> {
   checkCounts(input, "BatchWriteItem", WRITES_MAX, countOfWrites);
   const { slices } = changes.cells;
   const batch = await validateInSlices(BATCH_WRITE, input, slices);

@@ -25,11 +25,11 @@ import { NodeFailure, throttled } from "./failures.js";
 import type { Cell } from "./keys.js";
 
 /** A request gets `requestDeadlineMs` once more for so many keys, and for so many bytes. */
-const KEYS_PER_DEADLINE = 25;
-const BYTES_PER_DEADLINE = 512 * 1024;
+const KEYS_PER_TIMEOUT = 25;
+const BYTES_PER_TIMEOUT = 512 * 1024;
 
 type Outcome = { readonly ok: true } | Failed;
-export type PageOptions = Pick<ReadRequest, "bucket" | "level" | "hedge" | "deadlineMs">;
+export type PageOptions = Pick<ReadRequest, "bucket" | "level" | "hedge" | "timeoutMs">;
 
 export function jsonIn({ contents }: View): string | undefined {
   return contents[0] && asBuffer(contents[0].value).toString();
@@ -59,9 +59,9 @@ export class Cells {
 
   constructor(readonly edge: Edge) {}
 
-  deadlineMs(keys: number, bytes = 0): number {
+  timeoutMs(keys: number, bytes = 0): number {
     const { requestDeadlineMs, requestDeadlineMsMax } = this.edge.limits;
-    const times = 1 + Math.floor(keys / KEYS_PER_DEADLINE + bytes / BYTES_PER_DEADLINE);
+    const times = 1 + Math.floor(keys / KEYS_PER_TIMEOUT + bytes / BYTES_PER_TIMEOUT);
     return Math.min(times * requestDeadlineMs, Math.max(requestDeadlineMs, requestDeadlineMsMax));
   }
 
@@ -109,7 +109,7 @@ export class Cells {
   /** Reads the values that cells have at one moment. */
   async readTogether(keys: readonly Cell[]): Promise<readonly View[]> {
     const startedMs = performance.now();
-    const request = { keys, deadlineMs: this.deadlineMs(keys.length) };
+    const request = { keys, timeoutMs: this.timeoutMs(keys.length) };
     const outcome = await new Promise<ReadTogetherOutcome>((done) => this.edge.reads.readTogether(request, done));
     this.edge.recordTogether({ reads: keys }, outcome, startedMs);
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
@@ -123,7 +123,7 @@ export class Cells {
     ask: (options: PageOptions, done: (outcome: Page) => void) => void,
   ): Promise<Exclude<Page, Failed>> {
     const startedMs = performance.now();
-    const common = { bucket, hedge: this.edge.bucket(bucket).hedge, deadlineMs: this.edge.limits.requestDeadlineMs };
+    const common = { bucket, hedge: this.edge.bucket(bucket).hedge, timeoutMs: this.edge.limits.requestDeadlineMs };
     const askAt = (level: Level) => new Promise<Page>((done) => ask({ ...common, level }, done));
     let outcome: Outcome = await askAt("QUORUM");
     if (!isConsistent && lacksMajority(outcome)) outcome = await askAt("ONE");
@@ -133,10 +133,10 @@ export class Cells {
     return outcome as Exclude<Page, Failed>;
   }
 
-  async write({ bucket, key, sort, op, condition }: TransactionWrite, deadlineMs: number): Promise<void> {
+  async write({ bucket, key, sort, op, condition }: TransactionWrite, timeoutMs: number): Promise<void> {
     this.requireTable(bucket);
     const level: Level = "QUORUM";
-    const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, deadlineMs };
+    const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, timeoutMs };
     const outcome = await new Promise<WriteOutcome>((done, fail) => this.edge.write(request, done, { fail }));
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
   }
@@ -156,16 +156,16 @@ export class Cells {
     throw new DynamoError("ResourceNotFoundException", "Requested resource not found");
   }
 
-  private readOf({ bucket, key, sort }: Cell, level: Level, deadlineMs: number): ReadRequest {
+  private readOf({ bucket, key, sort }: Cell, level: Level, timeoutMs: number): ReadRequest {
     this.requireTable(bucket);
-    return { bucket, key, sort, level, deadlineMs, hedge: this.edge.bucket(bucket).hedge, readRepair: true };
+    return { bucket, key, sort, level, timeoutMs, hedge: this.edge.bucket(bucket).hedge, readRepair: true };
   }
 
   private async readBatch(cells: readonly Cell[], level: Level): Promise<ReadOutcome[]> {
     if (cells.length === 0) return [];
     const { edge } = this;
     const startedMs = performance.now();
-    const reads = cells.map((cell) => this.readOf(cell, level, this.deadlineMs(cells.length)));
+    const reads = cells.map((cell) => this.readOf(cell, level, this.timeoutMs(cells.length)));
     const outcome = await new Promise<BatchOutcome>((done) => edge.reads.batch({ reads, writes: [] }, done));
     for (const [at, each] of outcome.reads.entries()) edge.count("read", (cells[at] as Cell).bucket, level, each);
     edge.timeBatch(cells, startedMs);

@@ -107,7 +107,7 @@ export class Changes {
   private async makeAtOnce(change: ItemChange, { bucket, key, sort }: Address): Promise<readonly Edit[]> {
     const edits = change.evaluate([undefined]);
     const op = edits[0]?.op;
-    if (op !== undefined) await this.cells.write({ bucket, key, sort, op }, this.cells.deadlineMs(1, change.bytes));
+    if (op !== undefined) await this.cells.write({ bucket, key, sort, op }, this.cells.timeoutMs(1, change.bytes));
     return edits;
   }
 }
@@ -122,7 +122,7 @@ class Group extends WaitingGroup<Member> {
   }
 
   add(change: ItemChange): Promise<readonly Edit[]> {
-    const untilMs = performance.now() + PATIENCE * this.cells.deadlineMs(change.targets.length, change.bytes);
+    const untilMs = performance.now() + PATIENCE * this.cells.timeoutMs(change.targets.length, change.bytes);
     this.bytes += change.bytes;
     return new Promise((resolve, reject) => this.members.push({ change, untilMs, resolve, reject }));
   }
@@ -138,9 +138,9 @@ class Group extends WaitingGroup<Member> {
   protected async runFirst(count: number): Promise<void> {
     const changes = this.members.slice(0, count).map(({ change }) => change);
     const turn = this.turns.begin([...this.ids]);
-    const deadlineMs = this.cells.deadlineMs(this.ids.size, this.bytes);
-    const retries = { turn, deadlineMs: PATIENCE * deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS };
-    for (const result of await retryConflicts(retries, () => tryOnce(this.cells, changes, deadlineMs))) {
+    const timeoutMs = this.cells.timeoutMs(this.ids.size, this.bytes);
+    const retries = { turn, timeoutMs: PATIENCE * timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS };
+    for (const result of await retryConflicts(retries, () => tryOnce(this.cells, changes, timeoutMs))) {
       const member = this.members.shift() as Member;
       if ("edits" in result) member.resolve(result.edits);
       else member.reject(result.thrown);
@@ -149,7 +149,7 @@ class Group extends WaitingGroup<Member> {
 }
 
 /** Returns the results of all changes, or of the first ones if they are slow. */
-async function tryOnce(cells: Cells, changes: readonly ItemChange[], deadlineMs: number): Promise<Result[]> {
+async function tryOnce(cells: Cells, changes: readonly ItemChange[], timeoutMs: number): Promise<Result[]> {
   const byId = draftsOf(changes);
   const drafts = [...byId.values()];
   const needed = drafts.filter(({ isBlind }) => !isBlind);
@@ -163,7 +163,7 @@ async function tryOnce(cells: Cells, changes: readonly ItemChange[], deadlineMs:
       results.push(evaluate(change, byId));
     }
     // Changes that are too large for one write together are tried again in smaller groups.
-    await save(cells, drafts, deadlineMs, results.length === 1 ? JSON_BYTES_MAX : TRANSACTION_BYTES_MAX);
+    await save(cells, drafts, timeoutMs, results.length === 1 ? JSON_BYTES_MAX : TRANSACTION_BYTES_MAX);
     return results;
   } finally {
     account.close();
@@ -224,7 +224,7 @@ function save(cells: Cells, drafts: readonly Draft[], leastMs: number, bytesMax:
   }
   // A short update may write large items.
   const bytes = writes.reduce((sum, { op }) => sum + (op.kind === "put" ? op.value.length : 0), 0);
-  const deadlineMs = Math.max(leastMs, cells.deadlineMs(drafts.length, bytes));
-  if (writes.length + checks.length > 1) return cells.transact({ writes, checks, deadlineMs, bytesMax });
-  return writes[0] && cells.write(writes[0], deadlineMs);
+  const timeoutMs = Math.max(leastMs, cells.timeoutMs(drafts.length, bytes));
+  if (writes.length + checks.length > 1) return cells.transact({ writes, checks, timeoutMs, bytesMax });
+  return writes[0] && cells.write(writes[0], timeoutMs);
 }

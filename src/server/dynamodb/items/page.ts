@@ -27,7 +27,7 @@ const GROWTH = 8;
 /** A page that has taken this share of `requestDeadlineMsMax` ends early, before its client gives up. */
 const TIME_SHARE = 1 / 6;
 
-/** Returns the JSON of the answer. */
+/** Returns the JSON of the response. */
 export async function readPage({ limits, readBudget }: Edge, selection: Selection, source: Source): Promise<string> {
   const page = new Page(selection);
   const startedMs = performance.now();
@@ -40,7 +40,7 @@ export async function readPage({ limits, readBudget }: Edge, selection: Selectio
         if (page.isFull) return page.answer(true);
       }
       if (!hasMore) return page.answer(false);
-      claim.hold(page.answerBytes);
+      claim.hold(page.responseBytes);
       const timeShare = (performance.now() - startedMs) / limits.requestDeadlineMsMax;
       const lacksRoom = readBudget.usedBytes >= limits.readBytesPendingMax;
       // Only the key of an item can tell the client where to go on.
@@ -62,7 +62,7 @@ function needsMoreThan(names: readonly string[], { request, filter, projection }
 
 class Page {
   scanned = 0;
-  answerBytes = 0;
+  responseBytes = 0;
   private count = 0;
   /** As DynamoDB counts them: the size of what the table or the index has of the items, and of those that were fetched. */
   private entryBytes = 0;
@@ -119,7 +119,7 @@ class Page {
     const shown = projection === undefined ? selected : project(projection, selected);
     const text = shown === item && json !== undefined ? json : JSON.stringify(shown);
     this.items.push(text);
-    this.answerBytes += text.length;
+    this.responseBytes += text.length;
   }
 
   answer(isCut: boolean): string {

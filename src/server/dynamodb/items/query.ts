@@ -9,7 +9,7 @@ import { keyRangeOf, type SortCondition } from "../expressions/key-condition.js"
 import { QUERY_MEMBERS } from "../expressions/parameters.js";
 import { expressionsOf } from "../expressions/request.js";
 import type { Condition } from "../expressions/tree.js";
-import type { Call, Input, Output } from "../operation.js";
+import type { Input, OperationCall, Output } from "../operation.js";
 import { flag, integer, structure, validate } from "../shapes.js";
 import type { KeyAttribute } from "../tables/table.js";
 import type { Cells } from "./cells.js";
@@ -23,7 +23,7 @@ const QUERY = structure({ ...PAGE_MEMBERS, Limit: integer(), ScanIndexForward: f
 const LIMIT_TOO_LOW =
   "1 validation error detected: Value at 'Limit' failed to satisfy constraint: Member must have value greater than or equal to 1";
 
-export async function query(cells: Cells, input: Input, call: Call): Promise<Output> {
+export async function query(cells: Cells, input: Input, call: OperationCall): Promise<Output> {
   const request = validate(QUERY, input);
   if (request.Limit !== undefined && request.Limit < 1) throw invalid(LIMIT_TOO_LOW);
   const expressions = expressionsOf(request, QUERY_MEMBERS);

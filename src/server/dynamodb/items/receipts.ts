@@ -6,7 +6,7 @@
 import { createHash } from "node:crypto";
 import { isObject } from "../../../util/json-value.js";
 import { DynamoError } from "../errors.js";
-import type { Call } from "../operation.js";
+import type { OperationCall } from "../operation.js";
 import { putOf, unedited } from "./actions.js";
 import type { Edit, ItemChange } from "./changes.js";
 import { addressIn } from "./keys.js";
@@ -14,7 +14,7 @@ import { addressIn } from "./keys.js";
 const KEPT_MS = 10 * 60 * 1000;
 
 /** The change with the receipt as its last target. */
-export function withReceipt(change: ItemChange, token: string, request: object, call: Call): ItemChange {
+export function withReceipt(change: ItemChange, token: string, request: object, call: OperationCall): ItemChange {
   const hash = createHash("sha256").update(JSON.stringify(request, inOrder)).digest("base64");
   const receipt = { request: { B: hash } };
   return {

@@ -7,7 +7,7 @@ import { TOKEN_MAX } from "../../../core/replica/rows.js";
 import { invalid } from "../errors.js";
 import { SCAN_MEMBERS } from "../expressions/parameters.js";
 import { expressionsOf } from "../expressions/request.js";
-import type { Call, Input, Output } from "../operation.js";
+import type { Input, OperationCall, Output } from "../operation.js";
 import { integer, structure, type TypeOf, validate } from "../shapes.js";
 import type { Cells } from "./cells.js";
 import { readPage } from "./page.js";
@@ -22,7 +22,7 @@ const SCAN = structure({
   ...SCAN_MEMBERS,
 });
 
-export async function scan(cells: Cells, input: Input, call: Call): Promise<Output> {
+export async function scan(cells: Cells, input: Input, call: OperationCall): Promise<Output> {
   const request = validate(SCAN, input);
   const tokens = tokensOfSegment(request);
   const selection = await selectionOf(request, expressionsOf(request, SCAN_MEMBERS), call);

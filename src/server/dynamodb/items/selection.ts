@@ -4,7 +4,7 @@
 import { excerpt, invalid, invalidParameter } from "../errors.js";
 import { projectedNames } from "../expressions/projection.js";
 import type { Expressions } from "../expressions/request.js";
-import type { Call } from "../operation.js";
+import type { OperationCall } from "../operation.js";
 import { attributes, flag, integer, oneOf, type structure, type TypeOf } from "../shapes.js";
 import { indexName } from "../tables/names.js";
 import type { Table, TableIndex } from "../tables/table.js";
@@ -48,7 +48,7 @@ export interface Selection extends Pick<Expressions, "filter" | "projection"> {
 export async function selectionOf(
   request: PageRequest,
   { filter, projection }: Expressions,
-  call: Call,
+  call: OperationCall,
 ): Promise<Selection> {
   checkSelect(request, projection !== undefined);
   const table = await call.table(request.TableName, "read");

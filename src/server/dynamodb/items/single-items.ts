@@ -7,7 +7,7 @@ import { project } from "../expressions/projection.js";
 import { expressionsOf } from "../expressions/request.js";
 import type { Update } from "../expressions/tree.js";
 import { updatedNew, updatedOld } from "../expressions/update.js";
-import type { Call, Input, Output } from "../operation.js";
+import type { Input, OperationCall, Output } from "../operation.js";
 import { attributes, flag, oneOf, required, structure, type TypeOf, validate } from "../shapes.js";
 import type { Item } from "../values/value.js";
 import { Action, collectionMetricsOf } from "./actions.js";
@@ -39,7 +39,7 @@ const WRITES = {
 };
 type WriteKind = keyof typeof WRITES;
 
-export async function getItem(cells: Cells, input: Input, call: Call): Promise<Output> {
+export async function getItem(cells: Cells, input: Input, call: OperationCall): Promise<Output> {
   const request = validate(GET, input);
   const { projection } = expressionsOf(request, GET_MEMBERS);
   const table = await call.table(request.TableName, "read");
@@ -56,7 +56,7 @@ export async function getItem(cells: Cells, input: Input, call: Call): Promise<O
   };
 }
 
-export async function writeItem(changes: Changes, kind: WriteKind, input: Input, call: Call): Promise<Output> {
+export async function writeItem(changes: Changes, kind: WriteKind, input: Input, call: OperationCall): Promise<Output> {
   const request = validate<TypeOf<(typeof WRITES)[WriteKind]>>(WRITES[kind], input);
   const { ReturnValues: wanted = "NONE" } = request;
   if (kind !== "Update" && wanted !== "NONE" && wanted !== "ALL_OLD")

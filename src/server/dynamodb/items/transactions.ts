@@ -7,7 +7,7 @@ import { DynamoError, invalid } from "../errors.js";
 import { CONDITION_MEMBERS, PROJECTION_MEMBERS, UPDATE_MEMBERS } from "../expressions/parameters.js";
 import { project } from "../expressions/projection.js";
 import { type Expressions, expressionsOf } from "../expressions/request.js";
-import type { Call, Input, Output } from "../operation.js";
+import type { Input, OperationCall, Output } from "../operation.js";
 import { attributes, list, required, structure, type TypeOf, text, validateInSlices } from "../shapes.js";
 import type { Table } from "../tables/table.js";
 import { Action, type ActionKind, type ActionRequest, CONDITION_FAILED, collectionMetricsOf } from "./actions.js";
@@ -60,7 +60,7 @@ interface ParsedWrite {
   readonly expressions: Expressions;
 }
 
-export async function transactGetItems(cells: Cells, input: Input, call: Call): Promise<Output> {
+export async function transactGetItems(cells: Cells, input: Input, call: OperationCall): Promise<Output> {
   const request = await validateInSlices(TRANSACT_GET, input, cells.slices);
   const gets = request.TransactItems.map(({ Get }) => Get);
   const projections = gets.map((get) => expressionsOf(get, PROJECTION_MEMBERS).projection);
@@ -82,7 +82,7 @@ export async function transactGetItems(cells: Cells, input: Input, call: Call): 
   return { Responses, ConsumedCapacity: capacity?.reports() };
 }
 
-export async function transactWriteItems(changes: Changes, input: Input, call: Call): Promise<Output> {
+export async function transactWriteItems(changes: Changes, input: Input, call: OperationCall): Promise<Output> {
   const { slices } = changes.cells;
   const request = await validateInSlices(TRANSACT_WRITE, input, slices);
   const writes: ParsedWrite[] = [];
@@ -125,7 +125,7 @@ function parsed(write: TypeOf<typeof WRITE>): ParsedWrite {
 async function actionsOf(
   writes: readonly ParsedWrite[],
   needsOld: boolean,
-  call: Call,
+  call: OperationCall,
   slices: TimeSlices,
 ): Promise<Action[]> {
   const tables: Table[] = [];

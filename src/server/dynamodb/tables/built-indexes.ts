@@ -37,7 +37,7 @@ async function answers(edge: Edge, bucket: string, index: string): Promise<boole
   const options = {
     level: "QUORUM",
     hedge: edge.bucket(bucket).hedge,
-    deadlineMs: edge.limits.requestDeadlineMs,
+    timeoutMs: edge.limits.requestDeadlineMs,
   } as const;
   const outcome = await new Promise<FindOutcome>((done) =>
     edge.reads.find({ bucket, index, ...NOTHING, ...options }, done),

@@ -1,8 +1,8 @@
 /**
  * The definitions that requests for items use.
  *
- * Whatever matters to those requests changes the step of the topology, after the definition was written. So a definition
- * that matches the cluster log is kept until the step changes. The absence of a table is never kept.
+ * Whatever matters to those requests changes the topology version, after the definition was written. So a definition
+ * that matches the cluster log is kept until the version changes. The absence of a table is never kept.
  */
 import type { Edge } from "../../edge/edge.js";
 import { Catalog } from "./catalog.js";
@@ -13,17 +13,17 @@ import { isSettled, localState, phaseOf } from "./logged.js";
 export class TableCache {
   /** The catalog from which the last table was loaded. */
   catalogBucket = "";
-  private step: number | undefined;
+  private topologyVersion: number | undefined;
   private tables = new Map<string, Definition>();
   private loading = new Map<string, Promise<Definition | undefined>>();
 
   constructor(private readonly edge: Edge) {}
 
   cached(name: string): Definition | undefined {
-    const step = this.edge.step?.();
-    if (step === this.step) return this.tables.get(name);
-    this.step = step;
-    // Loads of the earlier step keep the earlier maps, so their results reach no later request.
+    const topologyVersion = this.edge.topologyVersion?.();
+    if (topologyVersion === this.topologyVersion) return this.tables.get(name);
+    this.topologyVersion = topologyVersion;
+    // Loads of the earlier topology version keep the earlier maps, so their results reach no later request.
     this.tables = new Map();
     this.loading = new Map();
     return undefined;

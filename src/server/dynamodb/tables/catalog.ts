@@ -21,7 +21,7 @@ import { freshState } from "./logged.js";
 const KEY = utf8(CATALOG_KEY);
 const PAGE_CELLS = 128;
 /** Each new table changes the topology, and requests begin again at each change. So these get more time than others. */
-const DEADLINE_MS_MIN = 10_000;
+const TIMEOUT_MS_MIN = 10_000;
 
 export interface Entry {
   readonly table: Definition | undefined;
@@ -77,12 +77,12 @@ export class Catalog {
 
   private request() {
     const { edge, bucket } = this;
-    const deadlineMs = Math.max(DEADLINE_MS_MIN, edge.limits.requestDeadlineMs);
+    const timeoutMs = Math.max(TIMEOUT_MS_MIN, edge.limits.requestDeadlineMs);
     return {
       bucket,
       key: KEY,
       level: "QUORUM",
-      deadlineMs,
+      timeoutMs,
       hedge: edge.bucket(bucket).hedge,
       readRepair: true,
     } as const;

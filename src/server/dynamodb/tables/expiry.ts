@@ -27,7 +27,7 @@ export async function expirePage(edge: Edge, sweep: Sweep): Promise<Sweep | unde
   const { bucket, index } = sweep;
   const now = Math.floor(edge.wallMs() / 1000);
   const [from, to] = [now - AGE_SECONDS_MAX, now].map((seconds) => orderedText("decimal", String(seconds)));
-  const common = { bucket, level: "QUORUM", deadlineMs: edge.limits.requestDeadlineMs } as const;
+  const common = { bucket, level: "QUORUM", timeoutMs: edge.limits.requestDeadlineMs } as const;
   const { hedge } = edge.bucket(bucket);
   const request = { ...common, ...sweep, hedge, query: { from, to }, isReverse: false, itemsMax: PAGE_ITEMS };
   const outcome = await new Promise<FindOutcome>((done) => edge.reads.find(request, done));

@@ -26,8 +26,8 @@ export function noSuchTable(name: string): DynamoError {
 /** What a change of a table knows of its request, which may have waited for any time. */
 export interface Caller {
   readonly callerWatch: CallerWatch;
-  /** The step of the topology that this node obeyed when it read the head of the request. */
-  readonly stepWhenRead: number;
+  /** The topology version that this node obeyed when it read the head of the request. */
+  readonly topologyVersionWhenRead: number;
 }
 
 export class Lifecycle {
@@ -101,7 +101,7 @@ export class Lifecycle {
   /** A change may delete a table, an index or expired items, so its caller must still wait, and have known the table. */
   private refuseIfLate({ name, bucket }: Definition): void {
     if (this.caller === undefined) return;
-    const isNew = generationOf(localState(this.edge), bucket) > this.caller.stepWhenRead;
+    const isNew = generationOf(localState(this.edge), bucket) > this.caller.topologyVersionWhenRead;
     unlessRefused(
       isNew ? mayBeLate(`the table ${name} has been created since this request came`) : this.caller.callerWatch(),
     );

@@ -13,7 +13,7 @@ export interface ConflictErrors {
 
 interface ConflictRetries {
   readonly turn: KeyTurn;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** The longest pause before the first retry. It grows with each try, up to `GROWTH_MAX` times. */
   readonly pauseMs: number;
   readonly errors: ConflictErrors;
@@ -22,10 +22,10 @@ interface ConflictRetries {
 const GROWTH_MAX = 8;
 
 export async function retryConflicts<Result>(
-  { turn, deadlineMs, pauseMs, errors }: ConflictRetries,
+  { turn, timeoutMs, pauseMs, errors }: ConflictRetries,
   tryOnce: () => Promise<Result>,
 ): Promise<Result> {
-  const untilMs = performance.now() + deadlineMs;
+  const untilMs = performance.now() + timeoutMs;
   try {
     for (let tries = 1; ; tries++) {
       await turn.wait(tries > 1);

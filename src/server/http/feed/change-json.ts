@@ -1,16 +1,16 @@
 /**
- * A page of changes as JSON. A value has the fields that it has in the answer to a batch.
+ * A page of changes as JSON. A value has the fields that it has in the response to a batch.
  */
 
 import { addressJson } from "../../../api/address.js";
-import type { ChangeAnswer } from "../../../api/answers.js";
+import type { ChangeResponse } from "../../../api/responses.js";
 import { storedJson } from "../../../api/value-json.js";
 import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
-import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
+import { type MergedOutcome, mergeReads } from "../sibling-responses.js";
 
 /** The changes as JSON. With `merge`, the bucket's merge function makes one value of siblings, as in a read. */
 export async function changesJson(
@@ -18,7 +18,7 @@ export async function changesJson(
   bucket: string,
   changes: readonly FeedChange[],
   merge: boolean,
-): Promise<ChangeAnswer[]> {
+): Promise<ChangeResponse[]> {
   const reads = changes.map((change): ReadOutcome => {
     const view = change.kind === "state" ? change.view : { contents: [], context: EMPTY_CONTEXT };
     return { ok: true, view, replicas: [], repaired: [] };
@@ -40,13 +40,13 @@ function stateJson(
   { key, sort }: Extract<FeedChange, { kind: "state" }>,
   { view, isMerged }: Read,
   isAgreed: boolean | undefined,
-): ChangeAnswer {
+): ChangeResponse {
   const kind = view.contents.length === 0 ? "delete" : "put";
   const stored = storedJson({ bucket, key, sort }, view, isAgreed);
   return { kind, ...addressJson({ key, sort }), ...stored, merged: isMerged || undefined };
 }
 
-function clearJson({ key, from, to }: Extract<FeedChange, { kind: "clear" }>): ChangeAnswer[] {
+function clearJson({ key, from, to }: Extract<FeedChange, { kind: "clear" }>): ChangeResponse[] {
   const first = boundText(from);
   if (first === undefined) return [];
   return [{ kind: "clear", ...addressJson({ key }), from: first || undefined, to: to && boundText(to) }];

@@ -86,15 +86,15 @@ export class ListingPage {
   }
 
   private get reading() {
-    const { deadlineMs, hedge } = this.query;
-    const leftMs = timeLeftMs(deadlineMs, performance.now() - this.startedMs);
-    return { bucket: this.bucket, level: "QUORUM", hedge, deadlineMs: leftMs, readRepair: true } as const;
+    const { timeoutMs, hedge } = this.query;
+    const leftMs = timeLeftMs(timeoutMs, performance.now() - this.startedMs);
+    return { bucket: this.bucket, level: "QUORUM", hedge, timeoutMs: leftMs, readRepair: true } as const;
   }
 
   private async listKeys(): Promise<ListOutcome> {
-    const { key, prefix, deadlineMs } = this.query;
+    const { key, prefix, timeoutMs } = this.query;
     if (key !== undefined) return { ok: true, keys: [key], next: undefined };
-    const page = { after: this.after, prefix, keysMax: this.itemsMax, deadlineMs: deadlineMs * EARLY_SHARE };
+    const page = { after: this.after, prefix, keysMax: this.itemsMax, timeoutMs: timeoutMs * EARLY_SHARE };
     return new Promise((resolve) => this.edge.reads.list({ ...this.reading, ...page }, resolve));
   }
 
@@ -123,7 +123,7 @@ export class ListingPage {
   /** Reads ever more rows at a time, since the first one may fill the page, or each may have a single cell. */
   private async readRows(keys: readonly Uint8Array[]): Promise<"all" | "some" | Failed> {
     for (let first = 0, count = 1; first < keys.length; first += count, count = Math.min(2 * count, ROWS_AT_ONCE_MAX)) {
-      const isLate = performance.now() - this.startedMs > this.query.deadlineMs * EARLY_SHARE;
+      const isLate = performance.now() - this.startedMs > this.query.timeoutMs * EARLY_SHARE;
       if (first > 0 && (isLate || this.isFull)) return "some";
       const some = keys.slice(first, first + count);
       const ranges = await Promise.all(some.map((key) => this.readCells(key).then((range) => this.kept(range))));

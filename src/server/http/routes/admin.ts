@@ -1,5 +1,5 @@
 /**
- * The administrative routes: the state of the cluster, owners of keys, hints, repair, health, metrics and the
+ * The administrative routes: the state of the cluster, replicas of keys, hints, repair, health, metrics and the
  * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
 

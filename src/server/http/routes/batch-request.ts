@@ -178,7 +178,7 @@ function fieldCount(object: object): number {
 export interface ParsedBatch {
   readonly request: BatchRequest;
   readonly attempt: WriteRequest["attempt"];
-  /** Whether items may fail one by one. Otherwise one failure makes the whole answer an error. */
+  /** Whether items may fail one by one. Otherwise one failure makes the whole response an error. */
   readonly partial: boolean;
   /** Whether the merge function of a bucket is applied. Otherwise siblings are answered as they are. */
   readonly merge: boolean;
@@ -237,7 +237,7 @@ function withPresentNames(fields: Fields): Fields {
 /** Parses a whole batch, or single items for a transaction. */
 export class BatchParser {
   private readonly queries = new Map<string, KeyQuery>();
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   private readonly attempt: WriteRequest["attempt"];
   private readonly increments = new Increments();
 
@@ -247,7 +247,7 @@ export class BatchParser {
     private readonly headerOptions: HeaderOptions,
   ) {
     checkNames("", fields, BATCH_FIELDS);
-    this.deadlineMs = this.parseTimeout();
+    this.timeoutMs = this.parseTimeout();
     this.attempt = this.attemptOfAll();
   }
 
@@ -317,7 +317,7 @@ export class BatchParser {
     const address = this.address(fields, place);
     const { level, readRepair, hedge } = this.queryFor("read", address.bucket);
     const sort = this.sort("read", fields, address, place);
-    return { bucket: address.bucket, key: address.key, sort, level, readRepair, hedge, deadlineMs: this.deadlineMs };
+    return { bucket: address.bucket, key: address.key, sort, level, readRepair, hedge, timeoutMs: this.timeoutMs };
   }
 
   write(item: unknown, place: string, index: number): WriteRequest {
@@ -329,8 +329,8 @@ export class BatchParser {
     if (text !== undefined && typeof text !== "string") throw refusal(`${place}.context`, "takes a text");
     const { bucket, key } = address;
     const sort = this.sort("put", fields, address, place);
-    const owner = { bucket, key, sort };
-    const seen = text === undefined ? NO_CONTEXT : clientContextOf(this.edge, owner, text, `${place}.context`);
+    const replica = { bucket, key, sort };
+    const seen = text === undefined ? NO_CONTEXT : clientContextOf(this.edge, replica, text, `${place}.context`);
     if (seen instanceof Problem) throw refuseWith(seen);
     const stampUs = this.stampUs(fields, place, query, address.bucket);
     // A write with a client's stamp can be repeated as it is, and needs no idempotency key.
@@ -339,7 +339,7 @@ export class BatchParser {
       idWithStampRefusal(idKey, stampUs, `${place}: `) ??
       stampRefusal(this.edge, stampUs, seen.context, `${place}.stamp`);
     if (refusedStamp !== undefined) throw refuseWith(refusedStamp);
-    const condition = conditionOfItem(fields, owner, this.edge.bucket(address.bucket), place);
+    const condition = conditionOfItem(fields, replica, this.edge.bucket(address.bucket), place);
     if (condition instanceof Problem) throw refuseWith(condition);
     const { fence } = this.ownQuery("fence", fields.fence, query, address.bucket, place);
     const { level } = query;
@@ -360,7 +360,7 @@ export class BatchParser {
       fence,
       stampUs,
       level,
-      deadlineMs: this.deadlineMs,
+      timeoutMs: this.timeoutMs,
     };
     if (idKey === undefined) this.increments.keep(fields, request);
     return request;

@@ -1,14 +1,13 @@
 /**
  * `POST /v1/batch`: many reads and writes in one request.
  *
- * The answer is 200 even if items fail. Each item has a status of its own, the same as in a request for its key alone.
- * With `"partial": false`, one failure fails the whole batch, and the answer is the problem with the highest status.
- * Each item counts as a request under way.
+ * The response is 200 even if items fail. Each item has a status of its own, the same as in a request for its key
+ * alone. With `"partial": false`, one failure fails the whole batch, and the response is the problem with the highest
+ * status. Each item counts as a request under way.
  */
 
 import type { IncomingHttpHeaders } from "node:http";
 import { BATCH_PATH } from "../../../api/address.js";
-import { BATCH, type ItemAnswer } from "../../../api/answers.js";
 import { batchSchema } from "../../../api/bodies.js";
 import {
   BEGAN_PARAMETER,
@@ -18,6 +17,7 @@ import {
   TTL_FROM_PARAMETER,
 } from "../../../api/headers.js";
 import { badRequest, Problem } from "../../../api/problem.js";
+import { BATCH, type ItemResponse } from "../../../api/responses.js";
 import { contextText, storedJson, valueJson, wrappedType } from "../../../api/value-json.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type {
@@ -36,15 +36,15 @@ import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { ttlFromOf } from "../expiry.js";
 import { attemptOf, idKeyOf, sentUsOf } from "../headers.js";
-import { answerText } from "../json-values.js";
+import { responseText } from "../json-values.js";
 import { changedValue, isPostKind, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { bodyEncodingRefusal, withItems } from "../server/body.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { sendProblem, sendText } from "../server/responses.js";
-import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
+import { type MergedOutcome, mergeReads } from "../sibling-responses.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
-import { type DataRoute, type HttpCall, jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
+import { type DataRoute, type HttpCall, jsonResponse, WRITE_PROBLEMS } from "./data-route.js";
 import { deleteOptions } from "./write-key.js";
 
 export const RUN_BATCH: DataRoute<true> = {
@@ -65,7 +65,7 @@ export const RUN_BATCH: DataRoute<true> = {
     description: `At most ${limits.batchBytesMax} bytes.`,
     types: { [JSON_TYPE]: batchSchema(limits) },
   }),
-  answers: { 200: jsonAnswer("The result of each read and write.", BATCH) },
+  answers: { 200: jsonResponse("The result of each read and write.", BATCH) },
   problems: [...WRITE_PROBLEMS, "type-mismatch", "too-large", "unsupported-media-type"],
   begin,
 };
@@ -132,7 +132,7 @@ function run({ exchange, edge, response }: HttpCall<unknown>, batch: ParsedBatch
     const clock = clockHeader(edge, writes.find(({ attempt }) => attempt)?.attempt, failures.some(Boolean));
     if (problem !== undefined) return sendProblem(edge, response, problem.withHeaders(clock));
     const results = outcome.reads.map((each, index) =>
-      answerText(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails), batch.values),
+      responseText(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails), batch.values),
     );
     const written = new WriteResults(batch, edge.limits.batchAnswerBytesMax);
     for (const [index, each] of outcome.writes.entries()) {
@@ -169,7 +169,7 @@ function record(edge: HttpEdge, { request }: ParsedBatch, outcome: BatchOutcome,
   edge.timeBatch([...request.reads, ...request.writes], startedMs);
 }
 
-function readResult(edge: Edge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): ItemAnswer {
+function readResult(edge: Edge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): ItemResponse {
   if (!outcome.ok) return failedResult(outcome.failure);
   const { view } = outcome;
   const [first, second] = view.contents;
@@ -186,7 +186,7 @@ function readResult(edge: Edge, outcome: MergedOutcome, request: ReadRequest, ha
  * What a copy needs to make an equal value: the operation that makes its map, and its own `ttl`. A value of Redis'
  * clients has its expiry inside, and its copy must not get a second one.
  */
-function detailsOf(contents: readonly Content[]): Pick<ItemAnswer, "expiresAt" | "op" | "siblings"> {
+function detailsOf(contents: readonly Content[]): Pick<ItemResponse, "expiresAt" | "op" | "siblings"> {
   if (contents.length > 1) return { siblings: contents.map((each) => ({ ...valueJson(each), ...detailsOf([each]) })) };
   const { expiresAtMs, fields } = contents[0] as Content;
   const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
@@ -195,7 +195,7 @@ function detailsOf(contents: readonly Content[]): Pick<ItemAnswer, "expiresAt" |
 
 /** The results of writes as JSON. Increments that are one write share one text, which is made once. */
 class WriteResults {
-  /** The room for values in the answer. Values beyond it are left out, and clients can read them. */
+  /** The room for values in the response. Values beyond it are left out, and clients can read them. */
   private leftBytes: number;
   private readonly increments = new Map<WriteOutcome, ResultText>();
 
@@ -226,7 +226,7 @@ interface ResultText {
 
 /**
  * The result of one write. Its status is 200, with the new value, for an `op`. It is 204 for a put or a delete, and for
- * a value that the answer has no room for.
+ * a value that the response has no room for.
  */
 function writeResult(outcome: WriteOutcome, request: WriteRequest, { isMinimal, values }: ParsedBatch): ResultText {
   if (!outcome.ok) return withoutValue(failedResult(outcome.failure, request));
@@ -238,14 +238,14 @@ function writeResult(outcome: WriteOutcome, request: WriteRequest, { isMinimal, 
   const { kind } = request.op;
   if (!isPostKind(kind)) return short;
   const value = changedValue(kind, outcome);
-  const text = answerText(
-    { status: 200, ...valueJson({ contentType: JSON_TYPE, value }), context } satisfies ItemAnswer,
+  const text = responseText(
+    { status: 200, ...valueJson({ contentType: JSON_TYPE, value }), context } satisfies ItemResponse,
     values,
   );
   return { ...short, text, valueBytes: value.length };
 }
 
-function withoutValue(result: ItemAnswer): ResultText {
+function withoutValue(result: ItemResponse): ResultText {
   const text = JSON.stringify(result);
   return { text, valueBytes: 0, short: text };
 }
@@ -256,7 +256,7 @@ const MINIMAL = withoutValue({ status: 204 });
  * The fields of a problem, without those that are the same for all problems of its code. A write whose condition failed
  * has the context of the present version.
  */
-function failedResult(failure: Failure, owner?: ContextKey): ItemAnswer {
+function failedResult(failure: Failure, owner?: ContextKey): ItemResponse {
   const { status, code } = problemOf(failure, []);
   const { detail, level, required, received, alive, mayHaveApplied } = failure;
   const context = owner && failure.context ? contextText(owner, failure.context) : undefined;

@@ -18,7 +18,7 @@ import {
   changeableOf,
   fittingOverrides,
 } from "../../../core/config/bucket-overrides.js";
-import { fixedCountOf, ownersCount } from "../../../core/config/cluster.js";
+import { fixedCountOf, replicationFactor } from "../../../core/config/cluster.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { laterRefusal } from "../../layout/altering.js";
 import { mayExist } from "../../layout/bucket-keys.js";
@@ -157,7 +157,7 @@ function overridesAfter(view: ClusterView, name: string, change: SettingsChange)
   for (const use of ["read", "write"] as const) {
     // The replication may have been lowered while the level was overridden.
     const level = present.withoutOverrides?.consistency[use] ?? "ONE";
-    if (use in before && !(use in after) && (fixedCountOf(level) ?? 0) > ownersCount(present.replication)) {
+    if (use in before && !(use in after) && (fixedCountOf(level) ?? 0) > replicationFactor(present.replication)) {
       return conflict(
         `a reset would give ${name} the ${use} level ${level}, for which it has too few replicas: keep that override`,
       );

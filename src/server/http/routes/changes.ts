@@ -1,15 +1,15 @@
 /**
- * `GET /v1/buckets/{bucket}/changes`: one page of a bucket's feed. With `wait`, an answer without changes is held back
+ * `GET /v1/buckets/{bucket}/changes`: one page of a bucket's feed. With `wait`, a response without changes is held back
  * until there is one (long polling).
  *
  * A request that waits does no work. So it does not count as under way, and a node that stops answers it at once.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { CHANGE_PAGE, type ChangeAnswer, type ChangePageAnswer } from "../../../api/answers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { badParameter, overloaded, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
+import { CHANGE_PAGE, type ChangePageResponse, type ChangeResponse } from "../../../api/responses.js";
 import { wrappedType } from "../../../api/value-json.js";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/feed/feed-api.js";
@@ -18,12 +18,12 @@ import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { changesJson } from "../feed/change-json.js";
 import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
-import { answerText } from "../json-values.js";
+import { responseText } from "../json-values.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { fail, sendProblem, sendText } from "../server/responses.js";
-import { DATA_PROBLEMS, type DataRoute, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, jsonResponse } from "./data-route.js";
 
 interface ChangesCall {
   readonly edge: HttpEdge;
@@ -38,7 +38,7 @@ export const GET_CHANGES: DataRoute<string> = {
   name: "getChanges",
   summary: "The changes of a bucket that has a feed, a page at a time. After 410, begin again with `after=start`.",
   query: "changes",
-  answers: { 200: jsonAnswer("One page.", CHANGE_PAGE) },
+  answers: { 200: jsonResponse("One page.", CHANGE_PAGE) },
   problems: [...DATA_PROBLEMS, "no-feed", "cursor-expired"],
   begin({ edge, request, response, address: bucket, queryText }) {
     const query = queryOf(edge, bucket, queryText);
@@ -63,7 +63,7 @@ async function answer(call: ChangesCall): Promise<void> {
   // The token may have been revoked while the request waited.
   const answered = edge.access?.rolesRefusal(request.headers, [{ role: "read", bucket }]) ?? page;
   if (answered instanceof Problem) sendProblem(edge, response, answered);
-  else sendText(edge, response, 200, JSON_TYPE, answerText(answered, call.query.values));
+  else sendText(edge, response, 200, JSON_TYPE, responseText(answered, call.query.values));
 }
 
 /** Why the bucket has no feed, or undefined if it has one. It may have been switched on just now, at another node. */
@@ -71,7 +71,7 @@ async function missingFeed({ edge, bucket, query }: ChangesCall): Promise<Proble
   const hasFeed = () => edge.node.features().get(bucket)?.feed !== undefined;
   const clusterLog = edge.reports.clusterLog();
   if (!hasFeed() && clusterLog?.state !== undefined) {
-    const late = sleep(query.deadlineMs / 2, undefined, { ref: false });
+    const late = sleep(query.timeoutMs / 2, undefined, { ref: false });
     await Promise.race([new Promise((resolve) => clusterLog.read(resolve)), late]);
   }
   if (hasFeed()) return undefined;
@@ -85,7 +85,7 @@ function noFeed(bucket: string, remedy = `run \`murmur bucket set ${bucket} --fe
   return new Problem("no-feed", `the bucket ${bucket} has no feed: ${remedy}`);
 }
 
-async function pageOf(call: ChangesCall): Promise<ChangePageAnswer | Problem> {
+async function pageOf(call: ChangesCall): Promise<ChangePageResponse | Problem> {
   const { edge, bucket, query } = call;
   const { after = "now" } = query;
   const listing = listingIn(bucket, after);
@@ -100,14 +100,14 @@ async function pageOf(call: ChangesCall): Promise<ChangePageAnswer | Problem> {
 /** Asks the node for a page of the feed. The waiting ends early if the client leaves, or the node stops. */
 function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOutcome> {
   const { edge, request, response, bucket, query } = call;
-  const { prefix, key, keysMax: limit, deadlineMs, hedge } = query;
+  const { prefix, key, keysMax: limit, timeoutMs, hedge } = query;
   const waitMs = edge.draining || response.destroyed || request.socket.readableEnded ? 0 : query.waitMs;
   const onLeft = () => edge.waitingReaders.get(response)?.();
   response.once("close", onLeft);
   // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
   const socket = request instanceof FramedRequest ? undefined : request.socket.once("end", onLeft);
   const outcome = new Promise<ChangesOutcome>((resolve) => {
-    const endWait = edge.reads.changes({ bucket, after, prefix, key, limit, waitMs, deadlineMs, hedge }, resolve);
+    const endWait = edge.reads.changes({ bucket, after, prefix, key, limit, waitMs, timeoutMs, hedge }, resolve);
     edge.waitingReaders.set(response, endWait);
   });
   return outcome.finally(() => {
@@ -116,7 +116,7 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   });
 }
 
-async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageAnswer | Problem> {
+async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageResponse | Problem> {
   const { edge, bucket, query } = call;
   const startedMs = performance.now();
   const listed = await edge.withRoom(() => new ListingPage(edge, bucket, query, listing.after).read());
@@ -130,9 +130,9 @@ async function listingPageOf(call: ChangesCall, listing: Listing): Promise<Chang
 
 function pageJson(
   { edge, bucket }: ChangesCall,
-  changes: ChangeAnswer[],
+  changes: ChangeResponse[],
   { next, markMs, hasMore }: Pick<ChangesPage, "next" | "markMs" | "hasMore">,
-): ChangePageAnswer {
+): ChangePageResponse {
   const lagMs = Math.max(0, Math.round(edge.wallMs() - markMs));
   const type = wrappedType(edge.bucket(bucket));
   return { changes, next, hasMore, markAt: new Date(markMs).toISOString(), lagMs, type };

@@ -10,7 +10,7 @@ import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { send } from "../server/responses.js";
-import { WEB_PATH, type WebFile, webAnswer, webFile, webPage } from "../web-files.js";
+import { WEB_PATH, type WebFile, webFile, webPage, webResponse } from "../web-files.js";
 
 let page: WebFile | undefined;
 
@@ -31,7 +31,7 @@ export function dashboardFile(request: HttpRequest): WebFile | undefined {
 }
 
 export function sendDashboardFile(edge: HttpEdge, request: HttpRequest, response: HttpResponse, file: WebFile): void {
-  const { status, headers, body } = webAnswer(file, request.headers);
+  const { status, headers, body } = webResponse(file, request.headers);
   // Others get JSON at `/`, so a cache must tell them apart.
   send(edge, response, status, file === page ? [...headers, "Vary", "Accept"] : headers, body);
 }

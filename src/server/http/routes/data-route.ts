@@ -1,6 +1,6 @@
 /**
- * The declaration of a route for data, which stands beside its handler. Its description in /openapi.json and the answer
- * 405 to other methods follow from it. data.ts gives each route its path.
+ * The declaration of a route for data, which stands beside its handler. Its description in /openapi.json and the
+ * response 405 to other methods follow from it. data.ts gives each route its path.
  */
 
 import type { ZodType } from "zod";
@@ -29,10 +29,10 @@ export interface HttpCall<Place = Address> {
 /** The schemas of a body, by its content types. */
 export type BodyTypes = Readonly<Record<string, ZodType | Json>>;
 
-export interface DataAnswer {
+export interface DataResponse {
   readonly description: string;
   readonly types?: BodyTypes | undefined;
-  /** Whether it has the headers of an answer about one key, such as its context. */
+  /** Whether it has the headers of a response about one key, such as its context. */
   readonly hasKeyHeaders?: true;
 }
 
@@ -46,18 +46,18 @@ export interface DataRoute<Place = Address> {
   readonly query?: Operation;
   readonly headers?: readonly Json[];
   body?(limits: Limits): { readonly description: string; readonly types: BodyTypes };
-  /** The answers by their status, beside those of `problems`. */
-  readonly answers: Readonly<Record<number, DataAnswer>>;
+  /** The responses by their status, beside those of `problems`. */
+  readonly answers: Readonly<Record<number, DataResponse>>;
   readonly problems: readonly ProblemCode[];
   /** Begins the request, or returns the refusal. `Edge.get` and `Edge.put` serve the routes without this. */
   begin?(call: HttpCall<Place>): Problem | undefined;
 }
 
-export function jsonAnswer(description: string, schema: ZodType): DataAnswer {
+export function jsonResponse(description: string, schema: ZodType): DataResponse {
   return { description, types: { [JSON_TYPE]: schema } };
 }
 
-export function keyAnswer(description: string, types?: BodyTypes): DataAnswer {
+export function keyResponse(description: string, types?: BodyTypes): DataResponse {
   return { description, types, hasKeyHeaders: true };
 }
 

@@ -11,10 +11,10 @@ import { awaitsFence } from "../../../core/ring/generations.js";
 import { mayExist } from "../../layout/bucket-keys.js";
 import { generationOf } from "../../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../../layout/deciding.js";
-import { DROP_PARAMETERS, type DropQuery, checkGeneration, NONE } from "./generations.js";
+import { checkGeneration, DROP_PARAMETERS, type DropQuery, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
-/** The drop holds in any case, so the answer waits no longer for slow nodes. */
+/** The drop holds in any case, so the response waits no longer for slow nodes. */
 const SPREAD_MS_MAX = 5000;
 const SPREAD_RETRY_MS = 20;
 

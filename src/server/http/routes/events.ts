@@ -90,7 +90,7 @@ type Stop = () => undefined;
 
 /** How long a client should wait before it connects again. */
 const RETRY_MS = 1000;
-/** An overview repeats some seconds, so that none is lost with a late answer of a node. */
+/** An overview repeats some seconds, so that none is lost with a late response of a node. */
 const OVERVIEW_SECONDS = 5;
 const HEARTBEAT = ":\n\n";
 const HEADERS = [

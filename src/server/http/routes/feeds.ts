@@ -7,7 +7,7 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { SWITCHED_FEED, type SwitchedFeed } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { alterBucket, featuresIn } from "../../layout/altering.js";
-import { DROP_PARAMETERS, type DropQuery, checkGeneration, NONE } from "./generations.js";
+import { checkGeneration, DROP_PARAMETERS, type DropQuery, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 const SWITCH = {

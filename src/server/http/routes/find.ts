@@ -4,9 +4,9 @@
 
 import type { IndexAddress } from "../../../api/address.js";
 import { addressJson, BUCKET_NAME_EXPECTED, base64Decoded, isBucketName } from "../../../api/address.js";
-import { FOUND_PAGE, type FoundAnswer, type FoundPageAnswer } from "../../../api/answers.js";
 import { badParameter, badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
+import { FOUND_PAGE, type FoundPageResponse, type FoundResponse } from "../../../api/responses.js";
 import { storedJson } from "../../../api/value-json.js";
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
 import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
@@ -16,10 +16,10 @@ import { equalBytes, utf8 } from "../../../util/bytes.js";
 import { hash128 } from "../../../util/hash.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { nearestName } from "../../../util/text.js";
-import { answerText } from "../json-values.js";
+import { responseText } from "../json-values.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { sendText } from "../server/responses.js";
-import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonResponse } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 const CHECKSUM_SEED = 0x66696e64;
@@ -30,7 +30,7 @@ export const FIND: DataRoute<IndexAddress> = {
   name: "find",
   summary: "The keys whose values match, with these values, in the order of a secondary index.",
   query: "find",
-  answers: { 200: jsonAnswer("One page.", FOUND_PAGE) },
+  answers: { 200: jsonResponse("One page.", FOUND_PAGE) },
   problems: [...DATA_PROBLEMS, "no-such-index", "index-building"],
   begin,
 };
@@ -52,7 +52,7 @@ function begin({
   const typeFault = indexRefusal(settings);
   if (typeFault !== undefined)
     return badRequest(`${typeFault}, or remove the index with \`murmur index drop ${bucket} ${name}\``);
-  const { indexQuery: query = {}, isReverse, keysMax: itemsMax, level, deadlineMs, hedge } = parameters;
+  const { indexQuery: query = {}, isReverse, keysMax: itemsMax, level, timeoutMs, hedge } = parameters;
   const fault = queryFault(parseFields(index.fields), query);
   if (fault !== undefined) return badRequest(fault);
   // A place means something else in another query, where it would silently skip keys.
@@ -60,15 +60,15 @@ function begin({
   const after = parameters.after === undefined ? undefined : placeIn(scope, parameters.after);
   if (after instanceof Problem) return after;
 
-  const asked = { bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge };
+  const asked = { bucket, index: name, query, isReverse, after, itemsMax, level, timeoutMs, hedge };
   return exchange.run(edge.reads.find, asked, (outcome, startedMs) => {
     edge.count("read", bucket, level, outcome);
     edge.recordPage("find", bucket, outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
     const items = outcome.items.map((item) => foundJson(bucket, item, settings.isAgreed));
     const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
-    const page: FoundPageAnswer = { items, next };
-    sendText(edge, response, 200, JSON_TYPE, answerText(page, parameters.values));
+    const page: FoundPageResponse = { items, next };
+    sendText(edge, response, 200, JSON_TYPE, responseText(page, parameters.values));
   });
 }
 
@@ -108,7 +108,7 @@ function checksumOf(scope: string, place: Uint8Array): Uint8Array {
   return hash128(CHECKSUM_SEED, Buffer.concat([utf8(scope), place])).subarray(0, CHECKSUM_BYTES);
 }
 
-function foundJson(bucket: string, { key, sort, view }: FoundItem, isAgreed: boolean | undefined): FoundAnswer {
-  const owner = { bucket, key, sort: sort.length === 0 ? undefined : sort };
-  return { ...addressJson(owner), ...storedJson(owner, view, isAgreed) };
+function foundJson(bucket: string, { key, sort, view }: FoundItem, isAgreed: boolean | undefined): FoundResponse {
+  const replica = { bucket, key, sort: sort.length === 0 ? undefined : sort };
+  return { ...addressJson(replica), ...storedJson(replica, view, isAgreed) };
 }

@@ -11,7 +11,7 @@ import { alterBucket, featuresIn } from "../../layout/altering.js";
 import { settingsOf } from "../../layout/cluster-view.js";
 import { conflict } from "../../layout/deciding.js";
 import { noSuchIndex } from "./find.js";
-import { DROP_PARAMETERS, type DropQuery, checkGeneration, NONE } from "./generations.js";
+import { checkGeneration, DROP_PARAMETERS, type DropQuery, NONE } from "./generations.js";
 import { bucketParameter, type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 const FIELDS: Parameter<string[]> = {
@@ -26,7 +26,7 @@ export const INDEX_ROUTES: readonly Route[] = [
   route({
     method: "GET",
     path: "/v1/indexes",
-    // The answer names keys, as examples of values without an entry.
+    // The response names keys, as examples of values without an entry.
     role: "read",
     name: "listIndexes",
     summary: "The secondary indexes, how far each node has built them, and how many values have no entry.",

@@ -39,8 +39,8 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     summary: "The addresses of the present members.",
     answer: { schema: MEMBERS },
     handle({ edge }) {
-      const { step = 1, nodes } = edge.reports.cluster();
-      return { step, nodes: nodes.map(({ node, host, http }) => ({ node, host, http })) };
+      const { step: topologyVersion = 1, nodes } = edge.reports.cluster();
+      return { step: topologyVersion, nodes: nodes.map(({ node, host, http }) => ({ node, host, http })) };
     },
   }),
   route({

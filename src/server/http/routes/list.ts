@@ -4,16 +4,16 @@
 
 import { isUtf8 } from "node:buffer";
 import { base64Decoded } from "../../../api/address.js";
-import { KEY_PAGE, type KeyPageAnswer } from "../../../api/answers.js";
 import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
+import { KEY_PAGE, type KeyPageResponse } from "../../../api/responses.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
 import { sendText } from "../server/responses.js";
-import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonResponse } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 /** The position in a page token; undefined if `text` is not one of this bucket. */
@@ -30,7 +30,7 @@ export const LIST_KEYS: DataRoute<string> = {
   name: "listKeys",
   summary: "The keys of a bucket, a page at a time.",
   query: "list",
-  answers: { 200: jsonAnswer("One page.", KEY_PAGE) },
+  answers: { 200: jsonResponse("One page.", KEY_PAGE) },
   problems: DATA_PROBLEMS,
   begin,
 };
@@ -42,9 +42,9 @@ function begin({ exchange, edge, response, address: bucket, queryText }: HttpCal
   if (query.after !== undefined && after === undefined) {
     return badParameter("after", " takes the next of a page of this bucket, unchanged");
   }
-  const { level, deadlineMs, keysMax, hedge, prefix } = query;
+  const { level, timeoutMs, keysMax, hedge, prefix } = query;
 
-  const asked = { bucket, after, prefix, keysMax, level, deadlineMs, hedge };
+  const asked = { bucket, after, prefix, keysMax, level, timeoutMs, hedge };
   return exchange.run(edge.reads.list, asked, (outcome, startedMs) => {
     edge.recordPage("list", bucket, outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
@@ -52,6 +52,6 @@ function begin({ exchange, edge, response, address: bucket, queryText }: HttpCal
     const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
     const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
     const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
-    sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next } satisfies KeyPageAnswer));
+    sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next } satisfies KeyPageResponse));
   });
 }

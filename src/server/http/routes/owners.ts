@@ -60,7 +60,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
       const readReplicas = (resolve: (report: ReplicasReport | Problem) => void) =>
         edge.reads.ofUnknownSize<ReplicasReport["replicas"]>(
           query.timeout,
-          (deadlineMs, done) => edge.reports.replicas({ bucket, key, sort, deadlineMs }, done),
+          (timeoutMs, done) => edge.reports.replicas({ bucket, key, sort, timeoutMs }, done),
           (replicas) => resolve(replicas === undefined ? overloaded(NO_ROOM.detail) : { ...about, replicas }),
         );
       return edge.withRoom(() => new Promise(readReplicas));

@@ -5,12 +5,18 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { Address } from "../../../api/address.js";
-import { CELL_PAGE, type CellAnswer, type CellPageAnswer, DELETED, type DeletedAnswer } from "../../../api/answers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
+import {
+  CELL_PAGE,
+  type CellPageResponse,
+  type CellResponse,
+  DELETED,
+  type DeletedResponse,
+} from "../../../api/responses.js";
 import { storedJson, wrappedType } from "../../../api/value-json.js";
-import { ownersCount } from "../../../core/config/cluster.js";
+import { replicationFactor } from "../../../core/config/cluster.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
@@ -19,14 +25,14 @@ import { JSON_TYPE } from "../../../util/json-value.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import { addTiming } from "../headers.js";
-import { answerText } from "../json-values.js";
+import { responseText } from "../json-values.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { hasBody } from "../server/body.js";
 import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { sendProblem, sendText } from "../server/responses.js";
 import { worstProblem } from "./batch.js";
-import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonResponse } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 export const DELETE_CELLS: DataRoute = {
@@ -35,7 +41,7 @@ export const DELETE_CELLS: DataRoute = {
   summary:
     "Deletes the cells of a key, a page with each request. Repeat it with `from` set to `next`, or send `clear=true`.",
   query: "range-delete",
-  answers: { 200: jsonAnswer("How many were deleted, and where to go on.", DELETED) },
+  answers: { 200: jsonResponse("How many were deleted, and where to go on.", DELETED) },
   problems: [...DATA_PROBLEMS, "forbidden", "type-mismatch", "too-large", "not-built", "disk-full"],
   begin: (call) => headerRefusal(call.request.headers) ?? deleteRange(call),
 };
@@ -61,11 +67,11 @@ function deleteRange(call: HttpCall): Problem | undefined {
   if (noRoom !== undefined) return noRoom;
 
   const startedMs = performance.now();
-  const checkedAtStep = edge.node.step;
+  const checkedAtVersion = edge.node.topologyVersion;
   const { level, hedge } = query;
   const { from, to } = boundsOf(query);
   const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
-  const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
+  const readLevel = readLevelBefore(level, replicationFactor(bucket.replication));
   const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
   const end = exchange.ending((ended: RangeOutcome | Problem) => {
     edge.time("batch", address.bucket, startedMs);
@@ -80,8 +86,11 @@ function deleteRange(call: HttpCall): Problem | undefined {
     const overload = exchange.reserve(0, Math.max(0, found.cells.length - 1));
     if (overload !== undefined) return end(overload);
 
-    const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
-    const writes = found.cells.map((cell) => ({ ...deleteOf(address, cell, { ...query, deadlineMs }), checkedAtStep }));
+    const timeoutMs = timeLeftMs(query.timeoutMs, performance.now() - startedMs);
+    const writes = found.cells.map((cell) => ({
+      ...deleteOf(address, cell, { ...query, timeoutMs }),
+      checkedAtVersion,
+    }));
     edge.node.batch(
       { reads: [], writes },
       exchange.guarded(({ writes: outcomes }) => {
@@ -90,20 +99,20 @@ function deleteRange(call: HttpCall): Problem | undefined {
       }),
     );
   });
-  edge.reads.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, deleteCells);
+  edge.reads.range({ ...page, timeoutMs: query.timeoutMs * READING_SHARE }, deleteCells);
   return undefined;
 }
 
 /** Clears the whole range in one write. */
 function clearRange({ exchange, edge, response, address }: HttpCall, query: KeyQuery): Problem | undefined {
-  const { level, deadlineMs } = query;
-  const asked = { ...address, ...boundsOf(query), level, deadlineMs, checkedAtStep: edge.node.step };
+  const { level, timeoutMs } = query;
+  const asked = { ...address, ...boundsOf(query), level, timeoutMs, checkedAtVersion: edge.node.topologyVersion };
   return exchange.run(edge.node.clear.bind(edge.node), asked, (outcome, startedMs) => {
     edge.record("write", address.bucket, level, outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
     const headers: string[] = [];
     addTiming(headers, outcome.replicas);
-    const body: DeletedAnswer = { cleared: true, next: null };
+    const body: DeletedResponse = { cleared: true, next: null };
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body), headers);
   });
 }
@@ -124,10 +133,10 @@ type Found = Extract<RangeOutcome, { ok: true }>;
 function deleteOf(
   address: Address,
   { sort, view: { context }, found }: Found["cells"][number],
-  { level, deadlineMs }: KeyQuery,
+  { level, timeoutMs }: KeyQuery,
 ): WriteRequest {
   const known = found === undefined ? {} : { found };
-  return { ...address, sort, op: { kind: "delete" }, context, ...known, level, deadlineMs };
+  return { ...address, sort, op: { kind: "delete" }, context, ...known, level, timeoutMs };
 }
 
 function failureOf(writes: readonly WriteRequest[], outcomes: readonly WriteOutcome[]): Problem | undefined {
@@ -137,7 +146,7 @@ function failureOf(writes: readonly WriteRequest[], outcomes: readonly WriteOutc
 }
 
 function answer(edge: HttpEdge, response: HttpResponse, { cells, next }: Found): void {
-  const body: DeletedAnswer = { deleted: cells.length, next: next === undefined ? null : asBuffer(next).toString() };
+  const body: DeletedResponse = { deleted: cells.length, next: next === undefined ? null : asBuffer(next).toString() };
   sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body));
 }
 
@@ -146,7 +155,7 @@ export const GET_CELLS: DataRoute = {
   name: "getCells",
   summary: "The cells of a key of a row bucket, in the order of their sort keys.",
   query: "range",
-  answers: { 200: jsonAnswer("One page.", CELL_PAGE) },
+  answers: { 200: jsonResponse("One page.", CELL_PAGE) },
   problems: DATA_PROBLEMS,
   begin: readRange,
 };
@@ -155,9 +164,9 @@ function readRange({ exchange, edge, response, address, queryText }: HttpCall): 
   const query = parseQuery("range", queryText, edge.bucket(address.bucket), edge.limits);
   if (query instanceof Problem) return query;
   const { from, to } = boundsOf(query);
-  const { isReverse, isCount, level, deadlineMs, hedge, readRepair } = query;
+  const { isReverse, isCount, level, timeoutMs, hedge, readRepair } = query;
   const cellsMax = isCount ? edge.limits.rangeItemsMax : query.keysMax;
-  const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, deadlineMs, hedge, readRepair };
+  const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, timeoutMs, hedge, readRepair };
   return exchange.run(edge.reads.range, asked, (outcome, startedMs) => {
     edge.record("read", address.bucket, level, outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
@@ -168,8 +177,8 @@ function readRange({ exchange, edge, response, address, queryText }: HttpCall): 
     const settings = edge.bucket(address.bucket);
     const type = wrappedType(settings);
     const cells = outcome.cells.map((cell) => cellJson(address, cell, settings.isAgreed));
-    const body: CellPageAnswer = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
-    sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
+    const body: CellPageResponse = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
+    sendText(edge, response, 200, JSON_TYPE, responseText(body, query.values), headers);
   });
 }
 
@@ -184,6 +193,6 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 
 const NO_BODY = "a delete of cells has no body; choose the cells with the parameters from and to";
 
-function cellJson({ bucket, key }: Address, { sort, view }: LivingCell, isAgreed: boolean | undefined): CellAnswer {
+function cellJson({ bucket, key }: Address, { sort, view }: LivingCell, isAgreed: boolean | undefined): CellResponse {
   return { sort: asBuffer(sort).toString(), ...storedJson({ bucket, key, sort }, view, isAgreed) };
 }

@@ -7,10 +7,10 @@
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { type Address, addressJson } from "../../../api/address.js";
-import { ENVELOPE, type EnvelopeAnswer, PROBLEM, SIBLINGS } from "../../../api/answers.js";
 import { viewOfPart } from "../../../api/collection-parts.js";
 import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
+import { ENVELOPE, type EnvelopeResponse, PROBLEM, SIBLINGS } from "../../../api/responses.js";
 import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
 import type { Failure, ReadRequest } from "../../../core/coordinator/coordinator.js";
 import { seenIn } from "../../../core/coordinator/sessions.js";
@@ -34,8 +34,8 @@ import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import type { HttpExchange } from "../server/http-exchange.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
-import { type MergedOutcome, siblingsBody, siblingsType, type TypedBody } from "../sibling-answers.js";
-import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, keyAnswer } from "./data-route.js";
+import { type MergedOutcome, siblingsBody, siblingsType, type TypedBody } from "../sibling-responses.js";
+import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, keyResponse } from "./data-route.js";
 
 export const GET_VALUE: DataRoute = {
   method: "GET",
@@ -49,18 +49,18 @@ export const GET_VALUE: DataRoute = {
   ],
   answers: {
     // Generated clients send the first JSON type of this list in Accept, and expect what the first entry says.
-    200: keyAnswer(`The value, with its own Content-Type. With \`Accept: ${ENVELOPE_TYPE}\`, its envelope.`, {
+    200: keyResponse(`The value, with its own Content-Type. With \`Accept: ${ENVELOPE_TYPE}\`, its envelope.`, {
       "*/*": BYTES_SCHEMA,
       [JSON_TYPE]: { description: "A value that was stored as JSON." },
       [ENVELOPE_TYPE]: ENVELOPE,
     }),
-    300: keyAnswer("Several concurrent values (siblings). To resolve them, PUT one value with this context.", {
+    300: keyResponse("Several concurrent values (siblings). To resolve them, PUT one value with this context.", {
       "multipart/mixed": BYTES_SCHEMA,
       [JSON_TYPE]: SIBLINGS,
       [ENVELOPE_TYPE]: ENVELOPE,
     }),
-    304: keyAnswer("The client has the present value."),
-    404: keyAnswer("The key has no value. The answer still has a context, which covers deletes.", {
+    304: keyResponse("The client has the present value."),
+    404: keyResponse("The key has no value. The answer still has a context, which covers deletes.", {
       [PROBLEM_TYPE]: PROBLEM,
       [ENVELOPE_TYPE]: ENVELOPE,
     }),
@@ -105,7 +105,7 @@ function envelope({ bucket, key, level }: ReadRequest, outcome: Found, context: 
     repaired: outcome.repaired,
     // Release 0.1.0 called this field `mended`.
     mended: outcome.repaired,
-  } satisfies EnvelopeAnswer);
+  } satisfies EnvelopeResponse);
 }
 
 /** The head of a request for one key. A keyed frame has these fields, and a path is decoded into them. */
@@ -121,10 +121,10 @@ export function decodeGet(edge: HttpEdge, { bucket, key, queryText, headers }: K
   const query = parseReadQuery(queryText, edge.bucket(bucket), edge.limits);
   if (query instanceof Problem) return query;
 
-  const { level, deadlineMs, hedge, readRepair, sort, part, seen } = query;
+  const { level, timeoutMs, hedge, readRepair, sort, part, seen } = query;
   const isInParts = part === undefined ? undefined : true;
   const lateNode = headers["murmur-late"] as string | undefined;
-  const request = { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, seen };
+  const request = { bucket, key, sort, level, timeoutMs, hedge, readRepair, isInParts, lateNode, seen };
   return { request, query, read: undefined };
 }
 

@@ -1,6 +1,7 @@
 /**
  * The declaration of an administrative route. Everything else follows from it: who may use the route
- * (access-rules.ts), its description in /openapi.json, its link on the first page, and the answer 405 to other methods.
+ * (access-rules.ts), its description in /openapi.json, its link on the first page, and the response 405 to other
+ * methods.
  *
  *     route({
  *       method: "GET", path: "/v1/hints", role: "metrics",
@@ -88,7 +89,7 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly subject?: string;
   /** A description of the request's body, if the handler reads one. */
   readonly body?: string;
-  readonly answer: AnswerDeclaration<Schema>;
+  readonly answer: ResponseDeclaration<Schema>;
   /** The refusals that the description names. Default: only that of an unknown host. */
   readonly problems?: readonly ProblemCode[];
   /** Why this node does not have the route at all. It is asked before the parameters are. */
@@ -96,22 +97,22 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   handle(call: RouteCall<Query>): Handled<Schema> | Promise<Handled<Schema>>;
 }
 
-interface AnswerDeclaration<Schema extends ZodType> {
+interface ResponseDeclaration<Schema extends ZodType> {
   readonly description?: string;
-  /** The schema of an answer in JSON. */
+  /** The schema of a response in JSON. */
   readonly schema?: Schema;
-  /** The content type of an answer that is a text. */
+  /** The content type of a response that is a text. */
   readonly contentType?: string;
   /** When a health check fails. The same report is then sent with the status 503. */
   readonly failure?: { readonly description: string; when(report: TypeOf<Schema>): boolean };
 }
 
-/** What a handler returns if it has begun the answer itself, as for a stream. */
+/** What a handler returns if it has begun the response itself, as for a stream. */
 export const ANSWERED: unique symbol = Symbol("answered");
 
 type Handled<Schema extends ZodType> = TypeOf<Schema> | Problem | typeof ANSWERED;
 
-/** Checks a declaration: the handler gets the values of these parameters, and has to return this answer. */
+/** Checks a declaration: the handler gets the values of these parameters, and has to return this response. */
 export function route<Query, Schema extends ZodType = ZodType<string>>(declared: Route<Query, Schema>): Route {
   return declared as Route;
 }

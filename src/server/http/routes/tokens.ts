@@ -5,7 +5,7 @@
  *     POST   /v1/tokens?id=shop&role=read&role=write:carts&ttl=720h
  *     DELETE /v1/tokens/shop
  *
- * A change is sent to all nodes before the answer, which names those that have not stored it.
+ * A change is sent to all nodes before the response, which names those that have not stored it.
  */
 
 import { DURATION_SCHEMA, NAME_SCHEMA } from "../../../api/json-schemas.js";

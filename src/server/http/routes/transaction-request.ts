@@ -72,7 +72,7 @@ export function parseTransaction(
       id,
       isFirst,
       onlyWaits,
-      deadlineMs: parser.deadlineMs,
+      timeoutMs: parser.timeoutMs,
       values: valueFormIn(fields),
     };
     checkOnce(transaction);

@@ -1,17 +1,17 @@
 /**
  * `POST /v1/transaction`: writes of several agreed keys, all or none, or reads of several at one moment.
  *
- * The answer is 200 with a result for each write or read, or 412 with the items whose conditions did not hold. As in a
- * batch, each item counts as a request under way, and needs a role for its bucket.
+ * The response is 200 with a result for each write or read, or 412 with the items whose conditions did not hold. As in
+ * a batch, each item counts as a request under way, and needs a role for its bucket.
  */
 
 import type { IncomingHttpHeaders } from "node:http";
 import { TRANSACTION_PATH } from "../../../api/address.js";
-import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../../api/answers.js";
-import { TRANSACTION, TRANSACTION_REFUSAL } from "../../../api/answers.js";
 import { transactionSchema } from "../../../api/bodies.js";
 import { BEGAN_PARAMETER, CALL_PARAMETER, headerParameter, TTL_FROM_PARAMETER } from "../../../api/headers.js";
 import { badRequest, limitProblem, PROBLEM_TYPE, Problem } from "../../../api/problem.js";
+import type { ItemResponse, TransactionRefusalResponse, TransactionResponse } from "../../../api/responses.js";
+import { TRANSACTION, TRANSACTION_REFUSAL } from "../../../api/responses.js";
 import { contextText, storedJson } from "../../../api/value-json.js";
 import type {
   FailedItem,
@@ -27,7 +27,7 @@ import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries, ttlFromOf } from "../expiry.js";
 import { attemptOf, idKeyOf } from "../headers.js";
-import { answerText } from "../json-values.js";
+import { responseText } from "../json-values.js";
 import { typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { bodyEncodingRefusal, withItems } from "../server/body.js";
@@ -35,7 +35,7 @@ import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { sendProblem, sendText } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
-import { type DataRoute, type HttpCall, jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
+import { type DataRoute, type HttpCall, jsonResponse, WRITE_PROBLEMS } from "./data-route.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
 
 const US_PER_MS = 1000;
@@ -58,7 +58,7 @@ export const TRANSACT: DataRoute<true> = {
     types: { [JSON_TYPE]: transactionSchema(limits) },
   }),
   answers: {
-    200: jsonAnswer("The new version of each write, or the value of each read.", TRANSACTION),
+    200: jsonResponse("The new version of each write, or the value of each read.", TRANSACTION),
     412: {
       description: "precondition-failed: A condition does not hold. fenced: A higher fencing token was here before.",
       types: { [PROBLEM_TYPE]: TRANSACTION_REFUSAL },
@@ -107,14 +107,14 @@ function usesOf({ reads, checks, writes }: ParsedTransaction): Items {
 }
 
 function run({ exchange, edge, response }: HttpCall<unknown>, transaction: ParsedTransaction): void {
-  const { reads, writes, deadlineMs } = transaction;
+  const { reads, writes, timeoutMs } = transaction;
   edge.slowHttp.describe(response, () => ({
     operation: "transaction",
     scope: { keys: [...writes, ...reads, ...transaction.checks] },
   }));
   if (reads.length > 0) {
     return edge.reads.readTogether(
-      { keys: reads, deadlineMs },
+      { keys: reads, timeoutMs },
       exchange.ending((outcome, startedMs) => {
         edge.recordTogether(usesOf(transaction), outcome, startedMs);
         if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
@@ -126,11 +126,11 @@ function run({ exchange, edge, response }: HttpCall<unknown>, transaction: Parse
     edge.recordTogether(usesOf(transaction), outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results } satisfies TransactionAnswer));
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results } satisfies TransactionResponse));
   });
-  const checkedAtStep = edge.node.step;
+  const checkedAtVersion = edge.node.topologyVersion;
   keepExpiries(edge, transaction, answer, (kept, leftMs) =>
-    edge.reads.transact({ ...transaction, writes: kept, deadlineMs: leftMs, checkedAtStep }, answer),
+    edge.reads.transact({ ...transaction, writes: kept, timeoutMs: leftMs, checkedAtVersion }, answer),
   );
 }
 
@@ -147,12 +147,12 @@ function sendValues(
     return sendProblem(edge, response, limitProblem("too-large", detail, { batchAnswerBytesMax }));
   }
   const results = views.map(
-    (view, index): ItemAnswer =>
+    (view, index): ItemResponse =>
       view.contents.length === 0
         ? { status: 404, code: "not-found" }
         : { status: 200, ...storedJson(reads[index] as TransactionKey, view, true) },
   );
-  sendText(edge, response, 200, JSON_TYPE, answerText({ results } satisfies TransactionAnswer, values));
+  sendText(edge, response, 200, JSON_TYPE, responseText({ results } satisfies TransactionResponse, values));
 }
 
 function sendFailure(
@@ -167,6 +167,6 @@ function sendFailure(
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;
-  const body = JSON.stringify({ ...problem.answer, failed, remembered } satisfies TransactionRefusalAnswer);
+  const body = JSON.stringify({ ...problem.answer, failed, remembered } satisfies TransactionRefusalResponse);
   sendText(edge, response, problem.status, PROBLEM_TYPE, body, turnHeader(failure));
 }

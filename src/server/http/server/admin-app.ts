@@ -22,10 +22,10 @@ import { refuse, sendJson, sendText } from "./responses.js";
 
 /** The handler of all requests that are not about data. */
 export function createAdmin(
-  parts: Omit<Services, "openApi">,
+  deps: Omit<Services, "openApi">,
 ): (request: IncomingMessage, response: ServerResponse) => void {
-  const { reports, limits } = parts.edge;
-  const services = { ...parts, openApi: () => openApi(reports.cluster().version, limits) };
+  const { reports, limits } = deps.edge;
+  const services = { ...deps, openApi: () => openApi(reports.cluster().version, limits) };
   let application: Express | undefined;
   return (request, response) => {
     logAction(services, request);

@@ -18,7 +18,7 @@ type ParseError = Error & { readonly code?: string; readonly rawPacket?: Uint8Ar
 export function onParseError(edge: HttpEdge, error: ParseError, socket: Socket): void {
   // The bytes behind the refused ones cause more errors.
   if (socket.writableEnded) return;
-  const due = dueAnswer(socket);
+  const due = dueResponse(socket);
   // The client would take this problem for the response that is due. That is right only while the body of its request
   // arrives.
   const mayAnswer = due === undefined || (edge.readingBody.has(due) && !due.headersSent);
@@ -29,7 +29,7 @@ export function onParseError(edge: HttpEdge, error: ParseError, socket: Socket):
 }
 
 /** The response that is due next on a connection. node:http has it under this private name. */
-export function dueAnswer(socket: Socket): ServerResponse | undefined {
+export function dueResponse(socket: Socket): ServerResponse | undefined {
   return (socket as { _httpMessage?: ServerResponse | null })._httpMessage ?? undefined;
 }
 
@@ -101,19 +101,19 @@ interface WaitingRequest {
 }
 
 /**
- * Pipelining: requests that a client sends behind others without waiting for their answers (RFC 9112, 9.3.2).
+ * Pipelining: requests that a client sends behind others without waiting for their responses (RFC 9112, 9.3.2).
  *
  * Reads run side by side. A request that may change something waits for those before it, and those behind it wait for
  * it: otherwise a read would not see the write that it was sent after.
  *
  * When a connection closes, node:http emits "close" only for the response that is due. The code that releases what a
- * request uses (slow-http.ts, routes/events.ts) waits for that event, so it is emitted here for the other answers.
+ * request uses (slow-http.ts, routes/events.ts) waits for that event, so it is emitted here for the other responses.
  */
 export class Pipelining {
   private readonly pipelines = new WeakMap<Socket, Pipeline>();
   /**
-   * Waiting requests on all connections. They are not counted as requests under way: a client that never reads an
-   * answer would keep others out.
+   * Waiting requests on all connections. They are not counted as requests under way: a client that never reads a
+   * response would keep others out.
    */
   private waiting = 0;
 
@@ -127,12 +127,12 @@ export class Pipelining {
     if (response.socket !== null) return serve(request, response);
     const { socket } = request;
     // No response follows the last one of a connection, such as a stream of events: the request is dropped.
-    if (dueAnswer(socket)?.shouldKeepAlive === false) return void request.resume();
+    if (dueResponse(socket)?.shouldKeepAlive === false) return void request.resume();
     const pipeline = this.pipelines.get(socket) ?? this.open(socket);
     pipeline.answers.add(response);
     response.once("close", () => pipeline.answers.delete(response));
     // A change begins only when its response is due. So it is enough to look at the request whose response is due now.
-    const mayBegin = pipeline.waiting.length === 0 && isSafe(request) && isSafe(dueAnswer(socket)?.req);
+    const mayBegin = pipeline.waiting.length === 0 && isSafe(request) && isSafe(dueResponse(socket)?.req);
     if (mayBegin) serve(request, response);
     else this.enqueue(pipeline, request, response, serve);
   }
@@ -164,7 +164,7 @@ export class Pipelining {
   private open(socket: Socket): Pipeline {
     const pipeline: Pipeline = { answers: new Set(), waiting: [] };
     this.pipelines.set(socket, pipeline);
-    // A client that ends its side may still read one answer. With more of them due it has most likely left.
+    // A client that ends its side may still read one response. With more of them due it has most likely left.
     socket.once("end", () => {
       if ([...pipeline.answers].some((response) => response.socket === null)) socket.destroy();
     });

@@ -8,7 +8,7 @@ import { overloaded, Problem } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
 import type { Listener } from "../../system/listener.js";
-import { dueAnswer, endRaw } from "./client-connection.js";
+import { dueResponse, endRaw } from "./client-connection.js";
 import type { FrameConnections } from "./frame-connection.js";
 import type { HttpEdge } from "./http-edge.js";
 
@@ -29,10 +29,10 @@ export const DRAINING = new Problem("draining", "this node is stopping and did n
  * A stopping node must close its idle connections without losing a request. One may be on its way, and its client could
  * not know whether it was served. So the node first sends a 503 (draining) on each idle connection, as RFC 9110 15.5.9
  * allows for 408. Then it ends the connection, and reads on for a while. A request that arrives now has that 503 as its
- * answer, and it was indeed not served.
+ * response, and it was indeed not served.
  *
  * Requests under way are answered, and then their connections end. The port stays open for a moment, because some
- * clients do not know yet that the node stops. Each new connection gets one answer.
+ * clients do not know yet that the node stops. Each new connection gets one response.
  */
 export class Connections {
   private readonly sockets = new Set<Socket>();
@@ -77,7 +77,7 @@ export class Connections {
     if (this.sockets.size <= this.edge.limits.connectionsMax) return;
     this.spare.add(socket);
     const timer = setTimeout(() => {
-      if (dueAnswer(socket) === undefined) socket.destroy();
+      if (dueResponse(socket) === undefined) socket.destroy();
     }, SPARE_IDLE_MS);
     socket.once("close", () => clearTimeout(timer));
   }
@@ -124,7 +124,7 @@ export class Connections {
   private refuseIdle(): void {
     for (const socket of this.sockets) {
       if (this.others.some((other) => other.has(socket))) continue;
-      if (dueAnswer(socket) === undefined && !socket.writableEnded) endRaw(this.edge, socket, DRAINING);
+      if (dueResponse(socket) === undefined && !socket.writableEnded) endRaw(this.edge, socket, DRAINING);
     }
   }
 }

@@ -2,7 +2,7 @@
  * The direct path decodes and encodes plain gets, puts and deletes of registers, for `Edge.get` and `Edge.put`.
  *
  * Such a request comes in a keyed frame (util/request-frames.ts), and its usual response has fields in place of headers
- * (util/direct-answers.ts). A refusal, a failure and any response that needs further headers are encoded as for HTTP.
+ * (util/direct-responses.ts). A refusal, a failure and any response that needs further headers are encoded as for HTTP.
  */
 
 import type { IncomingHttpHeaders } from "node:http";
@@ -14,7 +14,7 @@ import { contentTypeToSend, expiryText } from "../../../api/value-json.js";
 import type { ReadOutcome, ReplicaCall, WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { type Context, encodeContextToken } from "../../../core/crdt/causal-context.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
-import { type DirectValue, encodeDirectAnswer, type ReplicaTiming } from "../../../util/direct-answers.js";
+import { type DirectValue, encodeDirectResponse, type ReplicaTiming } from "../../../util/direct-responses.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { keyPath } from "../../../util/network.js";
 import type { KeyedRequest, RequestMessage } from "../../../util/request-frames.js";
@@ -31,10 +31,10 @@ import { clockHeader } from "../clock-header.js";
 import { startMs, tookMs } from "../headers.js";
 import { answerRead, decodeGet } from "../routes/read-key.js";
 import { answerWrite, decodePut } from "../routes/write-key.js";
-import { type AnswerConnection, FramedAnswer, FramedRequest } from "./framed-call.js";
+import { FramedRequest, FramedResponse, type ResponseConnection } from "./framed-call.js";
 import type { HttpEdge } from "./http-edge.js";
 import { HttpExchange } from "./http-exchange.js";
-import { FIRST_STEP } from "./responses.js";
+import { FIRST_TOPOLOGY_VERSION } from "./responses.js";
 
 /** A request with any other header is not plain. So a header that a route learns later is never ignored here. */
 const PLAIN_HEADERS: ReadonlySet<string> = new Set([
@@ -56,7 +56,7 @@ const VALUE_BYTES_MAX = 16 * 1024;
 const PATH_BYTES = "/v1/buckets//keys64/?".length;
 const NO_REPLICAS: readonly ReplicaCall[] = [];
 
-export interface DirectConnection extends AnswerConnection {
+export interface DirectConnection extends ResponseConnection {
   readonly socket: Socket;
   /** The headers of the request that has opened the connection. */
   readonly shared: IncomingHttpHeaders;
@@ -105,7 +105,7 @@ export class DirectExchange extends Exchange implements KeyCodec {
     super();
     this.socket = connection.socket;
     this.kind = message.method === "GET" ? "read" : "write";
-    this.topologyVersion = edge.node.step;
+    this.topologyVersion = edge.node.topologyVersion;
   }
 
   get isClosed(): boolean {
@@ -181,16 +181,23 @@ export class DirectExchange extends Exchange implements KeyCodec {
     const { draining, limits, node } = this.edge;
     const isOfOneWrite = vector.length + dots.length <= 1;
     const isSlow = performance.now() - this.startedMs >= limits.slowRequestMs;
-    const mayBucketHaveChanged = node.step !== this.topologyVersion;
+    const mayBucketHaveChanged = node.topologyVersion !== this.topologyVersion;
     return isOfOneWrite && !isSlow && !mayBucketHaveChanged && !draining && !this.isClosed;
   }
 
   private respond(status: number, context: Context, calls: readonly ReplicaCall[], value?: DirectValue): void {
     const { edge, connection, message } = this;
     const { id } = message;
-    const step = edge.step?.() ?? FIRST_STEP;
+    const topologyVersion = edge.topologyVersion?.() ?? FIRST_TOPOLOGY_VERSION;
     const contextToken = encodeContextToken(message, context);
-    const payload = encodeDirectAnswer({ id, status, step, contextToken, replicas: calls.map(timingOf), value });
+    const payload = encodeDirectResponse({
+      id,
+      status,
+      step: topologyVersion,
+      contextToken,
+      replicas: calls.map(timingOf),
+      value,
+    });
 
     this.hasResponded = true;
     connection.onAnswered(id, payload);
@@ -204,7 +211,7 @@ export class DirectExchange extends Exchange implements KeyCodec {
 
     const { edge, connection, message } = this;
     const request = new FramedRequest(connection.socket, withPath(message), connection.shared);
-    const response = new FramedAnswer(connection, message.id, true);
+    const response = new FramedResponse(connection, message.id, true);
     if (this.isWatched) edge.slowHttp.watch(request, response, this.onClosed, this.startedMs);
     this.ordinary = new HttpExchange(edge, request, response);
     return this.ordinary;

@@ -6,7 +6,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import { NO_BYTES } from "../../../util/bytes.js";
-import { encodeAnswer, type RequestMessage, TEXT_BYTES_MAX } from "../../../util/request-frames.js";
+import { encodeResponse, type RequestMessage, TEXT_BYTES_MAX } from "../../../util/request-frames.js";
 
 export class FramedRequest {
   readonly httpVersion = "1.1";
@@ -81,7 +81,7 @@ const OMITTED: ReadonlySet<string> = new Set([
 ]);
 
 /** What a response needs of its connection. */
-export interface AnswerConnection {
+export interface ResponseConnection {
   readonly req: { readonly socket: Socket };
   /** Bytes of all its responses that the client has not read yet. */
   readonly writableLength: number;
@@ -89,7 +89,7 @@ export interface AnswerConnection {
   onAnswered(id: number, payload: Uint8Array | undefined): void;
 }
 
-export class FramedAnswer {
+export class FramedResponse {
   destroyed = false;
   writableFinished = false;
   /** Set to false when the node stops. The response then says `Connection: close`. */
@@ -100,7 +100,7 @@ export class FramedAnswer {
   private readonly closeListeners: Array<() => void> = [];
 
   constructor(
-    readonly connection: AnswerConnection,
+    readonly connection: ResponseConnection,
     private readonly id: number,
     /** Whether the body is sent, which is not so for HEAD. */
     private readonly hasBody: boolean,
@@ -123,7 +123,7 @@ export class FramedAnswer {
     this.writableFinished = true;
     const headers = sentHeaders(this.headers, this.hasBody);
     if (!this.shouldKeepAlive) headers.push("Connection", "close");
-    this.close(encodeAnswer(this.id, this.statusCode, headers, body));
+    this.close(encodeResponse(this.id, this.statusCode, headers, body));
   }
 
   /** Drops the response, because the client does not wait for it any more. */

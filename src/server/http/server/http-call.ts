@@ -4,7 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { FramedAnswer, FramedRequest } from "./framed-call.js";
+import type { FramedRequest, FramedResponse } from "./framed-call.js";
 
 export type HttpRequest = IncomingMessage | FramedRequest;
-export type HttpResponse = ServerResponse | FramedAnswer;
+export type HttpResponse = ServerResponse | FramedResponse;

@@ -3,10 +3,10 @@
  */
 
 import type { Problem } from "../../../api/problem.js";
-import { Edge, type EdgeParts } from "../../edge/edge.js";
-import { AnswerBatch } from "./answer-batch.js";
+import { Edge, type EdgeDeps } from "../../edge/edge.js";
 import type { HttpResponse } from "./http-call.js";
 import type { HttpExchange } from "./http-exchange.js";
+import { ResponseBatch } from "./response-batch.js";
 import { SlowHttp } from "./slow-http.js";
 
 export class HttpEdge extends Edge {
@@ -14,14 +14,14 @@ export class HttpEdge extends Edge {
   readonly readingBody = new WeakSet<HttpResponse>();
   /** The requests that wait for changes of a feed, each with the function that ends its waiting. */
   readonly waitingReaders = new Map<HttpResponse, () => void>();
-  readonly answerBatch: AnswerBatch = new AnswerBatch(this.backPressure);
+  readonly responseBatch: ResponseBatch = new ResponseBatch(this.backPressure);
   readonly slowHttp: SlowHttp = new SlowHttp(this);
 
   constructor(
-    dependencies: EdgeParts,
+    deps: EdgeDeps,
     /** The checks of the HTTP server itself, such as the browser guard. They precede the decoding of a request. */
     readonly serverRefusal: (exchange: HttpExchange) => Problem | undefined,
   ) {
-    super(dependencies);
+    super(deps);
   }
 }

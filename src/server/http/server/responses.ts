@@ -9,13 +9,19 @@
 import type { IncomingMessage } from "node:http";
 import { hasKeysInBody } from "../../../api/address.js";
 import { PROBLEM_TYPE, type Problem } from "../../../api/problem.js";
-import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
-import { outputOf } from "./answer-batch.js";
-import { FramedAnswer, FramedRequest } from "./framed-call.js";
+import {
+  BODY_BYTES_MAX,
+  type ErrorResponse,
+  errorResponse,
+  isDynamoRequest,
+  wireErrorOf,
+} from "../../dynamodb/wire.js";
+import { FramedRequest, FramedResponse } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
+import { outputOf } from "./response-batch.js";
 
-export const FIRST_STEP = 1;
+export const FIRST_TOPOLOGY_VERSION = 1;
 
 /** Sends a response. `headers` are names and values in turn, with Content-Length if there is a body. */
 export function send(
@@ -30,7 +36,7 @@ export function send(
   edge.backPressure.add(outputOf(response));
 }
 
-/** Sends a response together with others (`AnswerBatch`). The whole request must have been read. */
+/** Sends a response together with others (`ResponseBatch`). The whole request must have been read. */
 export function sendTogether(
   edge: HttpEdge,
   response: HttpResponse,
@@ -39,8 +45,8 @@ export function sendTogether(
   body?: Uint8Array | string,
 ): void {
   // A connection with frames gathers its responses itself.
-  if (response instanceof FramedAnswer) send(edge, response, status, headers, body);
-  else if (begin(edge, response, status, headers)) edge.answerBatch.end(response, body);
+  if (response instanceof FramedResponse) send(edge, response, status, headers, body);
+  else if (begin(edge, response, status, headers)) edge.responseBatch.end(response, body);
 }
 
 /** Writes the head of a response. Returns false if the client has left. */
@@ -48,8 +54,11 @@ function begin(edge: HttpEdge, response: HttpResponse, status: number, headers: 
   if (response.destroyed) return false;
   if (edge.draining) response.shouldKeepAlive = false;
   // Clients notice new members by the step. A cluster that has never changed has nothing to tell.
-  const step = edge.step?.() ?? FIRST_STEP;
-  response.writeHead(status, step === FIRST_STEP ? headers : [...headers, "Murmur-Step", String(step)]);
+  const topologyVersion = edge.topologyVersion?.() ?? FIRST_TOPOLOGY_VERSION;
+  response.writeHead(
+    status,
+    topologyVersion === FIRST_TOPOLOGY_VERSION ? headers : [...headers, "Murmur-Step", String(topologyVersion)],
+  );
   return true;
 }
 
@@ -72,21 +81,21 @@ export function sendJson(edge: HttpEdge, response: HttpResponse, status: number,
 
 /** Sends a problem. The whole request must have been read. */
 export function sendProblem(edge: HttpEdge, response: HttpResponse, problem: Problem): void {
-  const { status, headers, body } = answerOf(problem);
+  const { status, headers, body } = responseOf(problem);
   send(edge, response, status, headers, body);
 }
 
 /** Fails a request whose handler has thrown an exception. */
 export function fail(edge: HttpEdge, response: HttpResponse, thrown: unknown): void {
   const problem = edge.internalErrors.report("http", thrown);
-  if (response instanceof FramedAnswer || !response.headersSent) {
+  if (response instanceof FramedResponse || !response.headersSent) {
     // A part of the request may be unread.
-    if (!(response instanceof FramedAnswer)) response.shouldKeepAlive = false;
+    if (!(response instanceof FramedResponse)) response.shouldKeepAlive = false;
     sendProblem(edge, response, problem);
   } else if (!response.writableEnded) response.destroy();
 }
 
-function answerOf(problem: Problem): ErrorAnswer {
+function responseOf(problem: Problem): ErrorResponse {
   const body = problem.toJson();
   return { status: problem.status, headers: [...textHeaders(PROBLEM_TYPE, body), ...problem.headers], body };
 }
@@ -102,12 +111,12 @@ export function refuse(
   edge.countRefusal(problem);
   const { batchBytesMax, valueBytesMax } = edge.limits;
   const isDynamo = isDynamoRequest(request);
-  const answer = isDynamo ? errorAnswer(wireErrorOf(problem)) : answerOf(problem);
+  const received = isDynamo ? errorResponse(wireErrorOf(problem)) : responseOf(problem);
   const ownBytesMax = hasKeysInBody(request.url as string) ? batchBytesMax : valueBytesMax;
   const discardBytesMax = 2 * (isDynamo ? BODY_BYTES_MAX : ownBytesMax);
   const isRead = request instanceof FramedRequest || (readBytes === 0 && endsWithin(request, discardBytesMax));
-  if (isRead) send(edge, response, answer.status, answer.headers, answer.body);
-  else if (!response.destroyed) sendThenClose(edge, request, response, answer, discardBytesMax - readBytes);
+  if (isRead) send(edge, response, received.status, received.headers, received.body);
+  else if (!response.destroyed) sendThenClose(edge, request, response, received, discardBytesMax - readBytes);
 }
 
 /** Sends the whole response at once, and ends the connection when the rest of the body is discarded. */
@@ -115,7 +124,7 @@ function sendThenClose(
   edge: HttpEdge,
   request: IncomingMessage,
   response: HttpResponse,
-  { status, headers, body }: ErrorAnswer,
+  { status, headers, body }: ErrorResponse,
   discardBytesMax: number,
 ): void {
   response.shouldKeepAlive = false;

@@ -8,7 +8,7 @@ import type { ReadOutcome, WriteOutcome, WriteRequest } from "../../../core/coor
 import type { DecodedGet, DecodedPut, KeyCodec } from "../../edge/exchange.js";
 import { answerRead, decodeGet, type KeyHead } from "../routes/read-key.js";
 import { answerWrite, decodePut } from "../routes/write-key.js";
-import { mergeSiblings } from "../sibling-answers.js";
+import { mergeSiblings } from "../sibling-responses.js";
 import { HttpExchange } from "./http-exchange.js";
 
 export class SingleKeyExchange extends HttpExchange implements KeyCodec {

@@ -2,7 +2,7 @@
  * Commands about the connection and the node: what clients send when they connect, and the choice of levels.
  */
 
-import { ownersCount } from "../../../core/config/cluster.js";
+import { replicationFactor } from "../../../core/config/cluster.js";
 import { integer, options, SYNTAX, wrongCount } from "../arguments.js";
 import type { Args, Commands } from "../command.js";
 import { DEFAULT_LEVELS, levelsIn } from "../levels.js";
@@ -63,7 +63,7 @@ function level(session: Session, args: readonly string[]): Reply {
 function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
   integer(timeout);
   if (written !== undefined) written.wasAsked = true;
-  const replicas = (written?.replicas ?? ownersCount(node.edge.config.defaults.replication)) - 1;
+  const replicas = (written?.replicas ?? replicationFactor(node.edge.config.defaults.replication)) - 1;
   if (integer(wanted) <= replicas) return replicas;
   throw unsupported(
     `a write has failed, or its level has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,

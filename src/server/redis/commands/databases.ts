@@ -6,7 +6,7 @@
  */
 
 import { setTimeout as pause } from "node:timers/promises";
-import { ownersCount } from "../../../core/config/cluster.js";
+import { replicationFactor } from "../../../core/config/cluster.js";
 import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { matchesGlob } from "../../../util/glob.js";
@@ -97,7 +97,9 @@ async function size(session: Session): Promise<Reply> {
 /** The level at which a listing sees every write that was acknowledged at the bucket's level. */
 function completeLevel({ node }: Session, bucket: string): Level {
   const settings = node.edge.bucket(bucket);
-  return 2 * replicasAt(settings.consistency.write, settings) >= ownersCount(settings.replication) ? "QUORUM" : "ALL";
+  return 2 * replicasAt(settings.consistency.write, settings) >= replicationFactor(settings.replication)
+    ? "QUORUM"
+    : "ALL";
 }
 
 async function deleteAll(session: Session, db: number, names: readonly string[]): Promise<void> {
@@ -107,7 +109,7 @@ async function deleteAll(session: Session, db: number, names: readonly string[])
   };
   for (let from = 0; from < names.length; from += DELETES_MAX) {
     const some = names.slice(from, from + DELETES_MAX);
-    // All tries end before the answer. A later one could delete what the client writes next.
+    // All tries end before the response. A later one could delete what the client writes next.
     const outcomes = await Promise.allSettled(some.map((key) => withRetries(session, () => remove(key))));
     for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
   }

@@ -89,7 +89,7 @@ const unsubscribe = (kind: TopicKind, word: string): SessionCommand => ({
   },
 });
 
-/** Counts the subscribers of all nodes: programs wait for as many answers as NUMSUB says. */
+/** Counts the subscribers of all nodes: programs wait for as many responses as NUMSUB says. */
 async function pubsub(session: Session, [subcommand, ...names]: Args): Promise<Reply> {
   const { pubsub } = session.node.edge.node;
   if (subcommand.toUpperCase() !== "NUMSUB")

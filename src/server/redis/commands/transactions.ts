@@ -4,7 +4,7 @@
 
 import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import { keysOf, TOO_LARGE, type Watched } from "../atomic-changes.js";
-import { type Args, type Call, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
+import { type Args, type CommandCall, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
 import type { Target } from "../keyspace.js";
 import { asRefusal, NO_ARRAY, OK, Refusal, type Reply, replyLimiter } from "../reply.js";
 import type { Session } from "../session.js";
@@ -25,7 +25,7 @@ function discard(session: Session): Reply {
 async function watch(session: Session, keys: Args): Promise<Reply> {
   if (session.transaction !== undefined) throw new Refusal("ERR WATCH inside MULTI is not allowed");
   const earlier = session.watch ?? [];
-  // Some programs do not wait for this answer. Their EXEC must not run unwatched.
+  // Some programs do not wait for this response. Their EXEC must not run unwatched.
   session.watch = "refused";
   const targets = keys.map((key) => session.target(session.db, key, WATCHING, "WATCH"));
   if (earlier === "refused") return OK;
@@ -96,7 +96,7 @@ interface Task {
   run(): Reply | Promise<Reply>;
 }
 
-function taskOf(session: Session, call: Call): Task {
+function taskOf(session: Session, call: CommandCall): Task {
   return { lane: laneOf(call), run: () => session.runNow(call) };
 }
 

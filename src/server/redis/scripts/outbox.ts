@@ -29,7 +29,7 @@ export class Outbox {
     }
   }
 
-  /** Counts the receivers of new channels. Returns whether there are any, so that the run has got a wrong answer. */
+  /** Counts the receivers of new channels. Returns whether there are any, so that the run has got a wrong response. */
   async findsReceivers(): Promise<boolean> {
     const { edge, keyspace } = this.session.node;
     const fresh = this.channels().filter((name) => !this.receivers.has(name));
@@ -42,7 +42,7 @@ export class Outbox {
     return fresh.some((name) => this.receivers.get(name) !== 0);
   }
 
-  /** Sends the messages. The script has its counts already, so nothing waits for the answers of other nodes. */
+  /** Sends the messages. The script has its counts already, so nothing waits for the responses of other nodes. */
   publish(): void {
     const { edge, keyspace } = this.session.node;
     for (const batch of this.inBatches(this.messages, ([name, text]) => name.length + text.length + FRAMING_BYTES)) {

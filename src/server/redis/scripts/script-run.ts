@@ -85,7 +85,7 @@ export class ScriptRun implements ScriptHost {
     if (level === LOG_WARNING) this.warning ??= message.slice(0, WARNING_LENGTH_MAX);
   }
 
-  /** The answer to the node, once the script has ended with this reply. */
+  /** The response to the node, once the script has ended with this reply. */
   outcome(reply: string): ThreadMessage {
     const { lacking, messages, warning } = this;
     if (lacking.length > 0) {

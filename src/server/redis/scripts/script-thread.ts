@@ -20,7 +20,7 @@ const RETRY_MS = 3_000;
 const SENT_MAX = 16;
 const WARNING_INTERVAL_MS = 10_000;
 
-interface Call {
+interface ScriptCall {
   readonly request: ScriptRequest;
   readonly sinceMs: number;
   readonly resolve: (result: ScriptResult) => void;
@@ -34,9 +34,9 @@ export class ScriptThread {
   });
   /** When the first thread was ready. Until then no script has waited for another. */
   private firstReadyMs = 0;
-  private waiting: Call[] = [];
+  private waiting: ScriptCall[] = [];
   /** The calls that the thread has got. It works on the first. */
-  private readonly sent: Call[] = [];
+  private readonly sent: ScriptCall[] = [];
   private unavailable: { readonly refusal: JobRefusal; readonly untilMs: number } | undefined;
   private warnedMs = Number.NEGATIVE_INFINITY;
 
@@ -60,7 +60,7 @@ export class ScriptThread {
     if (!this.thread.isReady) return this.startIfNeeded();
     const { scriptMsMax, requestDeadlineMs } = this.edge.limits;
     while (this.waiting.length > 0 && this.sent.length < SENT_MAX) {
-      const call = this.waiting.shift() as Call;
+      const call = this.waiting.shift() as ScriptCall;
       if (performance.now() - Math.max(call.sinceMs, this.firstReadyMs) > requestDeadlineMs + scriptMsMax) {
         call.reject(undone("TRYAGAIN this node is busy with other scripts"));
       } else {

@@ -65,8 +65,8 @@ export class Scripts {
   }
 
   /**
-   * Scripts act on the answer of PUBLISH: Redisson's stop at the first message without a receiver. The thread cannot wait
-   * for other nodes, so it answers 0, and the script runs again if that was wrong.
+   * Scripts act on the response of PUBLISH: Redisson's stop at the first message without a receiver. The thread cannot
+   * wait for other nodes, so it answers 0, and the script runs again if that was wrong.
    */
   private async runWithReceivers(request: ScriptRequest, outbox: Outbox): Promise<ScriptResult> {
     for (let runs = 0; runs < RUNS_MAX; runs++) {

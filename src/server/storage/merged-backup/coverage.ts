@@ -1,13 +1,13 @@
 /**
  * Which parts of a backup have the rows of a partition.
  *
- * The newest topology among the parts names the owners, as after a restore. The parts of former owners are left out: they
- * may have values whose tombstones the others have collected since.
+ * The newest topology among the parts names the replicas, as after a restore. The parts of former replicas are left
+ * out: they may have values whose tombstones the others have collected since.
  */
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { DEFAULT_LIMITS } from "../../../core/config/limits.js";
 import type { NodeId } from "../../../core/ports.js";
-import { type Layout, ownersIn } from "../../../core/ring/layout.js";
+import { type Layout, replicasIn } from "../../../core/ring/layout.js";
 import { firstTopology, layoutForReads, PHASES, type Topology } from "../../../core/ring/topology.js";
 import { BackupError } from "../backup-folder.js";
 import { isRefused, newestPart, type Part } from "../backup-parts.js";
@@ -15,10 +15,10 @@ import type { OpenPart } from "./part.js";
 
 export interface Cover {
   /** The nodes that answered reads. */
-  readonly owners: readonly NodeId[];
+  readonly replicas: readonly NodeId[];
   /** The parts that have all that a replica has. Without one the partition is not covered. */
   readonly whole: readonly OpenPart[];
-  /** The parts whose rows are merged. An owner that was rebuilding is among them, since it took writes. */
+  /** The parts whose rows are merged. A replica that was rebuilding is among them, since it took writes. */
   readonly merged: readonly OpenPart[];
   /** The parts among `whole` whose stores were no old copies. */
   readonly ready: readonly OpenPart[];
@@ -62,7 +62,7 @@ export class Coverage {
 
   of(placement: number, partition: number): Cover {
     const owns = (node: NodeId, layout: Layout | undefined) =>
-      layout !== undefined && ownersIn(layout, placement, partition).includes(node);
+      layout !== undefined && replicasIn(layout, placement, partition).includes(node);
     const takesWrites = (node: NodeId, topology: Topology | undefined) =>
       topology !== undefined && PHASES[topology.phase].writes.some((side) => owns(node, topology[side]));
     const current = this.members.filter(
@@ -70,10 +70,10 @@ export class Coverage {
     );
     const whole = current.filter((each) => each.wasReady(placement, partition));
     const merged = current.filter((each) => whole.includes(each) || owns(each.part.node, each.part.layout));
-    const owners = ownersIn(this.layout, placement, partition);
+    const replicas = replicasIn(this.layout, placement, partition);
     const ready = whole.filter((each) => !this.copies.includes(each));
     // Whoever insists on a partition that is not covered gets all that is left of it.
-    return { owners, whole, ready, merged: whole.length === 0 ? this.all : merged };
+    return { replicas, whole, ready, merged: whole.length === 0 ? this.all : merged };
   }
 }
 

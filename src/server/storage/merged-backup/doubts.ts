@@ -2,10 +2,10 @@
  * Which rows of a partition may be deleted ones, and who decides about them. A running node follows the same rules:
  * see core/repair/restored-rows.ts.
  *
- * **A part is stale** if its store was not ready or was an old copy, or if a ready owner's part is so much later that
+ * **A part is stale** if its store was not ready or was an old copy, or if a ready replica's part is so much later that
  * a tombstone can have been written and collected in between. Its rows are *doubtful* if they are old enough for that.
  *
- * **The other owners decide** if N-W+1 of them are ready, because together they have every acknowledged write. The
+ * **The other replicas decide** if N-W+1 of them are ready, because together they have every acknowledged write. The
  * doubtful rows are then left out. Otherwise these may be the only copies, and are merged.
  */
 import type { Stamp } from "../../../core/crdt/stamp.js";
@@ -20,7 +20,7 @@ export class Doubts {
   /** No tombstone from this time on was collected in any of the ready parts. */
   private readonly uncollectedMs: number;
 
-  /** `newestMs` is the time of the newest part, which counts if no owner was ready. */
+  /** `newestMs` is the time of the newest part, which counts if no replica was ready. */
   constructor(
     private readonly coverage: Coverage,
     private readonly cover: Cover,
@@ -41,7 +41,7 @@ export class Doubts {
 
   /** Whether other parts have every acknowledged write among the doubtful rows of a part. `sound` have no damage so far. */
   doOthersDecide(stale: OpenPart, sound: ReadonlySet<OpenPart>): boolean {
-    const { owners, ready } = this.cover;
+    const { replicas, ready } = this.cover;
     // A part that is stale by its age still decides about those that are older.
     const deciders = ready
       .filter((part) => sound.has(part) && !part.lacksRecords && (!this.isStale(part) || part.timeMs > stale.timeMs))
@@ -55,11 +55,13 @@ export class Doubts {
     };
     // A write at LOCAL_QUORUM may be in the datacenter of the stale store alone.
     const home = this.datacenterOf(stale.part.node);
-    return deciders.length > 0 && covers(owners) && covers(owners.filter((node) => this.datacenterOf(node) === home));
+    return (
+      deciders.length > 0 && covers(replicas) && covers(replicas.filter((node) => this.datacenterOf(node) === home))
+    );
   }
 
-  areAllOwners(parts: readonly OpenPart[]): boolean {
-    return this.cover.owners.every((node) => parts.some(({ part }) => part.node === node));
+  areAllReplicas(parts: readonly OpenPart[]): boolean {
+    return this.cover.replicas.every((node) => parts.some(({ part }) => part.node === node));
   }
 
   private datacenterOf(node: NodeId): string | undefined {

@@ -2,10 +2,10 @@
  * The rows of a bucket as a cluster would have them after a restore: the copies in all parts of a backup are merged,
  * cleared cells are left out, and committed transactions are completed. Only a slice of each file is in memory.
  *
- * Old rows of stale parts count only if the other owners cannot decide about them: see doubts.ts.
+ * Old rows of stale parts count only if the other replicas cannot decide about them: see doubts.ts.
  *
- * Of an agreed cell, the state with the highest ballot counts, even if only one owner has accepted it. A proposer that
- * hears all owners chooses the same.
+ * Of an agreed cell, the state with the highest ballot counts, even if only one replica has accepted it. A proposer
+ * that hears all replicas chooses the same.
  */
 
 import { written } from "../../../core/agreement/agreed-rules.js";
@@ -43,13 +43,13 @@ export interface MergedRow<State = unknown> {
 /** The copies of some rows in their order, and the part that had them as a replica. Hints have no such part. */
 interface Sequence {
   readonly rest: Iterator<Copy, undefined>;
-  readonly owner?: OpenPart | undefined;
+  readonly replica?: OpenPart | undefined;
 }
 
 /** One encoded state of a row, and the `owner` of each sequence that has it. */
 interface Held {
   readonly state: Uint8Array;
-  readonly owners: (OpenPart | undefined)[];
+  readonly replicas: (OpenPart | undefined)[];
 }
 
 export class MergedRows {
@@ -97,10 +97,10 @@ export class MergedRows {
     const topology = this.coverage.state?.topology;
     if (topology !== undefined && isForgotten(topology, bucketOfRow(first))) return false;
     const partition = partitionOfRow(first, this.coverage.partitions);
-    const { whole, owners } = this.coverage.of(placementOfRow(first), partition);
+    const { whole, replicas } = this.coverage.of(placementOfRow(first), partition);
     if (whole.length === 0) {
       this.onLoss(
-        `the outcome of a transaction lies in partition ${partition} of ${publicNameOf(bucketOfRow(first))}, which needs a backup of ${owners.join(" or ")}`,
+        `the outcome of a transaction lies in partition ${partition} of ${publicNameOf(bucketOfRow(first))}, which needs a backup of ${replicas.join(" or ")}`,
       );
     }
     const cell = this.find(first, agreed)?.state;
@@ -133,7 +133,9 @@ export class MergedRows {
     // Nodes drop older hints too, because the tombstones of their values may have been collected.
     const sinceMs = this.timeMs - this.coverage.carrierAgeMaxMs;
     const sequences: Sequence[] = [
-      ...merged.flatMap((owner) => owner.ownCopies(span, () => onDamagedRow(owner)).map((rest) => ({ rest, owner }))),
+      ...merged.flatMap((replica) =>
+        replica.ownCopies(span, () => onDamagedRow(replica)).map((rest) => ({ rest, replica })),
+      ),
       ...this.coverage.members
         .flatMap((part) => part.hintedCopies(span, sinceMs, () => noteDamage(part)))
         .map((rest) => ({ rest })),
@@ -142,13 +144,13 @@ export class MergedRows {
       const certain: State[] = [];
       const doubtful: State[] = [];
       const holders = new Set<OpenPart>();
-      for (const { state: bytes, owners } of copies) {
+      for (const { state: bytes, replicas } of copies) {
         const state = lattice.decode(bytes);
-        const stale = owners.filter((part) => part !== undefined && doubts.isStale(part)) as OpenPart[];
-        if (stale.length < owners.length || !doubts.isOld(lattice.lastStamp(state))) certain.push(state);
+        const stale = replicas.filter((part) => part !== undefined && doubts.isStale(part)) as OpenPart[];
+        if (stale.length < replicas.length || !doubts.isOld(lattice.lastStamp(state))) certain.push(state);
         else if (!stale.every((part) => doubts.doOthersDecide(part, sound))) {
-          // A state that all owners have is what a restored cluster would have too.
-          (doubts.areAllOwners(stale) ? certain : doubtful).push(state);
+          // A state that all replicas have is what a restored cluster would have too.
+          (doubts.areAllReplicas(stale) ? certain : doubtful).push(state);
           for (const part of stale) holders.add(part);
         }
       }
@@ -166,7 +168,7 @@ export class MergedRows {
 /** Each row of some ordered sequences, with its different states. */
 function* byRow(sequences: readonly Sequence[]): Generator<MergedRow<Held[]>> {
   const cursors = sequences
-    .map(({ rest, owner }) => ({ rest, owner, head: rest.next().value }))
+    .map(({ rest, replica }) => ({ rest, replica, head: rest.next().value }))
     .filter(({ head }) => head !== undefined);
   for (;;) {
     let row: Uint8Array | undefined;
@@ -176,11 +178,11 @@ function* byRow(sequences: readonly Sequence[]): Generator<MergedRow<Held[]>> {
     if (row === undefined) return;
     const states: Held[] = [];
     for (const cursor of cursors) {
-      const { head, owner } = cursor;
+      const { head, replica } = cursor;
       if (head === undefined || !equalBytes(head.row, row)) continue;
       const same = states.find(({ state }) => equalBytes(state, head.state));
-      if (same === undefined) states.push({ state: head.state, owners: [owner] });
-      else same.owners.push(owner);
+      if (same === undefined) states.push({ state: head.state, replicas: [replica] });
+      else same.replicas.push(replica);
       cursor.head = cursor.rest.next().value;
     }
     yield { row, state: states };

@@ -1,7 +1,7 @@
 /**
  * The gate between the threads that read ahead and the last pass of a checkpoint.
  *
- * SQLite begins its WAL anew only if no reader has begun before the end of that pass. Threads that read all the time
+ * SQLite begins its WAL again only if no reader has begun before the end of that pass. Threads that read all the time
  * would never leave such a moment, and the WAL would grow without end. So the pass closes the gate, and waits for them.
  */
 

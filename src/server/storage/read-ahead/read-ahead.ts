@@ -3,7 +3,7 @@
  *
  * SQLite waits for the disk in the thread that asks, one page at a time. On the event loop that holds up every other
  * request. Threads wait side by side instead. What they read is thrown away, so the core stays synchronous, and nothing
- * that a thread does or fails to do can change an answer.
+ * that a thread does or fails to do can change a response.
  *
  * The way through a thread costs more than a cached read. So it is taken only while reads are found to wait for the disk,
  * and never for keys that were read lately. Threads start one at a time, get no work while reads are quick, and then end.

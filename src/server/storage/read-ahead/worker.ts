@@ -13,7 +13,7 @@ export interface ThreadData {
   readonly file: string;
   /** Keeps this thread out of the last pass of a checkpoint: see gate.ts. */
   readonly gate: Int32Array;
-  /** Whether orders get no answers, because their sender is too busy to take them (walk-ahead.ts). */
+  /** Whether orders get no responses, because their sender is too busy to take them (walk-ahead.ts). */
   readonly isSilent?: boolean;
 }
 

@@ -9,7 +9,7 @@ import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { Delete, Put } from "../../../../src/core/crdt/operation.js";
 import type { HoldOutcome } from "../../../../src/core/node/cluster-hold.js";
-import { ownersIn, partitionOf } from "../../../../src/core/ring/layout.js";
+import { partitionOf, replicasIn } from "../../../../src/core/ring/layout.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
@@ -18,7 +18,7 @@ import { SLOW } from "../../../slow.js";
 const HOLD_MS = 20_000;
 /** Longer than a hold waits for running attempts. */
 const SLOW_MS = 1200;
-const COMMON = { bucket: "accounts", deadlineMs: 30_000, level: "QUORUM" } as const;
+const COMMON = { bucket: "accounts", timeoutMs: 30_000, level: "QUORUM" } as const;
 const READ = { ...COMMON, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 
 const putOf = (value: string): Put => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
@@ -53,7 +53,7 @@ class Scene {
       .sort((a, b) => Number(tokenOf(a) - tokenOf(b)))
       .map((key) => ({
         key,
-        owners: ownersIn(cluster.layout, 0, partitionOf(cluster.layout.partitions, tokenOf(key))),
+        owners: replicasIn(cluster.layout, 0, partitionOf(cluster.layout.partitions, tokenOf(key))),
       }));
     this.cluster = cluster;
     this.first = placed[0] as Placed;
@@ -68,9 +68,9 @@ class Scene {
       assert.ok(this.cluster.write(this.bystander, { ...COMMON, key, op: putOf(value), context: EMPTY_CONTEXT }).ok);
   }
 
-  transact(at: string = this.coordinator, deadlineMs: number = COMMON.deadlineMs): void {
+  transact(at: string = this.coordinator, timeoutMs: number = COMMON.timeoutMs): void {
     const writes = [this.first, this.other].map(({ key }) => ({ bucket: COMMON.bucket, key, op: putOf("new") }));
-    this.cluster.member(at).transact({ writes, checks: [], deadlineMs }, ({ ok }) => {
+    this.cluster.member(at).transact({ writes, checks: [], timeoutMs }, ({ ok }) => {
       if (ok) this.commits++;
     });
   }
@@ -149,7 +149,7 @@ test("a check of a value that was written between two snapshots is followed by n
   scene.delayMessagesTo(other);
   const writes = [{ bucket: COMMON.bucket, key: first.key, op: putOf("new") }];
   const checks = [{ bucket: COMMON.bucket, key: other.key, condition: { kind: "present" } } as const];
-  cluster.member(scene.coordinator).transact({ writes, checks, deadlineMs: COMMON.deadlineMs }, () => {});
+  cluster.member(scene.coordinator).transact({ writes, checks, timeoutMs: COMMON.timeoutMs }, () => {});
   scene.take();
   assert.deepEqual(
     scene.restored(other, () => change(putOf("new"))),

@@ -15,7 +15,7 @@ function measure(clients: number, load: Load) {
 
 const LOADS: readonly Load[] = [
   { style: "blind", keys: 10, of: 20 },
-  { style: "plain", keys: 2, of: 2, deadlineMs: 30_000 },
+  { style: "plain", keys: 2, of: 2, timeoutMs: 30_000 },
   { style: "transaction", keys: 10, of: 20 },
   { style: "transaction", keys: 2, of: 2 },
   // Clients send the requests of a single key to its first owner.

@@ -108,10 +108,10 @@ test("the death of any node holds up the queue for less than a timeout", () => {
     const { cluster } = load;
     const victim = cluster.ids[index] as string;
     const at = cluster.ids.filter((id) => id !== victim);
-    const tally = load.add(4, { style: "blind", ...PAIR, at, deadlineMs: 20_000 });
+    const tally = load.add(4, { style: "blind", ...PAIR, at, timeoutMs: 20_000 });
     cluster.run(500);
     for (let count = 0; count < 10; count++)
-      cluster.begin(victim, { writes: [putOf("k0", "1"), putOf("k1", "1")], deadlineMs: 20_000 });
+      cluster.begin(victim, { writes: [putOf("k0", "1"), putOf("k1", "1")], timeoutMs: 20_000 });
     cluster.run(1000);
     cluster.crash(victim);
     const { commits } = tally;

@@ -13,7 +13,7 @@ export interface Load {
   readonly style: "blind" | "plain" | "transaction" | "update";
   readonly keys: number;
   readonly of: number;
-  readonly deadlineMs?: number;
+  readonly timeoutMs?: number;
   /** How long a client computes between its read and its write. */
   readonly thinkMs?: number;
   readonly at?: readonly string[];
@@ -62,7 +62,7 @@ export class Contention {
   private run(load: Load, tally: Tally, call: Call): void {
     const { cluster } = this;
     const { clock } = cluster;
-    const { style, deadlineMs = 2000, thinkMs = 0.5, at = cluster.ids } = load;
+    const { style, timeoutMs = 2000, thinkMs = 0.5, at = cluster.ids } = load;
     const someNode = () => cluster.member(pick(this.random, at));
     const isNamed = style === "transaction" || style === "update";
     const beganMs = clock.nowMs();
@@ -79,7 +79,7 @@ export class Contention {
       const caller = isNamed ? { name: call.name, ageMs: nowMs - call.firstSentMs, runMs: nowMs - beganMs } : undefined;
       const writes = call.keys.map((key, index) => putOf(key, "1", { condition: conditionOn(views[index]) }));
       const id = { id: utf8(`${this.names++}`.padEnd(ID_BYTES)), body: new Uint8Array(BODY_BYTES) };
-      const common = { id, caller, deadlineMs };
+      const common = { id, caller, timeoutMs };
       const request = { ...common, writes, checks: [], isFirst: true };
       const onAnswer = (outcome: TransactOutcome): void => {
         if (caller === undefined || outcome.ok || outcome.failure.turn !== "later") return onOutcome(outcome);
@@ -92,7 +92,7 @@ export class Contention {
         someNode().write({ ...QUORUM, ...common, ...write, context: EMPTY_CONTEXT }, onAnswer);
     };
     if (style === "blind") return commit([]);
-    someNode().readTogether({ keys: call.keys.map(keyOf), deadlineMs }, (read) =>
+    someNode().readTogether({ keys: call.keys.map(keyOf), timeoutMs }, (read) =>
       read.ok ? clock.after(thinkMs, () => commit(read.views)) : onOutcome(read),
     );
   }

@@ -165,8 +165,8 @@ test("a coordinator gives way to a first replica that keeps outbidding it", () =
 test("the keeper takes contended keys over, so the transactions that it coordinates forward nothing", () => {
   const contention = new Contention(1);
   const { cluster } = contention;
-  const parts = cluster.partsOf("n1").coordinators.single;
-  const at = keepersOf(parts, [locate(parts, keyOf("k0"))]).slice(0, 1);
+  const deps = cluster.partsOf("n1").coordinators.single;
+  const at = keepersOf(deps, [locate(deps, keyOf("k0"))]).slice(0, 1);
   for (let index = 0; index < 6; index++) cluster.put("n1", `k${index}`, "0");
   const tally = contention.add(6, { style: "transaction", keys: 2, of: 6, at });
   cluster.runUntil(() => tally.commits >= 40);

@@ -3,25 +3,25 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { UNTOUCHED } from "../../../../src/core/agreement/agreed-rules.js";
 import { READING } from "../../../../src/core/agreement/forwarded-proposal.js";
-import { judgeStep } from "../../../../src/core/agreement/transactions/transaction-change.js";
-import { PLAIN_VERDICT } from "../../../../src/core/agreement/transactions/transaction-step.js";
+import { judgePhase } from "../../../../src/core/agreement/transactions/transaction-change.js";
+import { PLAIN_VERDICT } from "../../../../src/core/agreement/transactions/transaction-phase.js";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
-import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
+import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";
 import { at } from "../../crdt/arbitraries.js";
 
 const row = Uint8Array.of(1);
 const op = { kind: "delete" } as const;
-const LOCK: TransactionStep = { kind: "lock", first: row, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
-const DECIDE: TransactionStep = { kind: "decide", beganMs: 0, others: [Uint8Array.of(2)] };
+const LOCK: TransactionPhase = { kind: "lock", first: row, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
+const DECIDE: TransactionPhase = { kind: "decide", beganMs: 0, others: [Uint8Array.of(2)] };
 
 /** Whether an attempt has committed after these steps, each with the time of its attempt. */
-function commits(...steps: [TransactionStep, number][]): boolean {
+function commits(...steps: [TransactionPhase, number][]): boolean {
   let cell = UNTOUCHED;
   for (const [step, timeUs] of steps) {
     const version = at(timeUs, 1n);
     const request = { ...READING, row, version, ...(step === DECIDE && { op, id: changeIdOf("call", op) }) };
-    const judged = judgeStep(cell, request, step, { ballot: version, nowMs: 0, limits: DEFAULT_LIMITS });
+    const judged = judgePhase(cell, request, step, { ballot: version, nowMs: 0, limits: DEFAULT_LIMITS });
     if (judged.kind === "next") cell = judged.state;
   }
   return cell.slot?.kind === "record";

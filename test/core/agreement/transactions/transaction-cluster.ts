@@ -11,11 +11,11 @@ import type { Failed, ReadOutcome, WriteOutcome, WriteRequest } from "../../../.
 import { type Agreed, agreed } from "../../../../src/core/crdt/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../../src/core/crdt/lattice.js";
-import type { NodeParts } from "../../../../src/core/node/wiring.js";
+import type { NodeDeps } from "../../../../src/core/node/wiring.js";
 import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../../../src/core/replica/acceptor.js";
 import { stateInRecord } from "../../../../src/core/replica/derived.js";
 import { ALL_ROWS, keyOfRow } from "../../../../src/core/replica/rows.js";
-import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
+import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";
 import { readMessage } from "../../../../src/core/rpc/codec.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
@@ -26,7 +26,7 @@ const HEADER_BYTES = 12;
 const messageIn = (frame: Uint8Array) => readMessage(new Reader(frame.subarray(HEADER_BYTES)));
 
 export const BUCKET = "accounts";
-export const QUORUM = { level: "QUORUM", deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+export const QUORUM = { level: "QUORUM", timeoutMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
 
 export const keyOf = (key: string) => ({ bucket: BUCKET, key: utf8(key) });
 export const kindOf = (outcome: { ok: true } | Failed): string => (outcome.ok ? "ok" : outcome.failure.kind);
@@ -53,12 +53,12 @@ export class TransactionCluster extends SimCluster {
     return cluster;
   }
 
-  partsOf(node: string): NodeParts {
-    return (this.member(node) as unknown as { parts: NodeParts }).parts;
+  partsOf(node: string): NodeDeps {
+    return (this.member(node) as unknown as { deps: NodeDeps }).deps;
   }
 
   begin(at: string, request: Partial<TransactRequest>, done: (outcome: TransactOutcome) => void = () => {}): void {
-    this.member(at).transact({ writes: [], checks: [], deadlineMs: 2000, ...request }, done);
+    this.member(at).transact({ writes: [], checks: [], timeoutMs: 2000, ...request }, done);
   }
 
   /** Makes the network lose some messages, until the returned function is called. */
@@ -99,7 +99,7 @@ export class TransactionCluster extends SimCluster {
   }
 
   /** Kills the coordinator of a transaction as it sends the first step of this kind. It must own no keys. */
-  abandon(at: string, before: TransactionStep["kind"], request: Partial<TransactRequest>): void {
+  abandon(at: string, before: TransactionPhase["kind"], request: Partial<TransactRequest>): void {
     let isReached = false;
     const heal = this.lose((message) => {
       const isStep = message.kind === "propose" && message.step?.kind === before;
@@ -119,7 +119,7 @@ export class TransactionCluster extends SimCluster {
   }
 
   readTogether(at: string, keys: readonly string[]): ReadTogetherOutcome {
-    return this.outcomeOf((done) => this.member(at).readTogether({ keys: keys.map(keyOf), deadlineMs: 2000 }, done));
+    return this.outcomeOf((done) => this.member(at).readTogether({ keys: keys.map(keyOf), timeoutMs: 2000 }, done));
   }
 
   values(at: string, keys: readonly string[]): (string | undefined)[] {

@@ -63,7 +63,7 @@ for (const value of [VALUE, undefined]) {
     const hasRecord = (state: Uint8Array | undefined) =>
       state !== undefined && agreed.decode(state)?.slot?.kind === "record";
     const heal = cluster.lose((message) => message.kind === "accept" && hasRecord(message.proposals[0]?.state));
-    const outcome = cluster.transact("n4", { writes, deadlineMs: 150 });
+    const outcome = cluster.transact("n4", { writes, timeoutMs: 150 });
     assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
     const acceptedAt = (node: string) => cluster.disk(node).scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 10, 10_000);
     const minority = cluster.ids.filter((node) =>
@@ -232,7 +232,7 @@ test("a transaction commits beside readers although its steps take longer than t
   const poll = (key: string) =>
     cluster.member("n1").read({ ...keyOf(key), ...QUORUM }, () => cluster.clock.after(50, () => poll(key)));
   KEYS.forEach(poll);
-  assert.equal(kindOf(cluster.transact("n4", { writes, deadlineMs: 10_000 })), "ok");
+  assert.equal(kindOf(cluster.transact("n4", { writes, timeoutMs: 10_000 })), "ok");
   assert.ok(cluster.total("murmur_transaction_conflicts_total") > 0);
 });
 

@@ -30,7 +30,7 @@ class Bank {
       cluster.members.filter((node) => cluster.runs(node)),
     );
     const keys = below(random, 4) === 0 ? ACCOUNTS : shuffled(random, ACCOUNTS).slice(0, 3);
-    cluster.member(at).readTogether({ keys: keys.map(keyOf), deadlineMs: 2000 }, (found) => {
+    cluster.member(at).readTogether({ keys: keys.map(keyOf), timeoutMs: 2000 }, (found) => {
       if (!found.ok) return;
       if (keys === ACCOUNTS) return void this.sums.push(found.views.reduce((sum, view) => sum + balanceIn(view), 0));
       const writes = found.views.map((view, index) =>

@@ -84,7 +84,7 @@ export class ValidationModel {
       const name = nameOf(state);
       if (this.visited.has(name)) continue;
       this.visited.add(name);
-      const next = [...this.stepsFrom(state), ...this.finishesFrom(state)];
+      const next = [...this.phasesFrom(state), ...this.finishesFrom(state)];
       open.push(...next);
       if (next.length > 0) continue;
       this.endings.add(state.progress.map(({ outcome }) => outcome).join(" "));
@@ -154,7 +154,7 @@ export class ValidationModel {
     return condition === undefined || writer === undefined;
   }
 
-  private stepsFrom(state: State): State[] {
+  private phasesFrom(state: State): State[] {
     return this.plans.flatMap((plan, id) => {
       const { made, outcome } = state.progress[id] as Progress;
       const left = outcome === undefined ? plan.filter((_step, index) => !(made & (1 << index))) : [];

@@ -5,7 +5,7 @@ import { versionOf } from "../../../../src/core/agreement/transactions/read-toge
 import type { TransactionCheck, TransactRequest } from "../../../../src/core/agreement/transactions/transaction-api.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { keyOfRow } from "../../../../src/core/replica/rows.js";
-import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
+import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { textOf } from "../../../../src/util/bytes.js";
 import { keyOf, kindOf, putOf, TransactionCluster } from "./transaction-cluster.js";
@@ -13,7 +13,7 @@ import { keyOf, kindOf, putOf, TransactionCluster } from "./transaction-cluster.
 const DELETE = { op: { kind: "delete" }, takesLatest: true } as const;
 const checkOf = (key: string, kind: "absent" | "present") => ({ ...keyOf(key), condition: { kind } });
 
-function isStep(kind: TransactionStep["kind"], key?: string): (message: Message) => boolean {
+function isStep(kind: TransactionPhase["kind"], key?: string): (message: Message) => boolean {
   return (message) =>
     message.kind === "propose" &&
     message.step?.kind === kind &&
@@ -112,7 +112,7 @@ test("who has changed a checked key after its validation finds the writes of tha
   shop.detain(isStep("decide"), 200);
   const order = shop.order("n4", "b", [shop.unchanged("a")]);
   shop.run(50);
-  assert.equal(kindOf(shop.put("n1", "a", "new", { deadlineMs: 50 })), "ok");
+  assert.equal(kindOf(shop.put("n1", "a", "new", { timeoutMs: 50 })), "ok");
   assert.deepEqual([...shop.values("n1", ["b"]), order()], ["new", "ok"]);
 });
 

@@ -5,7 +5,7 @@ import type { DynamoError } from "../../../../src/server/dynamodb/errors.js";
 import { indexFieldsOf } from "../../../../src/server/dynamodb/items/index-fields.js";
 import { indexKeyOf } from "../../../../src/server/dynamodb/items/keys.js";
 import { itemOperations } from "../../../../src/server/dynamodb/items/operations.js";
-import type { Call, Operations } from "../../../../src/server/dynamodb/operation.js";
+import type { OperationCall, Operations } from "../../../../src/server/dynamodb/operation.js";
 import type { KeyAttribute, Table, TableIndex } from "../../../../src/server/dynamodb/tables/table.js";
 import type { Item } from "../../../../src/server/dynamodb/values/value.js";
 import { Edge } from "../../../../src/server/edge/edge.js";
@@ -75,7 +75,7 @@ export class SimTable {
   /** Sends a request to the node with this number. Simulated time passes while any request is under way. */
   async send(operation: string, request: object, at = 0): Promise<Answer> {
     const body = JSON.stringify({ TableName, ...request });
-    const call: Call = {
+    const call: OperationCall = {
       edge: this.edges[at] as Edge,
       startedMs: 0,
       bodyBytes: body.length,

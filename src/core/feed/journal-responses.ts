@@ -19,7 +19,7 @@ import type { MessageOf } from "../rpc/messages.js";
 import { entryIn, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
 
-interface JournalAnswersParts {
+interface JournalAnswersDeps {
   readonly world: Pick<World, "storage" | "clock" | "meter">;
   readonly limits: Limits;
   readonly ring: Pick<Ring, "placementOf">;
@@ -55,15 +55,15 @@ interface Waiter {
 /** Entries are scanned in pieces of this many, because most searches need far fewer than they may look at. */
 const PIECE_ROWS = 128;
 
-export class JournalAnswers {
+export class JournalResponses {
   /** The requests that are held, by their coordinator and the number of the reader there. */
   private readonly waiters = new Map<string, Waiter>();
   private isStopped = false;
 
-  constructor(private readonly parts: JournalAnswersParts) {}
+  constructor(private readonly deps: JournalAnswersDeps) {}
 
   read(request: JournalRead, reply: (reply: JournalReply) => void, mayReadAhead = true): void {
-    const { journals, world, hybridClock, horizon, readiness } = this.parts;
+    const { journals, world, hybridClock, horizon, readiness } = this.deps;
     const journal = journals.numbered(request.feed);
     if (journal === undefined || journal.isBeginning) return reply({ kind: "journal-reply", status: "no-feed" });
     const found =
@@ -86,7 +86,7 @@ export class JournalAnswers {
   }
 
   wait(from: NodeId, request: MessageOf<"journal-wait">, reply: Waiter["reply"]): void {
-    const { journals, world } = this.parts;
+    const { journals, world } = this.deps;
     const { feed, position, filter, reader, holdMs } = request;
     const name = `${reader} ${from}`;
     this.release(name, false);
@@ -129,7 +129,7 @@ export class JournalAnswers {
    * by that time, and a new disk or member need not repeat it.
    */
   private next(journal: Journal, { place, markUs, filter, itemsMax }: JournalRead): Found | undefined {
-    const { limits, hybridClock } = this.parts;
+    const { limits, hybridClock } = this.deps;
     const sinceUs = Math.max(0, markUs - skewMsMax(limits) * 1000);
     const isKnown = place !== undefined && place.incarnation === hybridClock.actor;
     const start = isKnown
@@ -148,7 +148,7 @@ export class JournalAnswers {
     entriesMax: number,
     isWanted: (entry: JournalEntry) => boolean,
   ): Found | undefined {
-    const { limits, world } = this.parts;
+    const { limits, world } = this.deps;
     const entries: JournalEntry[] = [];
     let reached: number | undefined;
     const follows = (before: number) => {
@@ -180,7 +180,7 @@ export class JournalAnswers {
 
   /** The items for the first entries, as many as fit into a message with the states of their rows. */
   private itemsOf(entries: readonly JournalEntry[], rows: readonly Uint8Array[]): JournalItem[] {
-    const { replica, limits } = this.parts;
+    const { replica, limits } = this.deps;
     const items: JournalItem[] = [];
     const sent = new Set<string>();
     let bytes = 0;
@@ -197,7 +197,7 @@ export class JournalAnswers {
   }
 
   private rowOf({ bucket }: Journal, { key, sort }: JournalEntry): Uint8Array {
-    const placement = this.parts.ring.placementOf(bucket);
+    const placement = this.deps.ring.placementOf(bucket);
     return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
   }
 }

@@ -12,22 +12,22 @@ import { ownsAt } from "../replica/readiness.js";
 import { ALL_ROWS, isRow, isSoundRecord } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { SyncDeps } from "./blocks.js";
 import { CoveredCells } from "./covered-cells.js";
 
 export function answerFetch(
-  parts: SyncParts,
+  deps: SyncDeps,
   { from, to }: MessageOf<"sync-fetch">,
   reply: (reply: MessageOf<"sync-fetch-reply"> | Refused) => void,
 ): void {
-  const { storage, limits, ring, replica, throttle } = parts;
+  const { storage, limits, ring, replica, throttle } = deps;
   const isAmongRows =
     compareBytes(ALL_ROWS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_ROWS.to) <= 0;
   if (!isAmongRows) return reply({ kind: "refused", reason: "malformed" });
   const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
   const answer = () => {
     const slice = readSlice(storage, from, to, size);
-    const covered = new CoveredCells(parts);
+    const covered = new CoveredCells(deps);
     const rows = slice.rows
       .filter(({ key, value }) => isRow(key) && ownsAt(ring, key) && isSoundRecord(key, value))
       .filter(({ key, value }) => !covered.leavesOut(key, value.subarray(DIGEST_BYTES)))

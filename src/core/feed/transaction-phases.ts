@@ -1,6 +1,6 @@
 /**
- * Tells the steps of transactions that change no value from other writes of a record: locks, bars and clearings. A feed
- * would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
+ * Tells the phases of transactions that change no value from other writes of a record: locks, bars and clearings. A
+ * feed would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
  */
 
 import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreed.js";
@@ -11,7 +11,7 @@ import type { RecordChange } from "../replica/derived.js";
 import { stateOfRecord } from "../replica/rows.js";
 
 /** Whether a write concerns a transaction, and has the version that its row has already. */
-export function isOnlyTransactionStep(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
+export function isOnlyTransactionPhase(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
   const { row, after } = change;
   if (after === undefined || !abilitiesToRead(after, 0).includes("transactions")) return false;
   try {

@@ -1,8 +1,9 @@
 /**
- * The answers to requests for data. Each schema gives /openapi.json its description, and gives the handler, the client,
- * the command and the dashboard their type. The client imports only the types, so its package needs no zod.
+ * The responses to requests for data. Each schema gives /openapi.json its description, and gives the handler, the
+ * client, the command and the dashboard their type. The client imports only the types, so its package needs no zod.
  *
- * The types are those of answers with values in base64. With `values=json`, `answerText` puts `json` in their place.
+ * The types are those of responses with values in base64. With `values=json`, `responseText` puts `json` in their
+ * place.
  */
 
 import { z } from "zod";
@@ -38,17 +39,17 @@ const WRAPPED_TYPE = z
 export type WrappedType = TypeOf<typeof WRAPPED_TYPE>;
 
 /** One value. A key has several if they were written concurrently. */
-export type ValueAnswer = TypeOf<typeof SIBLING> & { readonly value: string };
+export type ValueResponse = TypeOf<typeof SIBLING> & { readonly value: string };
 const SIBLING = report("Sibling", {
   contentType: z.string(),
   value: BASE64.optional(),
   json: JSON_VALUE,
   expiresAt: DATE.optional(),
 });
-const siblingsOf = (sibling: z.ZodType) => z.array(sibling as z.ZodType<ValueAnswer>);
+const siblingsOf = (sibling: z.ZodType) => z.array(sibling as z.ZodType<ValueResponse>);
 const SIBLING_LIST = siblingsOf(SIBLING);
 
-export type SiblingsAnswer = TypeOf<typeof SIBLINGS>;
+export type SiblingsResponse = TypeOf<typeof SIBLINGS>;
 export const SIBLINGS = report("Siblings", {
   siblings: SIBLING_LIST.min(2).describe("In the same order at every node."),
   context: z.string(),
@@ -73,7 +74,7 @@ const FAILURE = z.object({
   mayHaveApplied: flag("False only if it is certain that the write was not made."),
 });
 
-export type ProblemAnswer = TypeOf<typeof PROBLEM>;
+export type ProblemResponse = TypeOf<typeof PROBLEM>;
 export const PROBLEM = z.object({
   type: z.string(),
   title: z.string(),
@@ -112,7 +113,7 @@ const ASKED_REPLICA = z.object({
   }),
 });
 
-export type EnvelopeAnswer = TypeOf<typeof ENVELOPE>;
+export type EnvelopeResponse = TypeOf<typeof ENVELOPE>;
 export const ENVELOPE = z.object({
   bucket: z.string(),
   ...KEY_FIELDS,
@@ -131,7 +132,7 @@ export const ENVELOPE = z.object({
   mended: texts("The same as repaired.").meta({ deprecated: true }).optional(),
 });
 
-export type ItemAnswer = TypeOf<typeof ITEM>;
+export type ItemResponse = TypeOf<typeof ITEM>;
 const ITEM = report("BatchResult", {
   status: INTEGER.describe(
     "A read: 200, 300 or 404. A write: 204; with an op 200 and the new value, or 204 if the answer has no room for it.",
@@ -151,16 +152,16 @@ const ITEM = report("BatchResult", {
 }).meta({ title: "BatchResult", description: "The same as the answer to a request for this key alone." });
 const RESULTS = z.array(ITEM).describe("One for each read, then one for each write, both in the order of the request.");
 
-export type BatchAnswer = TypeOf<typeof BATCH>;
+export type BatchResponse = TypeOf<typeof BATCH>;
 export const BATCH = report("BatchAnswer", {
   results: RESULTS,
   missing: z.array(INTEGER).describe("Indexes of the results with status 504."),
 });
 
-export type TransactionAnswer = TypeOf<typeof TRANSACTION>;
+export type TransactionResponse = TypeOf<typeof TRANSACTION>;
 export const TRANSACTION = report("TransactionAnswer", { results: RESULTS });
 
-export type TransactionRefusalAnswer = TypeOf<typeof TRANSACTION_REFUSAL>;
+export type TransactionRefusalResponse = TypeOf<typeof TRANSACTION_REFUSAL>;
 export const TRANSACTION_REFUSAL = report("TransactionRefusal", {
   ...PROBLEM.shape,
   failed: z
@@ -170,7 +171,7 @@ export const TRANSACTION_REFUSAL = report("TransactionRefusal", {
   remembered: flag("true: all other attempts with this Idempotency-Key are refused too.").optional(),
 });
 
-export type KeyPageAnswer = TypeOf<typeof KEY_PAGE>;
+export type KeyPageResponse = TypeOf<typeof KEY_PAGE>;
 export const KEY_PAGE = report("KeyPage", {
   keys: texts("In the order of their tokens. May be empty before the end."),
   keys64: texts(
@@ -179,7 +180,7 @@ export const KEY_PAGE = report("KeyPage", {
   next: AFTER,
 });
 
-export type DeletedAnswer = TypeOf<typeof DELETED>;
+export type DeletedResponse = TypeOf<typeof DELETED>;
 export const DELETED = report("Deleted", {
   deleted: INTEGER.describe("How many cells. More may be left even if it is 0. Only a clear leaves it out.").optional(),
   cleared: flag("True in the answer to a clear, which does not count its cells.").optional(),
@@ -187,7 +188,7 @@ export const DELETED = report("Deleted", {
 });
 
 /** What a key or a cell holds: one value or its siblings, and the context. */
-export type StoredAnswer = TypeOf<typeof STORED>;
+export type StoredResponse = TypeOf<typeof STORED>;
 const STORED = z.object({
   json: JSON_VALUE,
   value: BASE64.optional(),
@@ -198,10 +199,10 @@ const STORED = z.object({
   expiresAt: EXPIRY,
 });
 
-export type CellAnswer = TypeOf<typeof CELL>;
+export type CellResponse = TypeOf<typeof CELL>;
 const CELL = report("Cell", { sort: z.string(), ...STORED.shape });
 
-export type CellPageAnswer = TypeOf<typeof CELL_PAGE>;
+export type CellPageResponse = TypeOf<typeof CELL_PAGE>;
 export const CELL_PAGE = report("CellPage", {
   cells: z
     .array(CELL)
@@ -215,10 +216,10 @@ export const CELL_PAGE = report("CellPage", {
   type: WRAPPED_TYPE,
 });
 
-export type FoundAnswer = TypeOf<typeof FOUND>;
+export type FoundResponse = TypeOf<typeof FOUND>;
 const FOUND = report("Found", { ...KEY_FIELDS, sort: z.string().optional(), ...STORED.shape });
 
-export type FoundPageAnswer = TypeOf<typeof FOUND_PAGE>;
+export type FoundPageResponse = TypeOf<typeof FOUND_PAGE>;
 export const FOUND_PAGE = report("FoundPage", {
   items: z
     .array(FOUND)
@@ -233,7 +234,7 @@ const CHANGED_FIELDS = {
   expiresAt: DATE.describe("When the value expires. Only in an agreed bucket does a delete follow.").optional(),
 };
 
-export type ChangeAnswer = TypeOf<typeof CHANGE>;
+export type ChangeResponse = TypeOf<typeof CHANGE>;
 const CHANGE = report("Change", {
   kind: z
     .enum(["put", "delete", "clear", "reset"])
@@ -253,7 +254,7 @@ const CHANGE = report("Change", {
   to: text("The sort key before which the cleared range ends. Left out if it has no end.").optional(),
 });
 
-export type ChangePageAnswer = TypeOf<typeof CHANGE_PAGE>;
+export type ChangePageResponse = TypeOf<typeof CHANGE_PAGE>;
 export const CHANGE_PAGE = report("ChangePage", {
   changes: z.array(CHANGE).describe("To be applied in this order. The list may be empty."),
   next: text("The `after` of the next request. Keep it once all changes of this page are applied."),

@@ -8,9 +8,9 @@
  */
 
 import { withFields } from "../../util/with-fields.js";
-import type { Call } from "../rpc/rpc.js";
+import type { RpcCall } from "../rpc/rpc.js";
 import { beforeOutputs } from "../turn.js";
-import { type CoordinatorParts, isAgreed, type ReadRequest, type WriteRequest } from "./coordinator.js";
+import { type CoordinatorDeps, isAgreed, type ReadRequest, type WriteRequest } from "./coordinator.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 import { isLevelOne } from "./read.js";
 
@@ -20,18 +20,18 @@ const VALUE_BYTES_MAX = 4096;
 const MESSAGE_ITEMS_MAX = 32;
 const MESSAGE_BYTES_MAX = 48 * 1024;
 
-export class GatheredRequests {
+export class RequestBatcher {
   /** The dependencies for a request that begins now. During a batch they share messages and timers. */
-  parts: CoordinatorParts;
-  private readonly sharing: CoordinatorParts;
+  deps: CoordinatorDeps;
+  private readonly sharing: CoordinatorDeps;
   private waiting: (() => void)[] = [];
 
   constructor(
-    private readonly alone: CoordinatorParts,
+    private readonly alone: CoordinatorDeps,
     private readonly isDiskSlow: () => boolean,
   ) {
-    this.parts = alone;
-    this.sharing = sharingParts(alone);
+    this.deps = alone;
+    this.sharing = sharingDeps(alone);
   }
 
   /** Whether this is a put or delete that its coordinator stamps and sends at once. */
@@ -65,23 +65,23 @@ export class GatheredRequests {
     const { waiting } = this;
     this.waiting = [];
     if (waiting.length > 1) {
-      this.parts = this.sharing;
+      this.deps = this.sharing;
       this.alone.meter.count("murmur_requests_gathered_total", undefined, waiting.length);
     }
     for (const begin of waiting) begin();
-    this.parts = this.alone;
+    this.deps = this.alone;
   }
 }
 
-function sharingParts(alone: CoordinatorParts): CoordinatorParts {
+function sharingDeps(alone: CoordinatorDeps): CoordinatorDeps {
   const { self, ring, later } = alone;
   const clock = new GroupingClock(alone.clock, later);
   const gatherItemsMax = Math.min(MESSAGE_ITEMS_MAX, alone.limits.gatherItemsMax);
   // Each read has an allowance of its own, so the replies need no common bound.
   const limits = { gatherItemsMax, gatherBytesMax: MESSAGE_BYTES_MAX, batchAnswerBytesMax: Number.POSITIVE_INFINITY };
   const messages = new MessageBatcher({ call: alone.call, clock, limits, later, onFull: () => {} });
-  const call: Call = (to, request, timeoutMs, onReply) => {
-    // A relay takes only what all owners in its datacenter get alike (datacenter-relay.ts).
+  const call: RpcCall = (to, request, timeoutMs, onReply) => {
+    // A relay takes only what all replicas in its datacenter get alike (datacenter-relay.ts).
     const isForRelay = request.kind === "merge" && ring.datacenterOf(to) !== ring.datacenterOf(self);
     return (isForRelay ? alone : messages).call(to, request, timeoutMs, onReply);
   };

@@ -1,14 +1,14 @@
 /**
- * Which reads must meet which writes: a read of R owners meets every write that W owners acknowledged if R + W > N
- * (Gifford 1979). This is counted among all owners of a key, and among those of each datacenter.
+ * Which reads must meet which writes: a read of R replicas meets every write that W replicas acknowledged if R + W > N
+ * (Gifford 1979). This is counted among all replicas of a key, and among those of each datacenter.
  *
  * The store's own arithmetic is not used here, because a mistake in it would then go unnoticed.
  */
 import type { Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 
-/** A number of owners, in one datacenter or among all. */
-export interface OwnerCount {
+/** A number of replicas, in one datacenter or among all. */
+export interface ReplicaCount {
   readonly among: string;
   readonly count: number;
   /** `Losses.era` when the operation began. Without it, every loss of the run counts. */
@@ -20,27 +20,27 @@ export interface Losses {
   readonly era: number;
   hasLostCopy(key: number, sinceEra: number): boolean;
   hasLostHint(key: number, sinceEra: number): boolean;
-  /** Whether an owner lacked the key without knowing it, for example by a flipped bit. */
-  hasBlindOwner(key: number, sinceEra: number): boolean;
+  /** Whether a replica lacked the key without knowing it, for example by a flipped bit. */
+  hasBlindReplica(key: number, sinceEra: number): boolean;
 }
 
 const NO_LOSSES: Losses = {
   era: 0,
   hasLostCopy: () => false,
   hasLostHint: () => false,
-  hasBlindOwner: () => false,
+  hasBlindReplica: () => false,
 };
 
-/** `OwnerCount.among` for all owners, whatever their datacenter. */
+/** `ReplicaCount.among` for all replicas, whatever their datacenter. */
 export const ALL = "";
-/** Any one owner. */
-export const ONE_OWNER: readonly OwnerCount[] = [{ among: ALL, count: 1 }];
+/** Any one replica. */
+export const ONE_REPLICA: readonly ReplicaCount[] = [{ among: ALL, count: 1 }];
 const NO_DATACENTERS: ReadonlyMap<string, number> = new Map();
 
-export class Owners {
+export class Ownership {
   /**
-   * Whether all hints were delivered and all replicas are equal, so every owner stores even the writes that only hints
-   * kept.
+   * Whether all hints were delivered and all replicas are equal, so every replica stores even the writes that only
+   * hints kept.
    */
   areHintsDelivered = false;
   /**
@@ -48,21 +48,21 @@ export class Owners {
    * is over.
    */
   isNumberOpen = false;
-  /** N: how many owners a key has. */
+  /** N: how many replicas a key has. */
   readonly number: number;
   private readonly groups = new Map<number, ReadonlyMap<string, number>>();
-  private readonly parts = new Map<string, readonly OwnerCount[]>();
+  private readonly parts = new Map<string, readonly ReplicaCount[]>();
 
   constructor(
     private readonly replication: Replication,
     private readonly losses: Losses = NO_LOSSES,
-    /** How many owners a key has in each datacenter. Without it, local levels promise nothing. */
+    /** How many replicas a key has in each datacenter. Without it, local levels promise nothing. */
     private readonly datacentersOf: (key: number) => ReadonlyMap<string, number> = () => NO_DATACENTERS,
   ) {
-    this.number = ownersOf(replication);
+    this.number = replicasOf(replication);
   }
 
-  /** The number of a key's owners: all, and per datacenter. */
+  /** The number of a key's replicas: all, and per datacenter. */
   groupsOf(key: number): ReadonlyMap<string, number> {
     let groups = this.groups.get(key);
     if (groups === undefined) {
@@ -73,16 +73,16 @@ export class Owners {
   }
 
   /**
-   * How many owners answer at a level, per datacenter, if a node of `datacenter` coordinates. Equal arguments give
+   * How many replicas answer at a level, per datacenter, if a node of `datacenter` coordinates. Equal arguments give
    * the same array within an era; counter-model.ts uses it as a key.
    */
-  partsOf(key: number, level: Level, datacenter: string | undefined): readonly OwnerCount[] {
+  partsOf(key: number, level: Level, datacenter: string | undefined): readonly ReplicaCount[] {
     const { era } = this.losses;
     const question = `${era}/${key}/${level}/${datacenter ?? ""}`;
     let parts = this.parts.get(question);
     if (parts === undefined) {
-      const local = this.localPartsOf(key, level, datacenter);
-      // An owner in a datacenter is also one of all owners.
+      const local = this.localDepsOf(key, level, datacenter);
+      // A replica in a datacenter is also one of all replicas.
       const inAll = local.reduce((sum, { count }) => sum + count, 0);
       parts = [{ among: ALL, count: Math.max(inAll, countOf(level, this.replication)) }, ...local].map((part) => ({
         ...part,
@@ -94,46 +94,46 @@ export class Owners {
   }
 
   /** Whether a read of `asked` would have to meet a write that `held` acknowledged, had no fault happened. */
-  overlap(key: number, held: readonly OwnerCount[], asked: readonly OwnerCount[]): boolean {
+  overlap(key: number, held: readonly ReplicaCount[], asked: readonly ReplicaCount[]): boolean {
     return held.some((write) => asked.some((read) => this.sharedBy(key, write, read) > 0));
   }
 
-  isMajority(key: number, { among, count }: OwnerCount): boolean {
+  isMajority(key: number, { among, count }: ReplicaCount): boolean {
     return count >= majorityOf(this.groupsOf(key).get(among) as number);
   }
 
   /** Whether a read of `asked` must meet a write that `held` acknowledged. */
-  mustMeet(key: number, held: readonly OwnerCount[], asked: readonly OwnerCount[]): boolean {
+  mustMeet(key: number, held: readonly ReplicaCount[], asked: readonly ReplicaCount[]): boolean {
     return asked.some((part) => this.meets(key, held, part));
   }
 
   /** The parts of `held` that a read of `asked` must meet. */
-  metOf(key: number, held: readonly OwnerCount[], asked: readonly OwnerCount[]): readonly OwnerCount[] {
+  metOf(key: number, held: readonly ReplicaCount[], asked: readonly ReplicaCount[]): readonly ReplicaCount[] {
     return held.filter(({ among }) => asked.some((part) => part.among === among && this.meets(key, held, part)));
   }
 
-  private meets(key: number, held: readonly OwnerCount[], read: OwnerCount): boolean {
+  private meets(key: number, held: readonly ReplicaCount[], read: ReplicaCount): boolean {
     const { losses } = this;
     const write = held.find(({ among }) => among === read.among);
     if (write === undefined) return false;
     const shared = this.sharedBy(key, write, read);
-    if (shared < 1 || (shared === 1 && losses.hasBlindOwner(key, read.era ?? 0))) return false;
+    if (shared < 1 || (shared === 1 && losses.hasBlindReplica(key, read.era ?? 0))) return false;
     if (this.isNumberOpen && !(this.isMajority(key, write) && this.isMajority(key, read))) return false;
     if (write.count === 0) return !losses.hasLostHint(key, write.era ?? 0);
-    // A new disk gets what a majority has. But a datacenter's only owner may lose what no other owner had to store.
+    // A new disk gets what a majority has. But a datacenter's only replica may lose what no other replica had to store.
     const isSafe = this.isMajority(key, write) && (write.count > 1 || write.among === ALL);
     return isSafe || !losses.hasLostCopy(key, write.era ?? 0);
   }
 
-  /** The least number of owners that a write and a read have in common. */
-  private sharedBy(key: number, write: OwnerCount, read: OwnerCount): number {
+  /** The least number of replicas that a write and a read have in common. */
+  private sharedBy(key: number, write: ReplicaCount, read: ReplicaCount): number {
     if (write.among !== read.among) return 0;
     const holders = this.areHintsDelivered && write.count === 0 ? this.number : write.count;
     return holders + read.count - (this.groupsOf(key).get(read.among) as number);
   }
 
-  private localPartsOf(key: number, level: Level, datacenter: string | undefined): OwnerCount[] {
-    const parts: OwnerCount[] = [];
+  private localDepsOf(key: number, level: Level, datacenter: string | undefined): ReplicaCount[] {
+    const parts: ReplicaCount[] = [];
     for (const [name, number] of this.groupsOf(key)) {
       const isHome = name === datacenter;
       if (name === ALL) continue;
@@ -147,37 +147,37 @@ export class Owners {
 }
 
 /** The larger count of both, per datacenter. */
-export function heldByMore(held: readonly OwnerCount[], more: readonly OwnerCount[]): readonly OwnerCount[] {
+export function heldByMore(held: readonly ReplicaCount[], more: readonly ReplicaCount[]): readonly ReplicaCount[] {
   const larger = new Map(held.map((part) => [part.among, part]));
   for (const part of more) if (part.count >= (larger.get(part.among)?.count ?? 0)) larger.set(part.among, part);
   return [...larger.values()];
 }
 
-function ownersOf(replication: Replication): number {
+function replicasOf(replication: Replication): number {
   return typeof replication === "number" ? replication : Object.values(replication).reduce((sum, count) => sum + count);
 }
 
-/** The smallest number that is more than half of the owners. */
-function majorityOf(owners: number): number {
-  return (owners >> 1) + 1;
+/** The smallest number that is more than half of the replicas. */
+function majorityOf(replicas: number): number {
+  return (replicas >> 1) + 1;
 }
 
-/** The least number of owners that a level needs, in any datacenters. */
+/** The least number of replicas that a level needs, in any datacenters. */
 function countOf(level: Level, replication: Replication): number {
-  const owners = ownersOf(replication);
-  if (typeof level === "number") return Math.min(level, owners);
+  const replicas = replicasOf(replication);
+  if (typeof level === "number") return Math.min(level, replicas);
   switch (level) {
     case "ALL":
-      return owners;
+      return replicas;
     case "THREE":
-      return Math.min(3, owners);
+      return Math.min(3, replicas);
     case "TWO":
-      return Math.min(2, owners);
+      return Math.min(2, replicas);
     // The sum of the datacenters' majorities is never less than the majority of all.
     case "QUORUM":
     case "EACH_QUORUM":
-      return majorityOf(owners);
-    // No owner stores the write until the hint is delivered.
+      return majorityOf(replicas);
+    // No replica stores the write until the hint is delivered.
     case "ANY":
       return 0;
     default:

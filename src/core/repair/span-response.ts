@@ -9,33 +9,33 @@ import { countOf } from "../replica/merkle/leaves.js";
 import { type Segment, sumOfSegments } from "../replica/merkle/segments.js";
 import { placementOfRow } from "../replica/rows.js";
 import type { MessageOf, Refused, Span, SpanPart } from "../rpc/messages.js";
-import { answerDueMs, Blocks, blockSum, isBoundedSpan, isSmallSpan, PARTS, type SyncParts } from "./blocks.js";
+import { Blocks, blockSum, isBoundedSpan, isSmallSpan, PARTS, responseDueMs, type SyncDeps } from "./blocks.js";
 import { partitionsIn } from "./sync-scope.js";
 
 type SpanReply = MessageOf<"sync-span-reply">;
 
 export function answerSpan(
-  parts: SyncParts,
+  deps: SyncDeps,
   from: NodeId,
   request: MessageOf<"sync-span">,
   reply: (reply: SpanReply | Refused) => void,
 ): void {
-  if (!isBoundedSpan(request.from, request.to) || placementOfRow(request.from) >= parts.ring.placements) {
+  if (!isBoundedSpan(request.from, request.to) || placementOfRow(request.from) >= deps.ring.placements) {
     return reply({ kind: "refused", reason: "malformed" });
   }
-  const blocks = new Blocks(parts, partitionsIn(parts.ring, from, request.scope));
+  const blocks = new Blocks(deps, partitionsIn(deps.ring, from, request.scope));
   const answer = (given: SpanReply["answer"]) => reply({ kind: "sync-span-reply", answer: given });
   const list = () =>
     blocks.list(request, ({ rows, next, isDamaged }) =>
       answer(isDamaged ? { kind: "damaged" } : { kind: "rows", rows, next }),
     );
   if (request.wantsRows) return list();
-  blocks.smallSegmentsOf(request, answerDueMs(parts), (segments) => {
+  blocks.smallSegmentsOf(request, responseDueMs(deps), (segments) => {
     if (segments === "late") return answer({ kind: "reading" });
     // Without sums, one page is listed. The peer then asks for the sums of the rest again.
     if (segments === "unknown") return list();
     const rows = countOf(sumOfSegments(segments));
-    const split = isSmallSpan(rows, parts.limits) ? [] : partsOf(request, segments, rows / PARTS);
+    const split = isSmallSpan(rows, deps.limits) ? [] : partsOf(request, segments, rows / PARTS);
     if (split.length < 2) list();
     else answer({ kind: "split", parts: split });
   });

@@ -1,24 +1,24 @@
 /**
- * Lets the rounds of many cells share their messages: one `prepare` and one `accept` for each owner and pass of the event
- * loop. An acceptor answers each item by itself, so to Paxos this is no more than a delay.
+ * Lets the rounds of many cells share their messages: one `prepare` and one `accept` for each replica and pass of the
+ * event loop. An acceptor answers each item by itself, so to Paxos this is no more than a delay.
  */
 
 import type { Limits } from "../config/limits.js";
-import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../coordinator/coordinator.js";
 import type { Clock, NodeId } from "../ports.js";
 import type { Accept, AgreementReply, Prepare, PreparedRow, Proposal } from "../rpc/agreement-messages.js";
 import type { Refused, Request } from "../rpc/messages.js";
-import type { Call } from "../rpc/rpc.js";
+import type { RpcCall } from "../rpc/rpc.js";
 
 /** With so many bytes of rows and states, a message still takes the lane of small ones (rpc/lanes.ts). */
 const MESSAGE_BYTES_MAX = 56 * 1024;
 const WRONG_LAYOUT: Refused = { kind: "refused", reason: "wrong-layout" };
 
-interface GatheringParts extends Pick<CoordinatorParts, "call" | "stepOf"> {
+interface RoundBatcherDeps extends Pick<CoordinatorDeps, "call" | "topologyVersionOf"> {
   readonly clock: Pick<Clock, "after">;
   readonly limits: Pick<Limits, "gatherItemsMax">;
-  readonly ring: { readonly step: number };
-  /** Whether a node leaves out the answers to a `prepare` that would make its reply too large. */
+  readonly ring: { readonly topologyVersion: number };
+  /** Whether a node leaves out the responses to a `prepare` that would make its reply too large. */
   readonly shortensReplies: (node: NodeId) => boolean;
 }
 
@@ -29,59 +29,61 @@ interface Item {
   readonly onReply: (reply: AgreementReply | Refused | undefined) => void;
 }
 
-interface Gathered {
+interface Batched {
   readonly to: NodeId;
   /** Reads have messages of their own, so that they never wait for a sync. */
   readonly purpose: "read" | "promise" | "accept";
-  /** The step of the topology in which the owner was chosen. */
-  readonly step: number;
+  /** The topology version in which the replica was chosen. */
+  readonly topologyVersion: number;
   readonly items: Item[];
   bytes: number;
 }
 
-/** Its `call` and `stepOf` take the place of those in its parts. */
-export class GatheredRounds {
-  private readonly waiting: Gathered[] = [];
+/** Its `call` and `topologyVersionOf` take the place of those in its parts. */
+export class RoundBatcher {
+  private readonly waiting: Batched[] = [];
   private isRefusing = false;
 
-  constructor(private readonly parts: GatheringParts) {}
+  constructor(private readonly deps: RoundBatcherDeps) {}
 
-  readonly call: Call = (to, request, timeoutMs, onReply) => {
+  readonly call: RpcCall = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
-    const isGathered = asked.kind === "accept" || (asked.kind === "prepare" && this.parts.shortensReplies(to));
-    if (!isGathered) return this.parts.call(to, request, timeoutMs, onReply);
+    const isBatched = asked.kind === "accept" || (asked.kind === "prepare" && this.deps.shortensReplies(to));
+    if (!isBatched) return this.deps.call(to, request, timeoutMs, onReply);
     this.add(to, { request: asked, timeoutMs, onReply: onReply as Item["onReply"] });
     return ignore;
   };
 
-  /** A refusal from here counts as a reply from this node's new step, so that its caller begins again. */
-  readonly stepOf = (node: NodeId): number => (this.isRefusing ? this.parts.ring.step : this.parts.stepOf(node));
+  /** A refusal from here counts as a reply from this node's new topology version, so that its caller begins again. */
+  readonly topologyVersionOf = (node: NodeId): number =>
+    this.isRefusing ? this.deps.ring.topologyVersion : this.deps.topologyVersionOf(node);
 
   private add(to: NodeId, item: Item): void {
-    const { clock, limits, ring } = this.parts;
+    const { clock, limits, ring } = this.deps;
     if (this.waiting.length === 0) clock.after(0, () => this.sendAll());
     const cell = cellOf(item);
     const purpose = "state" in cell ? "accept" : cell.ballot === undefined ? "read" : "promise";
     const bytes = cell.row.length + ("state" in cell ? cell.state.length : 0);
     const last = this.waiting.findLast((each) => each.to === to && each.purpose === purpose);
     if (
-      last?.step === ring.step &&
+      last?.topologyVersion === ring.topologyVersion &&
       last.items.length < limits.gatherItemsMax &&
       last.bytes + bytes <= MESSAGE_BYTES_MAX
     ) {
       last.items.push(item);
       last.bytes += bytes;
-    } else this.waiting.push({ to, purpose, step: ring.step, items: [item], bytes });
+    } else this.waiting.push({ to, purpose, topologyVersion: ring.topologyVersion, items: [item], bytes });
   }
 
   private sendAll(): void {
-    for (const { to, step, items } of this.waiting.splice(0)) this.send(to, step, items);
+    for (const { to, topologyVersion, items } of this.waiting.splice(0)) this.send(to, topologyVersion, items);
   }
 
-  private send(to: NodeId, step: number, items: readonly Item[]): void {
-    const { call, ring } = this.parts;
-    // A frame carries the step in which it leaves, so the owner could not tell that these rounds are outdated.
-    if (step !== ring.step) return this.refuse(items);
+  private send(to: NodeId, topologyVersion: number, items: readonly Item[]): void {
+    const { call, ring } = this.deps;
+    // A frame carries the topology version in which it leaves, so the replica could not tell that these rounds are
+    // outdated.
+    if (topologyVersion !== ring.topologyVersion) return this.refuse(items);
     const first = items[0] as Item;
     if (items.length === 1) {
       call<"prepare" | "accept">(to, first.request, first.timeoutMs, first.onReply);
@@ -97,7 +99,7 @@ export class GatheredRounds {
     call<"prepare" | "accept">(to, request, timeoutMs, (reply) => {
       for (const [index, item] of items.entries()) {
         if (reply?.kind !== "agreement-reply") item.onReply(reply);
-        else if (index >= reply.answers.length) this.send(to, step, [item]);
+        else if (index >= reply.answers.length) this.send(to, topologyVersion, [item]);
         else item.onReply({ kind: reply.kind, answers: reply.answers.slice(index, index + 1) });
       }
     });

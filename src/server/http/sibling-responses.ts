@@ -1,5 +1,5 @@
 /**
- * Siblings in answers: several concurrent values of one key.
+ * Siblings in responses: several concurrent values of one key.
  *
  * They are sent as 300 Multiple Choices: as multipart/mixed (RFC 2046), where each part has its own type and bytes, or
  * as JSON with base64 if Accept names that. Their order is the same at every node, so that "the second one" means
@@ -10,7 +10,7 @@
  */
 
 import type { Address } from "../../api/address.js";
-import type { SiblingsAnswer } from "../../api/answers.js";
+import type { SiblingsResponse } from "../../api/responses.js";
 import { contentTypeToSend, lastExpiryMs, valueJson } from "../../api/value-json.js";
 import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
@@ -28,7 +28,7 @@ export interface TypedBody {
 const MULTIPART_TYPE = "multipart/mixed";
 
 /**
- * The body of a 300. `context` is as in Murmur-Context. The boundary is made from `tag`, so that equal answers have
+ * The body of a 300. `context` is as in Murmur-Context. The boundary is made from `tag`, so that equal responses have
  * equal bytes.
  */
 export function siblingsBody(
@@ -38,11 +38,11 @@ export function siblingsBody(
   accept: string | undefined,
 ): TypedBody {
   if (siblingsType(accept) === MULTIPART_TYPE) return multipart(contents, tag);
-  const json = JSON.stringify({ siblings: contents.map(valueJson), context } satisfies SiblingsAnswer);
+  const json = JSON.stringify({ siblings: contents.map(valueJson), context } satisfies SiblingsResponse);
   return { contentType: JSON_TYPE, body: Buffer.from(json) };
 }
 
-/** The type of an answer with siblings. */
+/** The type of a response with siblings. */
 export function siblingsType(accept: string | undefined): string {
   return prefers(accept, JSON_TYPE, MULTIPART_TYPE) ? JSON_TYPE : MULTIPART_TYPE;
 }
@@ -94,7 +94,8 @@ export function mergeSiblings(
 }
 
 /**
- * `mergeSiblings` for each read of a batch. Siblings stay as they are if the answer has no room for their merged value.
+ * `mergeSiblings` for each read of a batch. Siblings stay as they are if the response has no room for their merged
+ * value.
  */
 export function mergeReads(
   { mergers, limits }: Pick<Edge, "mergers" | "limits">,

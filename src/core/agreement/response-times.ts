@@ -1,23 +1,23 @@
 /**
  * How long the acceptors have lately taken to answer this node's proposers.
  *
- * A proposer that gives up a round ignores the answers on their way, and needs two new rounds. If it did so after a fixed
- * time, distant or overloaded owners would get several times the work.
+ * A proposer that gives up a round ignores the responses on their way, and needs two new rounds. If it did so after a
+ * fixed time, distant or overloaded replicas would get several times the work.
  */
 
 import type { NodeId } from "../ports.js";
 
-/** The share of a slow answer's time that still counts after each further answer. */
+/** The share of a slow response's time that still counts after each further answer. */
 const DECAY = 0.9;
 
-export class AnswerTimes {
+export class ResponseTimes {
   private readonly recentMs = new Map<NodeId, number>();
 
   note(node: NodeId, tookMs: number): void {
     this.recentMs.set(node, Math.max(tookMs, DECAY * (this.recentMs.get(node) ?? 0)));
   }
 
-  /** The time after which the answers of all these nodes are probably lost. */
+  /** The time after which the responses of all these nodes are probably lost. */
   overdueAfterMs(nodes: readonly NodeId[]): number {
     return 2 * Math.max(0, ...nodes.map((node) => this.recentMs.get(node) ?? 0));
   }

@@ -7,29 +7,29 @@
  */
 
 import type { BackPressure, BufferedOutput } from "../../edge/back-pressure.js";
-import { FramedAnswer } from "./framed-call.js";
+import { FramedResponse } from "./framed-call.js";
 import type { HttpResponse } from "./http-call.js";
 
-interface PendingAnswer {
+interface PendingResponse {
   readonly response: HttpResponse;
   readonly body: Uint8Array | string | undefined;
 }
 
-export class AnswerBatch {
-  private answers: PendingAnswer[] = [];
+export class ResponseBatch {
+  private responses: PendingResponse[] = [];
 
   constructor(private readonly backPressure: BackPressure) {}
 
   /** Ends the response within this turn of the loop. */
   end(response: HttpResponse, body: Uint8Array | string | undefined): void {
-    if (this.answers.length === 0) setImmediate(() => this.release());
-    this.answers.push({ response, body });
+    if (this.responses.length === 0) setImmediate(() => this.release());
+    this.responses.push({ response, body });
   }
 
   private release(): void {
-    const { answers } = this;
-    this.answers = [];
-    for (const { response, body } of answers) {
+    const { responses } = this;
+    this.responses = [];
+    for (const { response, body } of responses) {
       response.end(body);
       this.backPressure.add(outputOf(response));
     }
@@ -37,5 +37,5 @@ export class AnswerBatch {
 }
 
 export function outputOf(response: HttpResponse): BufferedOutput {
-  return response instanceof FramedAnswer ? response.connection : response;
+  return response instanceof FramedResponse ? response.connection : response;
 }

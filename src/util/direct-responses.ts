@@ -34,7 +34,7 @@ export interface DirectValue {
   readonly bytes: Uint8Array;
 }
 
-export interface DirectAnswer {
+export interface DirectResponse {
   readonly id: number;
   /** 200 with a value, 404 for a key that has none, and 204 for a write. */
   readonly status: number;
@@ -46,10 +46,17 @@ export interface DirectAnswer {
 
 const writer = new Writer();
 
-export function encodeDirectAnswer({ id, status, step, contextToken, replicas, value }: DirectAnswer): Uint8Array {
+export function encodeDirectResponse({
+  id,
+  status,
+  step: topologyVersion,
+  contextToken,
+  replicas,
+  value,
+}: DirectResponse): Uint8Array {
   writer.clear();
   writer.u32(id).u16(DIRECT_BIT + status);
-  writer.u32(step).short(contextToken).u16(replicas.length);
+  writer.u32(topologyVersion).short(contextToken).u16(replicas.length);
   for (const { node, role, state, askedMs, ms } of replicas) {
     writer.shortText(node).u8(ROLES.indexOf(role)).u8(STATES.indexOf(state));
     writer.u32(Math.round(100 * askedMs)).u32(ms === undefined ? UNANSWERED : Math.round(100 * ms));
@@ -62,7 +69,7 @@ export function encodeDirectAnswer({ id, status, step, contextToken, replicas, v
   return writer.take();
 }
 
-export function isDirectAnswer(payload: Uint8Array): boolean {
+export function isDirectResponse(payload: Uint8Array): boolean {
   return (payload[4] ?? 0) >= DIRECT_BIT >> 8;
 }
 
@@ -79,21 +86,21 @@ export interface KeyResult {
   readonly replicas: ReplicaTiming[] | undefined;
 }
 
-type DecodedDirectAnswer = KeyResult & { readonly id: number };
+type DecodedDirectResponse = KeyResult & { readonly id: number };
 
 /** Decodes the direct responses of one connection. A text that the previous response had too is not decoded again. */
-export class DirectAnswerDecoder {
+export class DirectResponseDecoder {
   private readonly nodes: string[] = [];
   private contentType = "";
 
   /** Returns undefined if the bytes are malformed. The body is a view of `payload`. */
-  decode(payload: Uint8Array): DecodedDirectAnswer | undefined {
+  decode(payload: Uint8Array): DecodedDirectResponse | undefined {
     return decodeMessage(payload, (reader, id) => this.read(reader, id));
   }
 
-  private read(reader: MessageReader, id: number): DecodedDirectAnswer {
+  private read(reader: MessageReader, id: number): DecodedDirectResponse {
     const status = reader.u16() - DIRECT_BIT;
-    const step = reader.u32();
+    const topologyVersion = reader.u32();
     const context = reader.base64url(reader.u8());
 
     const replicas: ReplicaTiming[] = [];
@@ -104,7 +111,16 @@ export class DirectAnswerDecoder {
     if (hasValue) this.contentType = asciiText(reader, this.contentType);
     const contentType = hasValue ? this.contentType : undefined;
     const body = hasValue ? reader.rest() : NO_BYTES;
-    return { id, status, step: step === 1 ? undefined : step, context, contentType, expiresAt, body, replicas };
+    return {
+      id,
+      status,
+      step: topologyVersion === 1 ? undefined : topologyVersion,
+      context,
+      contentType,
+      expiresAt,
+      body,
+      replicas,
+    };
   }
 
   private readReplica(reader: Reader, index: number): ReplicaTiming {

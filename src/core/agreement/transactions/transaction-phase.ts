@@ -1,11 +1,11 @@
 /**
- * Sends one step of a transaction to the owners of its cell. All steps leave a node here.
+ * Sends one phase of a transaction to the replicas of its cell. All phases leave a node here.
  */
 
 import type { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
 import {
-  type CoordinatorParts,
+  type CoordinatorDeps,
   type Failure,
   failureBeforeSending,
   locateRow,
@@ -15,22 +15,22 @@ import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import { bucketOfRow } from "../../replica/rows.js";
 import { isDropped, isForgotten } from "../../ring/generations.js";
-import type { AgreedRequest, TransactionStep } from "../../rpc/agreement-messages.js";
-import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "../forwarded-proposal.js";
+import type { AgreedRequest, TransactionPhase } from "../../rpc/agreement-messages.js";
+import { ForwardedProposal, type ProposalEnd, READING, withAbleReplicas } from "../forwarded-proposal.js";
 
-export interface StepOrder {
+export interface PhaseOrder {
   readonly row: Uint8Array;
   readonly attempt: Stamp;
-  readonly step: TransactionStep;
+  readonly step: TransactionPhase;
   readonly wanted?: Partial<AgreedRequest>;
   readonly takeover?: Takeover | undefined;
 }
 
-/** The pause before a step that has failed is sent again. */
+/** The pause before a phase that has failed is sent again. */
 const RETRY_MS = 50;
 
 /** Asks about one attempt, and not about its call. */
-export const PLAIN_VERDICT: TransactionStep = { kind: "verdict", beganMs: 0, refuses: false };
+export const PLAIN_VERDICT: TransactionPhase = { kind: "verdict", beganMs: 0, refuses: false };
 
 export const HELD: Failure = failureBeforeSending(
   "unavailable",
@@ -47,58 +47,58 @@ const WITHOUT_STATE = {
   detail: "",
 } as const;
 
-/** Repeats a step until it has an answer or the time is over. After a failure it may still be made, at any time. */
-export function sendStep(
-  parts: CoordinatorParts,
-  order: StepOrder,
+/** Repeats a phase until it has a response or the time is over. After a failure it may still be made, at any time. */
+export function sendPhase(
+  deps: CoordinatorDeps,
+  order: PhaseOrder,
   time: RequestTime,
   done: (end: ProposalEnd) => void,
 ): void {
-  const { row, attempt, step, takeover } = order;
-  const wanted = withFields(READING, order.wanted, { step });
+  const { row, attempt, step: phase, takeover } = order;
+  const wanted = withFields(READING, order.wanted, { step: phase });
   const send = () => {
-    const known = answerAfterDrop(parts, order);
-    if (known !== undefined) return parts.later(() => done(known));
-    const place = withAbleOwners(parts, locateRow(parts, row));
-    const input = { wanted, version: attempt, level: "QUORUM" as const, deadlineMs: time.remainingMs, takeover };
-    new ForwardedProposal(parts, place, input, (end) => {
-      if ("failure" in end && time.remainingMs > 2 * RETRY_MS) parts.clock.after(RETRY_MS, send);
+    const known = answerAfterDrop(deps, order);
+    if (known !== undefined) return deps.later(() => done(known));
+    const place = withAbleReplicas(deps, locateRow(deps, row));
+    const input = { wanted, version: attempt, level: "QUORUM" as const, timeoutMs: time.remainingMs, takeover };
+    new ForwardedProposal(deps, place, input, (end) => {
+      if ("failure" in end && time.remainingMs > 2 * RETRY_MS) deps.clock.after(RETRY_MS, send);
       else done(end);
     }).begin();
   };
-  if (step.kind === "lock" || step.kind === "verdict") return send();
-  const cancelDeadline = parts.clock.after(time.remainingMs, () => {
+  if (phase.kind === "lock" || phase.kind === "verdict") return send();
+  const cancelDeadline = deps.clock.after(time.remainingMs, () => {
     cancelWait();
     done({ failure: HELD });
   });
-  const cancelWait = parts.backupHold.beforeStep(() => {
+  const cancelWait = deps.backupHold.beforePhase(() => {
     cancelDeadline();
     send();
   });
 }
 
-/** The answer to a step in a dropped bucket, or undefined if the step has to be sent. */
+/** The response to a phase in a dropped bucket, or undefined if the phase has to be sent. */
 function answerAfterDrop(
-  { ring: { topology } }: CoordinatorParts,
-  { row, attempt, step }: StepOrder,
+  { ring: { topology } }: CoordinatorDeps,
+  { row, attempt, step: phase }: PhaseOrder,
 ): ProposalEnd | undefined {
   if (topology.drops === undefined || !isDropped(topology, bucketOfRow(row))) return undefined;
-  if (step.kind === "lock" || step.kind === "decide") return { failure: DROPPED };
+  if (phase.kind === "lock" || phase.kind === "decide") return { failure: DROPPED };
   if (!isForgotten(topology, bucketOfRow(row))) return undefined;
-  if (step.kind !== "verdict") return { ...WITHOUT_STATE, status: "done" };
+  if (phase.kind !== "verdict") return { ...WITHOUT_STATE, status: "done" };
   // All commits were completed, so a lock that is left has none. But the values and the names of calls are gone.
-  const isAboutLock = step === PLAIN_VERDICT && attempt !== NO_VERSION;
+  const isAboutLock = phase === PLAIN_VERDICT && attempt !== NO_VERSION;
   return isAboutLock ? { ...WITHOUT_STATE, status: "barred" } : { failure: DROPPED };
 }
 
 /** Reads the version and the slot of a cell at its proposer, without any value. A verdict on no attempt changes nothing. */
 export function lookAt(
-  parts: CoordinatorParts,
+  deps: CoordinatorDeps,
   row: Uint8Array,
   time: RequestTime,
   done: (end: ProposalEnd) => void,
 ): void {
-  sendStep(parts, { row, attempt: NO_VERSION, step: PLAIN_VERDICT }, time, done);
+  sendPhase(deps, { row, attempt: NO_VERSION, step: PLAIN_VERDICT }, time, done);
 }
 
 export function failureIn(ends: readonly ProposalEnd[]): Failure | undefined {

@@ -8,16 +8,16 @@
 import { equalBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { TOKEN_BITS } from "../replica/rows.js";
-import type { BlockAnswer, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
-import type { SyncParts } from "./blocks.js";
+import type { BlockResponse, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
+import type { SyncDeps } from "./blocks.js";
 import {
-  answerDueMs,
   type BlockRead,
   Blocks,
   blockSum,
   bytesOfListed,
   isBlock,
   isCrowded,
+  responseDueMs,
   restOf,
   subBlocksOf,
 } from "./blocks.js";
@@ -30,67 +30,67 @@ const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
  */
 const CROWD_SCANS = 4;
 
-export class BlockAnswers {
+export class BlockResponses {
   private readonly blocks: Blocks;
-  private readonly answers: BlockAnswer[] = [];
+  private readonly responses: BlockResponse[] = [];
   private readonly untilMs: number;
   private listedBytes = 0;
 
   constructor(
-    private readonly parts: SyncParts,
+    private readonly deps: SyncDeps,
     private readonly peer: NodeId,
     private readonly request: SyncBlocks,
     private readonly reply: (reply: SyncBlocksReply | Refused) => void,
   ) {
-    this.blocks = new Blocks(parts, partitionsIn(parts.ring, peer, request.scope));
-    this.untilMs = answerDueMs(parts);
+    this.blocks = new Blocks(deps, partitionsIn(deps.ring, peer, request.scope));
+    this.untilMs = responseDueMs(deps);
   }
 
   start(): void {
     const { placement, blocks } = this.request;
     const isValid =
-      placement < this.parts.ring.placements && blocks.length > 0 && blocks.every((each) => isBlock(placement, each));
-    if (isValid && blocks.length <= this.parts.limits.syncBlocksMax) this.next();
+      placement < this.deps.ring.placements && blocks.length > 0 && blocks.every((each) => isBlock(placement, each));
+    if (isValid && blocks.length <= this.deps.limits.syncBlocksMax) this.next();
     else this.reply(MALFORMED);
   }
 
   private next(): void {
-    const block = this.request.blocks[this.answers.length];
-    const isLate = this.answers.length > 0 && this.parts.clock.nowMs() > this.untilMs;
-    const isFull = this.listedBytes >= this.parts.limits.syncBatchBytesMax;
+    const block = this.request.blocks[this.responses.length];
+    const isLate = this.responses.length > 0 && this.deps.clock.nowMs() > this.untilMs;
+    const isFull = this.listedBytes >= this.deps.limits.syncBatchBytesMax;
     if (block === undefined || isLate || isFull)
-      return this.reply({ kind: "sync-blocks-reply", answers: this.answers });
-    this.answer(block, (answer) => {
-      this.answers.push(answer);
-      if ("rows" in answer) for (const { row } of answer.rows) this.listedBytes += bytesOfListed(row);
+      return this.reply({ kind: "sync-blocks-reply", answers: this.responses });
+    this.respond(block, (response) => {
+      this.responses.push(response);
+      if ("rows" in response) for (const { row } of response.rows) this.listedBytes += bytesOfListed(row);
       this.next();
     });
   }
 
-  private answer(theirs: SummedBlock, onAnswer: (answer: BlockAnswer) => void): void {
+  private respond(theirs: SummedBlock, onResponse: (response: BlockResponse) => void): void {
     const { placement } = this.request;
-    const { syncBlockRowsMax: rowsMax, scanRowsMax } = this.parts.limits;
-    if (theirs.rest !== undefined) return this.list(theirs, onAnswer);
+    const { syncBlockRowsMax: rowsMax, scanRowsMax } = this.deps.limits;
+    if (theirs.rest !== undefined) return this.list(theirs, onResponse);
     const ours = this.blocks.sumOf(placement, theirs);
-    if (ours !== undefined && equalBytes(ours.digest, theirs.digest)) return onAnswer({ kind: "same" });
+    if (ours !== undefined && equalBytes(ours.digest, theirs.digest)) return onResponse({ kind: "same" });
     const isSmall = theirs.count <= rowsMax && (ours === undefined || ours.count <= rowsMax);
     const known = isSmall ? [] : subBlocksOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
-    if (known.length > 1) return onAnswer({ kind: "split", parts: known });
+    if (known.length > 1) return onResponse({ kind: "split", parts: known });
     const rows = Math.max(theirs.count, ours?.count ?? 0);
-    if (isCrowded(rows, this.parts.limits) && this.parts.hasSegments(this.peer)) return onAnswer({ kind: "crowded" });
-    if (rows > CROWD_SCANS * scanRowsMax || theirs.bits === TOKEN_BITS) return this.list(theirs, onAnswer);
-    this.blocks.read(placement, theirs, isSmall ? rowsMax : 0, (read) => onAnswer(answerOf(theirs, read)));
+    if (isCrowded(rows, this.deps.limits) && this.deps.hasSegments(this.peer)) return onResponse({ kind: "crowded" });
+    if (rows > CROWD_SCANS * scanRowsMax || theirs.bits === TOKEN_BITS) return this.list(theirs, onResponse);
+    this.blocks.read(placement, theirs, isSmall ? rowsMax : 0, (read) => onResponse(responseOf(theirs, read)));
   }
 
-  private list(theirs: SummedBlock, onAnswer: (answer: BlockAnswer) => void): void {
+  private list(theirs: SummedBlock, onResponse: (response: BlockResponse) => void): void {
     this.blocks.list(restOf(this.request.placement, theirs), ({ rows, next, isDamaged }) => {
-      if (isDamaged) onAnswer({ kind: "damaged" });
-      else onAnswer(next === undefined ? { kind: "rows", rows } : { kind: "first-rows", rows, next });
+      if (isDamaged) onResponse({ kind: "damaged" });
+      else onResponse(next === undefined ? { kind: "rows", rows } : { kind: "first-rows", rows, next });
     });
   }
 }
 
-function answerOf(theirs: BlockSum, read: BlockRead): BlockAnswer {
+function responseOf(theirs: BlockSum, read: BlockRead): BlockResponse {
   if (read.isDamaged) return { kind: "damaged" };
   const ours = blockSum(read.sum);
   if (equalBytes(ours.digest, theirs.digest)) return { kind: "same" };

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Level } from "../../../src/core/config/limits.js";
-import { type Owner, planFor, quorumOf, readLevelBefore } from "../../../src/core/coordinator/quorum.js";
+import { planFor, quorumOf, type ReplicaNode, readLevelBefore } from "../../../src/core/coordinator/quorum.js";
 
 /** `a1 ~a2 !b1`: owners in preference order. The letter is the datacenter; `~` is avoided, `!` is down. */
-function owners(text: string): Owner[] {
+function owners(text: string): ReplicaNode[] {
   return text.split(" ").map((word) => {
     const node = word.replace(/^[!~]/, "");
     return {
@@ -20,7 +20,9 @@ function owners(text: string): Owner[] {
 function planned(level: Level, text: string, self = "a1"): string {
   const plan = planFor(level, owners(text), { self, datacenter: self[0] as string });
   if (!plan.ok) return `${plan.kind} ${plan.alive}/${plan.required}`;
-  const groups = plan.groups.map(({ needed, owners }) => `${needed} of ${owners.map(({ node }) => node).join(",")}`);
+  const groups = plan.groups.map(
+    ({ needed, replicas: owners }) => `${needed} of ${owners.map(({ node }) => node).join(",")}`,
+  );
   return `${groups.join(" + ")}${plan.takesHints ? " or a hint" : ""}`;
 }
 

@@ -11,7 +11,7 @@ import { utf8 } from "../../../src/util/bytes.js";
 const lattice = register as AnyLattice;
 
 function group(needed: number, nodes: string): Group {
-  return { needed, owners: nodes.split(" ").map((node) => ({ node, datacenter: "a", alive: true, avoided: false })) };
+  return { needed, replicas: nodes.split(" ").map((node) => ({ node, datacenter: "a", alive: true, avoided: false })) };
 }
 
 /** The register written at `timeUs`; 0 is absence. */

@@ -24,13 +24,13 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   return cluster;
 }
 
-function putOf(key: string, value = key, level: Level = "QUORUM", deadlineMs = 1000): WriteRequest {
+function putOf(key: string, value = key, level: Level = "QUORUM", timeoutMs = 1000): WriteRequest {
   const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
-  return { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs };
+  return { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, timeoutMs };
 }
 
 function getOf(key: string, level: Level = "QUORUM"): ReadRequest {
-  return { bucket: "b", key: utf8(key), level, deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
+  return { bucket: "b", key: utf8(key), level, timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
 }
 
 type Outcome = ReadOutcome | WriteOutcome;
