@@ -17,7 +17,7 @@ export interface KeyRequest
     Pick<ClientCall, "mayHedge" | "isIdempotent" | "clock" | "onFailed"> {
   readonly address: Address;
   readonly level: Consistency | undefined;
-  /** The parameters besides the level, the sort key and the timeout, ready for more. */
+  /** The parameters besides the level, the sort key and the timeout, each ending in `&`. */
   readonly query: string;
   onResponse(response: ReceivedResponse, node: string): void;
 }

@@ -234,7 +234,7 @@ export class Proposer {
     const { state, answers: responses } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
     if (own === undefined && state !== undefined && state !== current)
       this.accept(state, responses, isDecided && onlyAddsLock(current, state));
-    // An owner outside of this majority may wait for a decision above the commit that it alone has accepted.
+    // A replica outside of this majority may wait for a decision above the commit that it alone has accepted.
     else if (this.isInDroppedBucket) this.accept(confirmed(current, ballot), responses);
     else if (isDecided && !this.isSent) this.finish(responses);
     else this.accept(confirmed(current, ballot), responses);

@@ -46,7 +46,7 @@ interface Ring extends Ownership {
   /** The sets of replicas that must hold a write; the first is the one that reads ask. */
   writeReplicaSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
   placementOf(bucket: string): number;
-  /** Nodes that can keep hints for a replica that is down, the next on the ring first. */
+  /** Nodes that can keep hints for a replica that is down, in an order that is fixed for each partition. */
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
 }
 
@@ -106,7 +106,7 @@ export interface CoordinatorDeps {
   readonly isAlive: (node: NodeId) => boolean;
   /** Partitions whose replicas all had their disks replaced at once: a missing key may have existed there. */
   readonly lostData: Pick<LostData, "covers">;
-  /** Why this node must not coordinate now; undefined when it may. */
+  /** Why this node's clock forbids it to coordinate now; undefined when it may. */
   readonly refusal: () => string | undefined;
   /** Why this node must not coordinate writes now, which it would have to stamp; undefined when it may. */
   readonly stampRefusal: () => string | undefined;
@@ -181,7 +181,7 @@ export function locateRow(deps: CoordinatorDeps, row: Uint8Array, lateNode?: Nod
   return { row, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
 }
 
-/** Whether the changes of a bucket are agreed on. */
+/** Whether a bucket has `writes: agreed`, so that its writes go through Paxos. */
 export function isAgreed(deps: Pick<CoordinatorDeps, "latticeOf">, bucket: string): boolean {
   return deps.latticeOf(bucket).tag === agreed.tag;
 }
@@ -373,19 +373,19 @@ export interface ReplicaCall {
 export type FailureKind =
   /** Too few replicas are reachable, and nothing was sent. */
   | "unavailable"
-  /** Too few owners answered before the deadline. */
+  /** Too few replicas answered before the deadline. */
   | "timeout"
   /** None of the replicas that have responded has what the session has seen. */
   | "behind"
-  /** So many owners refused (a full disk, a damaged row) that the level cannot be met any more. */
+  /** So many replicas refused (a full disk, a damaged row) that the level cannot be met any more. */
   | "failed"
-  /** No owner has the key, but the disks of all of them were replaced at the same time: it may have existed. */
+  /** No replica has the key, but the disks of all of them were replaced at the same time: it may have existed. */
   | "data-lost"
-  /** The request was refused before any work was done, and may be sent again later. */
+  /** This node or the replicas are too busy. The request may be sent again later. */
   | "overloaded"
   /** This node's clock is too far from its peers' to stamp anything. */
   | "clock-skew"
-  /** The level cannot be met, and a disk is full: that of an owner, or that of this node, which then cannot stamp. */
+  /** The level cannot be met, and a disk is full: that of a replica, or that of this node, which then cannot stamp. */
   | "disk-full"
   /** The bucket cannot meet this level: it has too few replicas, or none in this datacenter. */
   | "bad-level"

@@ -72,7 +72,7 @@ type Candidate = Pick<ReplicaNode, "node" | "datacenter">;
 
 /**
  * Chooses a keeper for the hint of each replica that is down: the first free node in the replica's datacenter, or else
- * the first free node anywhere. No node keeps two hints of one write.
+ * the first free node anywhere. No node is chosen twice, and the coordinator keeps the hints that are left over.
  */
 export function hintKeepersFor(down: readonly Candidate[], healthy: readonly Candidate[]): ReadonlyMap<NodeId, NodeId> {
   const free = [...healthy];
@@ -86,7 +86,7 @@ export function hintKeepersFor(down: readonly Candidate[], healthy: readonly Can
 }
 
 /**
- * Bounds the memory of writes that were acknowledged while some replicas were still silent. Their states become hints
+ * Bounds the memory of writes that succeeded or failed while some replicas were still silent. Their states become hints
  * if those replicas stay silent until the deadline. A state beyond the bound gets no hint, and anti-entropy brings it
  * to the replica later.
  */

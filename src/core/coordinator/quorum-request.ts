@@ -37,7 +37,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   private readonly failed = new Set<NodeId>();
   /** The failed replicas that were overloaded. */
   private readonly busy = new Set<NodeId>();
-  /** Whether too many replicas are busy, and the budget for spares is spent. */
+  /** Whether the budget for hedges has refused a spare for an overloaded replica. */
   private isSpent = false;
   /** The size of the largest response. Replicas mostly return the same state, so memory is reserved for only one. */
   private takenBytes = 0;

@@ -7,8 +7,8 @@
  *   LOCAL_QUORUM  one group of the replicas in this datacenter; more than half are needed
  *   EACH_QUORUM   one such group for each datacenter
  *
- * Read and write quorums overlap (R + W > N), because both count the same replicas and never a stand-in (Gifford 1979;
- * Dynamo 4.5). `ReadTally` and `WriteTally` then count the responses.
+ * Read and write quorums overlap (R + W > N), because both count the same replicas and never a stand-in (Gifford 1979),
+ * unlike the sloppy quorum of Dynamo 4.6. `ReadTally` and `WriteTally` then count the responses.
  *
  * During rebalancing, a partition has replicas in the old layout and in the new one. Reads ask the replicas of one
  * layout, but a state that is written or returned must reach the level in both. So a later read finds that state,
@@ -221,8 +221,8 @@ interface Known<State> {
  * Counts and merges the responses to a read.
  *
  * A read has enough when, in each group, the needed number of replicas are known to hold the merged state durably: they
- * have returned it, or have acknowledged its read repair. So a QUORUM read never goes back in time, even if it meets a
- * half-done write (Attiya, Bar-Noy, Dolev 1995: readers write back).
+ * have returned it, or have acknowledged its read repair. So, unless `readRepair` is off, a QUORUM read never goes back
+ * in time, even if it meets a half-done write (Attiya, Bar-Noy, Dolev 1995: readers write back).
  *
  * Only *ready* replicas count. A replica is not ready while it refills a partition, as after the loss of its disk
  * (core/replica/readiness.ts). Its response is still merged.

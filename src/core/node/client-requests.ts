@@ -1,6 +1,7 @@
 /**
- * Takes the requests of clients into the core. Each request gets the stored names of its buckets, begins in a turn,
- * and counts as running until it has an outcome. `done` is called after the turn that produces the outcome.
+ * Takes the requests of clients into the core. Each request gets the stored names of its buckets (which change after a
+ * drop: stored-names.ts), begins in a turn (core/turn.ts), and counts as running until it has an outcome. `done` is
+ * called after the turn that produces the outcome.
  */
 
 import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
@@ -39,7 +40,10 @@ export class ClientRequests {
     else this.turn.run(begin);
   }
 
-  /** Most reads at ONE come to a replica of their key, and end here. Returns undefined for any other read. */
+  /**
+   * Most reads at ONE come to a replica of their key, and end here. So does QUORUM with a single replica. Returns
+   * undefined if the read needs the full path.
+   */
   private readLocally(request: ReadRequest): ReadOutcome | undefined {
     const { ring } = this;
     const { single, ownResponse, hotKeys } = this.deps.coordinators;

@@ -1,4 +1,6 @@
-/** Hint delivery sends the kept hints to their target replicas when those are up again (Dynamo 4.6). */
+/**
+ * Hint delivery sends the kept hints to their target replicas when those are up again (Dynamo 4.6).
+ */
 
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
@@ -169,7 +171,7 @@ export class HintDelivery {
 
   private isUndeliverable({ entry: { row, state } }: SentHint, status: MergeResult["status"]): boolean {
     const { replica, ring, latticeOf } = this.deps;
-    // A replica acknowledges the rows of a generation that is over without storing them.
+    // A replica acknowledges the rows of a dropped bucket without storing them.
     if (status === "ok") return replica.isForgotten(row) && replica.isStray(row, state);
     if (status !== "refused") return false;
     // Once layouts change, a refused hint may be for a replica that comes or goes (hint-rerouting.ts).

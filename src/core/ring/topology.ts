@@ -22,7 +22,7 @@ export const PHASES = {
 
 export type Phase = keyof typeof PHASES;
 
-/** What requests and replicas need to know of a change. */
+/** What requests and replicas need to know of the layouts, the buckets and any running rebalancing. */
 export interface Topology {
   /**
    * The topology version, which is `step` in stored data, messages and reports. It begins at 1 and rises with every

@@ -164,7 +164,7 @@ export interface Mergers {
   merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void;
 }
 
-/** Counts the siblings that wait for a merge function. */
+/** Charges the bytes of siblings to the read budget while they wait for their merge function. */
 export function budgetedMergers(mergers: Mergers, budget: ReadBudget): Mergers {
   return {
     merge(bucket, key, contents, onMerged) {
