@@ -87,7 +87,7 @@ export class LastProposers implements ProposerChoice {
 
     const doWritesFollow = clock.nowMs() - last.slotAtMs < WRITES_FOLLOW_MS;
     if (isSingleWrite && !doWritesFollow) return undefined;
-    // Requests may be parked behind a slot at its proposer, where only the step that frees it wakes them.
+    // Requests may be parked behind a slot at its proposer, where only the phase that frees it wakes them.
     return takeover === "unlocked" && doWritesFollow && !last.hasSlot ? self : last.node;
   }
 

@@ -232,11 +232,14 @@ for (const [before, value] of [
 }
 
 test("a commit is completed although one of its locks was dropped", () => {
-  const scene = new Scene(WITH_COORDINATOR);
-  scene.abandon("n4", "resolve", { writes: [putOf(FIRST, "new"), putOf(LEFT, "new", { bucket: TRIAL })] });
-  scene.drop();
-  scene.runUntil(() => scene.isForgotten);
-  assert.equal(kindOf(scene.transact("n1", { writes: [putOf(FIRST, "next"), putOf(RIGHT, "next")] })), "ok");
+  // The drop itself may complete a commit whose lock it finds. A record without locks outlasts the drop.
+  for (const phase of ["resolve", "clear"] as const) {
+    const scene = new Scene(WITH_COORDINATOR);
+    scene.abandon("n4", phase, { writes: [putOf(FIRST, "new"), putOf(LEFT, "new", { bucket: TRIAL })] });
+    scene.drop();
+    scene.runUntil(() => scene.isForgotten);
+    assert.equal(kindOf(scene.transact("n1", { writes: [putOf(FIRST, "next"), putOf(RIGHT, "next")] })), "ok");
+  }
 });
 
 test("an agreed bucket is forgotten only when all members have reported, or are removed as dead", () => {

@@ -92,7 +92,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
         file: STEPS,
         find: "const obstacle = obstacleTo(cell, request, phase.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equalBytes",
         replace:
-          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, phase.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equal",
+          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, phase.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equalBytes",
       },
     ],
   },
