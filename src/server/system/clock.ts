@@ -19,16 +19,7 @@ import { assert } from "../../util/assert.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { atEndOfPass } from "./end-of-pass.js";
 
-/**
- * A request has several deadlines, and cancels them within a millisecond or so. A timer of Node.js for each deadline is
- * costly. So a long timer first waits in a list, and gets such a timer only if it is still wanted after `LISTED_MS`.
- */
-const LISTED_MS = 20;
-const LONG_MS_MIN = 250;
-
 export class RealClock implements Clock {
-  private listed: Timer[] = [];
-
   constructor(private readonly wallOffsetMs = 0) {}
 
   nowMs(): number {
@@ -42,52 +33,50 @@ export class RealClock implements Clock {
   after(delayMs: number, fn: () => void): Cancel {
     assert(!Number.isNaN(delayMs), "a delay is a number");
     const timer = new Timer(this.nowMs() + delayMs, fn);
-    if (delayMs < LONG_MS_MIN) timer.arm(delayMs);
-    else if (this.listed.push(timer) === 1) setTimeout(() => this.armListed(), LISTED_MS);
+    // A delay of 0 means "after the inputs that are ready now"; a timer would wait for a whole millisecond.
+    if (delayMs <= 0) timer.onElapsed();
+    else timer.arm(delayMs);
     return () => timer.cancel();
   }
 
   beforeOutputs(fn: () => void): void {
     atEndOfPass("requests", fn);
   }
-
-  private armListed(): void {
-    const nowMs = this.nowMs();
-    for (const timer of this.listed) timer.arm(timer.dueMs - nowMs);
-    this.listed = [];
-  }
 }
 
 /** A timer is a single object without closures, because a node under load has tens of thousands of timers a second. */
 class Timer {
   private timeout: NodeJS.Timeout | undefined;
+  /**
+   * It is forgotten as soon as it is over. Node.js leaves it linked to the other immediates of its turn, so a request
+   * would keep their requests alive, and those the ones of earlier turns, with all values that they have read.
+   */
+  private immediate: NodeJS.Immediate | undefined;
 
   constructor(
-    readonly dueMs: number,
-    /** A cancelled timer has none. */
-    private fn: (() => void) | undefined,
+    private readonly dueMs: number,
+    private readonly fn: () => void,
   ) {}
 
   arm(waitMs: number): void {
-    if (this.fn === undefined) return;
-    // A delay of 0 means "after the inputs that are ready now"; a timer would wait for a whole millisecond.
-    if (waitMs <= 0) this.onElapsed();
-    else this.timeout = setTimeout(onElapsed, Math.min(waitMs, TIMER_MS_MAX), this);
+    this.timeout = setTimeout(onElapsed, Math.min(waitMs, TIMER_MS_MAX), this);
   }
 
   cancel(): void {
-    this.fn = undefined;
     clearTimeout(this.timeout);
+    if (this.immediate !== undefined) clearImmediate(this.immediate);
+    this.immediate = undefined;
   }
 
   onElapsed(): void {
-    setImmediate(onDue, this);
+    this.immediate = setImmediate(onDue, this);
   }
 
   onDue(): void {
+    this.immediate = undefined;
     const leftMs = this.dueMs - performance.now();
     if (leftMs > 0) this.arm(Math.ceil(leftMs));
-    else this.fn?.();
+    else this.fn();
   }
 }
 

@@ -9,34 +9,25 @@
 const STAGES = ["requests", "storage", "transport"] as const;
 type Stage = (typeof STAGES)[number];
 
-/** The callbacks that wait for each stage. */
+/** The callbacks of each stage whose immediate is set. */
 const waiting: ((() => void)[] | undefined)[] = STAGES.map(() => undefined);
-let isScheduled = false;
 
 /** Calls `callback` at the end of this pass, or of the next one if its stage is over. */
 export function atEndOfPass(stage: Stage, callback: () => void): void {
   const index = STAGES.indexOf(stage);
-  if (waiting[index] === undefined) waiting[index] = [callback];
-  else waiting[index].push(callback);
-
-  if (!isScheduled) setImmediate(runFrom);
-  isScheduled = true;
+  // Each stage has an immediate of its own, so that the responses to clients leave in between.
+  if (waiting[index] === undefined) for (let each = 0; each < STAGES.length; each++) arm(each);
+  waiting[index]?.push(callback);
 }
 
-function runFrom(first = 0): void {
-  const index = busyStageFrom(first);
+function arm(index: number): void {
+  if (waiting[index] !== undefined) return;
+  waiting[index] = [];
+  setImmediate(run, index);
+}
+
+function run(index: number): void {
   const callbacks = waiting[index] ?? [];
   waiting[index] = undefined;
-  try {
-    for (const callback of callbacks) callback();
-  } finally {
-    // The next stage waits for a tick, so that the responses to clients leave in between.
-    if (busyStageFrom(index + 1) >= 0) process.nextTick(runFrom, index + 1);
-    else if (busyStageFrom(0) >= 0) setImmediate(runFrom);
-    else isScheduled = false;
-  }
-}
-
-function busyStageFrom(first: number): number {
-  return waiting.findIndex((callbacks, index) => index >= first && callbacks !== undefined);
+  for (const callback of callbacks) callback();
 }

@@ -40,18 +40,6 @@ test("real: a delay that has passed is due at once, and one beyond the timers of
   assert.deepEqual(events, ["passed", "near"]);
 });
 
-test("real: long timers share one timer of Node.js at first, and only those that are not cancelled run", async (t) => {
-  const clock = new RealClock();
-  const ran: number[] = [];
-  const { mock } = t.mock.method(globalThis, "setTimeout");
-  const cancels = [0, 1, 2].map((number) => clock.after(300 + number, () => ran.push(number)));
-  assert.equal(mock.callCount(), 1);
-
-  cancels[0]?.();
-  await eventually(() => ran.length >= 2);
-  assert.deepEqual(ran.sort(), [1, 2]);
-});
-
 test("real: after a pause of the process, waiting input comes before overdue timers", async () => {
   const clock = new RealClock();
   const events: string[] = [];
