@@ -1,7 +1,7 @@
 /**
  * Requests to the node that the page came from, with the token of this tab.
  */
-import type { BatchAnswer, KeyPageAnswer } from "#built/api/answers.js";
+import type { BatchResponse, KeyPageResponse } from "#built/api/responses.js";
 import { useEffect, useState } from "../lib/preact.js";
 import { remembered } from "../parts/shell.js";
 
@@ -58,9 +58,9 @@ export async function ask<Report>(path: string, options?: RequestInit): Promise<
   return answer.json();
 }
 
-export async function batch(body: string): Promise<BatchAnswer["results"]> {
+export async function batch(body: string): Promise<BatchResponse["results"]> {
   const options = { method: "POST", headers: { "content-type": "application/json" }, body };
-  return (await ask<BatchAnswer>("v1/batch", options)).results;
+  return (await ask<BatchResponse>("v1/batch", options)).results;
 }
 
 /** The most pages of a node that make one page on the screen. */
@@ -88,10 +88,12 @@ export async function filledPage<Item>(
 }
 
 /** The next keys of a bucket: `keysMax` at most, and fewer if they are far apart. */
-export async function listKeys(bucket: string, start: string | undefined, keysMax: number): Promise<KeyPageAnswer> {
+export async function listKeys(bucket: string, start: string | undefined, keysMax: number): Promise<KeyPageResponse> {
   const keys64: string[] = [];
   const { items: keys, next } = await filledPage(start, keysMax, async (after, limit) => {
-    const page: KeyPageAnswer = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${queryOf({ limit, after })}`);
+    const page: KeyPageResponse = await ask(
+      `v1/buckets/${encodeURIComponent(bucket)}/keys${queryOf({ limit, after })}`,
+    );
     keys64.push(...(page.keys64 ?? []));
     return { items: page.keys, next: page.next };
   });

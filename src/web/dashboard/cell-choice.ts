@@ -1,7 +1,7 @@
 /**
  * Chooses which cells of a row are shown: those with a prefix, from the first or from the last one on. It also counts them.
  */
-import type { CellPageAnswer } from "#built/api/answers.js";
+import type { CellPageResponse } from "#built/api/responses.js";
 import { html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { ask, queryOf, useLoaded } from "./api.js";
 
@@ -41,7 +41,7 @@ export function CellChoice({ path, query: { prefix, reverse }, onChoice }: CellC
 
 /** Counts cells with a single request, so that a click does not read a row of millions. */
 async function countText(path: string, prefix: string | undefined): Promise<string> {
-  const { count, next } = await ask<CellPageAnswer & { count: number }>(path + queryOf({ prefix, count: "true" }));
+  const { count, next } = await ask<CellPageResponse & { count: number }>(path + queryOf({ prefix, count: "true" }));
   const cells = `${count.toLocaleString("en-US")} ${count === 1 ? "cell" : "cells"}`;
   return next === null ? cells : `at least ${cells}; murmur range --count counts all`;
 }

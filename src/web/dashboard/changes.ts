@@ -1,7 +1,7 @@
 /**
  * The changes of a bucket or of one key, as they come from the bucket's feed.
  */
-import type { ChangeAnswer, ChangePageAnswer, ValueAnswer } from "#built/api/answers.js";
+import type { ChangeResponse, ChangePageResponse, ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { whileSeen } from "../parts/hooks.js";
@@ -18,7 +18,7 @@ const PAGE_CHANGES = 100;
 const PAUSE_MS = 250;
 const RETRY_MS = 2000;
 
-type Arrived = ChangeAnswer & { readonly at: string };
+type Arrived = ChangeResponse & { readonly at: string };
 
 export interface Followed {
   /** The last change of each of the keys that have changed last, the newest first. */
@@ -60,7 +60,9 @@ async function follow(
     try {
       const query = queryOf({ after, key, limit: String(PAGE_CHANGES), wait: "10s" });
       const signal = AbortSignal.any([stop, AbortSignal.timeout(20_000)]);
-      const page = await ask<ChangePageAnswer>(`v1/buckets/${encodeURIComponent(bucket)}/changes${query}`, { signal });
+      const page = await ask<ChangePageResponse>(`v1/buckets/${encodeURIComponent(bucket)}/changes${query}`, {
+        signal,
+      });
       const isSkipping = page.hasMore && page.changes.length >= PAGE_CHANGES / 2;
       const isNews = page.changes.length > 0 || after === "now";
       update(({ changes, round, hasSkipped }) => ({
@@ -83,11 +85,11 @@ async function follow(
 }
 
 /** Each replica reports a write, so a change that is shown already keeps its place and its time. */
-function withNewest(shown: readonly Arrived[], changes: readonly ChangeAnswer[]): readonly Arrived[] {
+function withNewest(shown: readonly Arrived[], changes: readonly ChangeResponse[]): readonly Arrived[] {
   const at = new Date().toLocaleTimeString();
   let all = shown;
   for (const change of changes) {
-    const isOfSame = (other: ChangeAnswer) =>
+    const isOfSame = (other: ChangeResponse) =>
       (["key", "key64", "sort", "from", "to"] as const).every((field) => other[field] === change[field]);
     const isRepeated = (other: Arrived) => JSON.stringify({ ...change, at: other.at }) === JSON.stringify(other);
     if (!all.some(isRepeated)) all = [{ ...change, at }, ...all.filter((each) => !isOfSame(each))].slice(0, SHOWN_MAX);
@@ -121,16 +123,16 @@ export function Changes({ bucket, only, followed: { changes, state, hasSkipped }
   return h(Section, { title: "Changes", note }, html`<div class="stack">${content}</div>`);
 }
 
-function nameOf(bucket: string, { key, sort }: ChangeAnswer): VNode {
+function nameOf(bucket: string, { key, sort }: ChangeResponse): VNode {
   if (key === undefined) return html`<span class="quiet">a key that is not text</span>`;
   const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
   return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && html` · ${keyText(sort)}`}</a>`;
 }
 
-function stateOf(change: ChangeAnswer): VNode | VNode[] {
+function stateOf(change: ChangeResponse): VNode | VNode[] {
   const { kind, from, to, siblings = [change] } = change;
   // The page does not ask for JSON values, so each has its bytes.
-  if (kind === "put") return (siblings as ValueAnswer[]).map((content) => h(Value, { content, form: "short" }));
+  if (kind === "put") return (siblings as ValueResponse[]).map((content) => h(Value, { content, form: "short" }));
   if (kind === "delete") return html`<span class="quiet">deleted</span>`;
   const bounds = html`${from !== undefined && html` from ${keyText(from)}`}${to !== undefined && html` before ${keyText(to)}`}`;
   return html`<span class="quiet">all cells${bounds} are cleared</span>`;

@@ -1,7 +1,7 @@
 /**
  * Secondary indexes: their table on the screen of buckets, and the screen that queries one.
  */
-import type { FoundAnswer, ValueAnswer } from "#built/api/answers.js";
+import type { FoundResponse, ValueResponse } from "#built/api/responses.js";
 import type { IndexesReport, IndexReport } from "#built/api/reports/index-reports.js";
 import type { ClusterStatus } from "#built/api/reports/reports.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
@@ -27,7 +27,7 @@ interface PageQuery extends TypedQuery {
 
 const WHOLE_INDEX: PageQuery = { equal: [], isReverse: false };
 
-function linkToKey(bucket: string, { key, key64, sort }: Pick<FoundAnswer, "key" | "key64" | "sort">): VNode {
+function linkToKey(bucket: string, { key, key64, sort }: Pick<FoundResponse, "key" | "key64" | "sort">): VNode {
   if (key === undefined) return html`<span class="mono key">base64url:${key64}</span>`;
   const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
   return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && ` / ${keyText(sort)}`}</a>`;
@@ -92,11 +92,11 @@ export function IndexScreen({ cluster, bucket, name }: IndexName & { readonly cl
 }
 
 function Results({ bucket, name, fields }: IndexName & { readonly fields: readonly string[] }): VNode {
-  const columns: Column<FoundAnswer>[] = [
+  const columns: Column<FoundResponse>[] = [
     { title: "Key", cell: (item) => linkToKey(bucket, item) },
     {
       title: "Value",
-      cell: (item) => (item.siblings ?? [item as ValueAnswer]).map((content) => h(Value, { content, form: "short" })),
+      cell: (item) => (item.siblings ?? [item as ValueResponse]).map((content) => h(Value, { content, form: "short" })),
     },
   ];
   const { actions, content, start, goTo } = usePages(
@@ -124,7 +124,7 @@ async function itemsAt({ bucket, name }: IndexName, query: PageQuery) {
   const parameters = new URLSearchParams(parametersOfTyped(query));
   parameters.set("reverse", String(query.isReverse));
   const path = `v1/buckets/${encodeURIComponent(bucket)}/indexes/${encodeURIComponent(name)}`;
-  const { items, next } = await filledPage<FoundAnswer>(query.after, PAGE_ITEMS, (after, limit) => {
+  const { items, next } = await filledPage<FoundResponse>(query.after, PAGE_ITEMS, (after, limit) => {
     parameters.set("limit", limit);
     if (after !== undefined) parameters.set("after", after);
     return ask(`${path}?${parameters}`);

@@ -4,14 +4,14 @@
  * In an agreed bucket that is a condition of the write. Other buckets have no conditions, and a register takes any later write
  * whatever its context is. So the key is read again just before the write.
  */
-import type { ValueAnswer } from "#built/api/answers.js";
+import type { ValueResponse } from "#built/api/responses.js";
 import type { ClusterStatus } from "#built/api/reports/reports.js";
 import { batch, Refusal } from "./api.js";
 import type { KeyName } from "./texts.js";
 
 export interface Stored {
   /** The values of the key: none, one, or several siblings. */
-  readonly contents: readonly ValueAnswer[];
+  readonly contents: readonly ValueResponse[];
   readonly context: string;
 }
 
@@ -26,7 +26,7 @@ export interface Shown {
 
 export interface ValueChange {
   /** The fields of a write in a batch. */
-  readonly fields: { readonly delete?: true } & Partial<ValueAnswer> & { readonly ttl?: string | undefined };
+  readonly fields: { readonly delete?: true } & Partial<ValueResponse> & { readonly ttl?: string | undefined };
   /** The operation on a counter, a set or a map, as JSON. It is sent as it was typed, so that its numbers keep their digits. */
   readonly operation?: string;
   /** The user wants the change whatever the key holds by now. */
@@ -42,7 +42,7 @@ export async function readStored(name: KeyName, level: string): Promise<Stored> 
   const [result] = await batch(JSON.stringify(request));
   if (result?.context === undefined) throw new Error(result?.detail);
   return {
-    contents: result.status === 200 ? [result as ValueAnswer] : (result.siblings ?? []),
+    contents: result.status === 200 ? [result as ValueResponse] : (result.siblings ?? []),
     context: result.context,
   };
 }

@@ -1,7 +1,7 @@
 /**
  * A page of keys, each with the start of its value.
  */
-import type { BatchAnswer, CellPageAnswer, ValueAnswer } from "#built/api/answers.js";
+import type { BatchResponse, CellPageResponse, ValueResponse } from "#built/api/responses.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { linkTo } from "../parts/shell.js";
 import { ask, batch, queryOf } from "./api.js";
@@ -20,8 +20,8 @@ const LOOK = { consistency: "ONE", readRepair: "never" };
 const note = (text: string) => html`<span class="quiet small">${text}</span>`;
 const failure = ({ message }: Error) => note(`not read: ${message}`);
 
-export function shortValues(answer: { readonly siblings?: readonly ValueAnswer[] | undefined }): VNode[] {
-  return (answer.siblings ?? [answer as ValueAnswer]).map((content) => h(Value, { content, form: "short" }));
+export function shortValues(answer: { readonly siblings?: readonly ValueResponse[] | undefined }): VNode[] {
+  return (answer.siblings ?? [answer as ValueResponse]).map((content) => h(Value, { content, form: "short" }));
 }
 
 /** A key whose value cannot be read is listed all the same, with the reason. */
@@ -37,7 +37,7 @@ export async function readPreviews(bucket: string, keys: readonly string[], hasC
   );
 }
 
-function startOf(result: BatchAnswer["results"][number] | undefined): ComponentChildren {
+function startOf(result: BatchResponse["results"][number] | undefined): ComponentChildren {
   if (result?.status === 200 || result?.siblings !== undefined) return shortValues(result);
   if (result?.status === 404) return note("no value at the replica that was asked");
   return note(result?.status === 413 ? "too large for this list" : `not read: ${result?.detail}`);
@@ -45,7 +45,7 @@ function startOf(result: BatchAnswer["results"][number] | undefined): ComponentC
 
 async function firstCell(bucket: string, key: string): Promise<ComponentChildren> {
   const path = `v1/buckets/${encodeURIComponent(bucket)}/partitions64/${key64Of(key)}`;
-  const [cell] = (await ask<CellPageAnswer>(path + queryOf({ ...LOOK, limit: "1" }))).cells;
+  const [cell] = (await ask<CellPageResponse>(path + queryOf({ ...LOOK, limit: "1" }))).cells;
   if (cell === undefined) return note("open the key to see its cells");
   return [html`<span class="mono key small">${keyText(cell.sort)}</span>`, shortValues(cell)];
 }

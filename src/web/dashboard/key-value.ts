@@ -3,7 +3,7 @@
  *
  * A change is not made if the value has changed since it was shown. The screen then shows the newer value, and keeps the edit.
  */
-import type { ValueAnswer } from "#built/api/answers.js";
+import type { ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
@@ -65,7 +65,7 @@ export function KeyValue(props: KeyValueProps): VNode {
   };
   // A value that would have expired must not become one that stays, and one that stays must not get the bucket's ttl.
   const lasting = first !== undefined && settings.ttlMs !== undefined ? "none" : undefined;
-  const put = ({ contentType, value, expiresAt }: ValueAnswer, isForced = false) => {
+  const put = ({ contentType, value, expiresAt }: ValueResponse, isForced = false) => {
     const ttl = expiresAt ? `${Math.max(1, Math.round(Date.parse(expiresAt) - nowMs))}ms` : lasting;
     return change({ fields: { contentType, value, ttl }, isForced });
   };
@@ -92,7 +92,7 @@ export function KeyValue(props: KeyValueProps): VNode {
       : change({ fields: {}, operation: edited, isForced });
   const contentType = example === undefined ? (first?.contentType ?? "application/json") : undefined;
   const expiryOf = (expiresAt: string) => `expires in ${duration((Date.parse(expiresAt) - nowMs) / 1000)}`;
-  const branch = (content: ValueAnswer) => [
+  const branch = (content: ValueResponse) => [
     h(Value, { content, form: "full" }),
     content.expiresAt && html`<p class="quiet small">${expiryOf(content.expiresAt)}</p>`,
     button("Keep this one", () => put(content)),
@@ -119,7 +119,7 @@ export function KeyValue(props: KeyValueProps): VNode {
 }
 
 /** A value that joins siblings lasts as long as the one that would have lasted longest. */
-function lastExpiry(contents: readonly ValueAnswer[]): string | undefined {
+function lastExpiry(contents: readonly ValueResponse[]): string | undefined {
   // Sorting puts undefined last.
   return contents
     .map(({ expiresAt }) => expiresAt)
@@ -128,7 +128,7 @@ function lastExpiry(contents: readonly ValueAnswer[]): string | undefined {
 }
 
 /** The text to edit; undefined if a text field would not give it back as it is. A field changes line ends, for one. */
-function editable({ value }: ValueAnswer): string | undefined {
+function editable({ value }: ValueResponse): string | undefined {
   const text = value.length > EDITED_MAX ? undefined : textOf(value);
   return text?.includes("\r") ? undefined : text;
 }

@@ -1,7 +1,7 @@
 /**
  * The screen of keys: a field to look one up, and what its address names: buckets, keys, the cells of a row, or a key.
  */
-import type { CellAnswer, CellPageAnswer } from "#built/api/answers.js";
+import type { CellResponse, CellPageResponse } from "#built/api/responses.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
@@ -163,7 +163,7 @@ function Cells({
   readonly round: number;
 }): VNode {
   const path = `v1/buckets/${encodeURIComponent(bucket)}/partitions64/${key64Of(key)}`;
-  const columns: Column<CellAnswer>[] = [
+  const columns: Column<CellResponse>[] = [
     {
       title: "Cell",
       cell: ({ sort }) => html`<a class="mono key" href=${linkTo("keys", bucket, key, sort)}>${keyText(sort)}</a>`,
@@ -186,10 +186,10 @@ function cellQueryOf(start: string | undefined): CellQuery {
   return JSON.parse(start ?? "{}");
 }
 
-async function cellsAt(path: string, query: CellQuery): Promise<CellPageAnswer> {
+async function cellsAt(path: string, query: CellQuery): Promise<CellPageResponse> {
   const bound = query.reverse === undefined ? "from" : "to";
   const { items: cells, next } = await filledPage(query[bound], PAGE_ITEMS, async (position, limit) => {
-    const page = await ask<CellPageAnswer>(path + queryOf({ ...query, [bound]: position, limit }));
+    const page = await ask<CellPageResponse>(path + queryOf({ ...query, [bound]: position, limit }));
     return { items: page.cells, next: page.next };
   });
   return { cells, next: next === null ? null : JSON.stringify({ ...query, [bound]: next }) };

@@ -1,7 +1,7 @@
 /**
  * Users' values on the page. Whatever their content type says, they are shown as text or as bytes, and never run.
  */
-import type { ValueAnswer } from "#built/api/answers.js";
+import type { ValueResponse } from "#built/api/responses.js";
 import { html, useMemo, type VNode } from "../lib/preact.js";
 import { bytesText } from "../parts/words.js";
 
@@ -29,10 +29,10 @@ export function textOf(base64: string): string | undefined {
   }
 }
 
-export const sizeOf = ({ value }: ValueAnswer): string =>
+export const sizeOf = ({ value }: ValueResponse): string =>
   bytesText(Math.floor((value.replaceAll("=", "").length * 3) / 4));
 
-export function Value({ content, form }: { readonly content: ValueAnswer; readonly form: "full" | "short" }): VNode {
+export function Value({ content, form }: { readonly content: ValueResponse; readonly form: "full" | "short" }): VNode {
   const { value, contentType } = content;
   return useMemo(() => {
     const text = textOf(value);
