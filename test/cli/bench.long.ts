@@ -107,7 +107,7 @@ test("the levels are the bucket's, and the text names them, the rate, and what p
   assert.match(stdout, /^load: +50 % reads at ONE, writes at ALL, 100 a second, through MurmurClient$/m);
   assert.match(
     stdout,
-    /^ms +p50 +p90 +p95 +p99 +p99\.9 +p99\.99 +longest +requests\nreads +[\d.]+ .*\nwrites .*\nfloor /m,
+    /^ms +p50 +p90 +p95 +p99 +p99\.9 +p99\.99 +longest +requests\nreads +[\d.,]+ .*\nwrites .*\nfloor /m,
   );
   assert.match(stdout, /^\d+ requests, reached \d+\/s, asked 100\/s; errors: none$/m);
   assert.match(stdout, /^warning: p99\.9 needs 10,000 reads: --seconds 208$/m);

@@ -298,7 +298,7 @@ export interface WriteRequest extends Checked {
   readonly seen?: Seen | undefined;
   /** A state that the replica must merge before it makes the change. Unlike `found`, it replaces no read. */
   readonly follows?: MergedState | undefined;
-  /** The client's own timestamp, in microseconds since 1970, for registers whose bucket allows it. It is never raised. */
+  /** The client's own timestamp, in microseconds since 1970, if a register's bucket allows it. It is never raised. */
   readonly stampUs?: number | undefined;
   /**
    * The identity of the change, if it has an idempotency key. A change that is sent again with the same id counts once.
