@@ -187,12 +187,13 @@ for (const release of RELEASES) {
       // From its first change on, the cluster cannot go back to a release without the log.
       await cluster.drain("n3");
       (nodes[2] as TestNode).launch = launch;
-      await assert.rejects(cluster.start("n3"), /has format 2/);
+      // An agreed key that was written often enough has a page of idempotency keys, which needs format 6.
+      await assert.rejects(cluster.start("n3"), release.hasAgreement ? /has format [26]/ : /has format 2/);
       // Node by node the stores get the newest format, also with keys that no other node has.
       for (const node of [nodes[2], nodes[0]] as TestNode[]) {
         if (node.state === "running") await underLoad(working, () => cluster.drain(node.id));
         const upgraded = await murmur(["upgrade-store", node.id, "--config", cluster.file]);
-        assert.match(upgraded.stdout, /has format 3 now/, upgraded.stderr);
+        assert.match(upgraded.stdout, /has format 3 now|keeps format 6, and has the tables of a new/, upgraded.stderr);
         node.launch = undefined;
         await underLoad(working, () => cluster.start(node.id));
         for (const program of programs) await program.check();
