@@ -1,7 +1,7 @@
 /**
  * The changes of a bucket or of one key, as they come from the bucket's feed.
  */
-import type { ChangeResponse, ChangePageResponse, ValueResponse } from "#built/api/responses.js";
+import type { ChangePageResponse, ChangeResponse, ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { whileSeen } from "../parts/hooks.js";

@@ -1,9 +1,10 @@
 /**
  * Secondary indexes: their table on the screen of buckets, and the screen that queries one.
  */
-import type { FoundResponse, ValueResponse } from "#built/api/responses.js";
+
 import type { IndexesReport, IndexReport } from "#built/api/reports/index-reports.js";
 import type { ClusterStatus } from "#built/api/reports/reports.js";
+import type { FoundResponse, ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../parts/field-words.js";

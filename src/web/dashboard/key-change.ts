@@ -4,8 +4,9 @@
  * In an agreed bucket that is a condition of the write. Other buckets have no conditions, and a register takes any later write
  * whatever its context is. So the key is read again just before the write.
  */
-import type { ValueResponse } from "#built/api/responses.js";
+
 import type { ClusterStatus } from "#built/api/reports/reports.js";
+import type { ValueResponse } from "#built/api/responses.js";
 import { batch, Refusal } from "./api.js";
 import type { KeyName } from "./texts.js";
 

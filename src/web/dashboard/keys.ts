@@ -1,8 +1,9 @@
 /**
  * The screen of keys: a field to look one up, and what its address names: buckets, keys, the cells of a row, or a key.
  */
-import type { CellResponse, CellPageResponse } from "#built/api/responses.js";
+
 import type { Overview } from "#built/api/reports/survey-reports.js";
+import type { CellPageResponse, CellResponse } from "#built/api/responses.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
