@@ -11,7 +11,7 @@ import { messageOf } from "../../util/text.js";
 import { type Backup, filesOf, type NodeBackup, timeOfMs } from "../storage/backup-folder.js";
 import { withBackup } from "../storage/backup-rows.js";
 import { choosePages, createTables, FIRST_FORMAT } from "../storage/format.js";
-import { connect } from "../storage/open.js";
+import { type Connection, connect } from "../storage/open.js";
 import { type ArchiveFile, markIn, pathOf, readFile } from "./files.js";
 import type { Replay } from "./reach.js";
 
@@ -37,7 +37,8 @@ export interface FoldFailure {
   readonly damaged?: ArchiveFile;
 }
 
-const CACHE_KIB = 64 * 1024;
+/** Records are sorted in memory, in batches of about this size. */
+const SORTED_BYTES = 32 * 1024 * 1024;
 
 export async function fold(replay: Replay, options: FoldOptions): Promise<Folded | FoldFailure> {
   const { node, backup, nodeFolder } = replay;
@@ -51,9 +52,9 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
   const to = connect(increment);
   try {
     choosePages(to, FIRST_FORMAT);
-    to.exec(`PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF; PRAGMA cache_size = -${CACHE_KIB}`);
+    to.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF; PRAGMA temp_store = MEMORY");
     createTables(to, FIRST_FORMAT);
-    const put = to.prepare("REPLACE INTO rows (key, value) VALUES (?, coalesce(?, x''))");
+    const writer = sortingWriter(to);
     to.exec("BEGIN");
     for (const [index, file] of files.entries()) {
       await onProgress(index / files.length);
@@ -64,11 +65,12 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
         return { reason: `${pathOf(nodeFolder, file)} cannot be read (${messageOf(error)})`, damaged: file };
       }
       for (const { key, value } of content.records) {
-        if (key[0] !== SPACE.rows || !skipped.has(bucketOfRow(key))) put.run(key, value);
+        if (key[0] !== SPACE.rows || !skipped.has(bucketOfRow(key))) writer.put(key, value);
       }
       settings = content.header.settings ?? settings;
       skewMs = content.header.skewMs;
     }
+    writer.flush();
     to.exec("COMMIT");
   } finally {
     to.close();
@@ -83,6 +85,27 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
     const nodes = { [node]: { ...base, increment, incarnation } };
     return { backup: { ...backup, time: timeOfMs(atMs), nodes, file: settings }, skewMs };
   });
+}
+
+/**
+ * Writes records in the order of their keys, and the last value of a key wins. In the archive's order, each record would
+ * read and write a page of its own once the increment has outgrown SQLite's cache.
+ */
+function sortingWriter(to: Connection): { put(key: Uint8Array, value: Uint8Array): void; flush(): void } {
+  to.exec("CREATE TEMP TABLE unsorted (key BLOB, value BLOB)");
+  const append = to.prepare("INSERT INTO unsorted VALUES (?, coalesce(?, x''))");
+  let bytes = 0;
+
+  const flush = () => {
+    to.exec("REPLACE INTO rows (key, value) SELECT key, value FROM unsorted ORDER BY key, rowid; DELETE FROM unsorted");
+    bytes = 0;
+  };
+  const put = (key: Uint8Array, value: Uint8Array) => {
+    append.run(key, value);
+    bytes += key.length + value.length;
+    if (bytes >= SORTED_BYTES) flush();
+  };
+  return { put, flush };
 }
 
 /** Any agreed bucket may have the outcome of a transaction, and a table is exported by another name than its bucket's. */
