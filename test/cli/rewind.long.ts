@@ -1,5 +1,6 @@
 /** `murmur bucket rewind` on real nodes: each type comes back, and a rewind that could do harm is refused. */
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -9,7 +10,7 @@ import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
-import { ProcessCluster } from "../process-cluster.js";
+import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
 import { type Ran, murmur as run, temporaryFolder } from "./harness.js";
 
 const HOUR_MS = 3_600_000;
@@ -181,6 +182,42 @@ test("a record that the cluster refuses is named, and the others are rewound", a
 
   await refused(`bucket rewind redis --from-backup ${folder} --yes`, /large: too-large.*except for 1 record/s);
   assert.equal((await murmur("keys redis")).stdout, "small\n");
+});
+
+test("after Ctrl-C among the writes, the printed command ends the rewind, and corrects no counter twice", async (context) => {
+  const stock = await startCluster({ nodes: 1, buckets: { stock: { type: "counter" } } });
+  context.after(() => stock.stop());
+  const enter = async (line: string, input = "") => {
+    const { code, stdout, stderr } = await run(line.split(" "), input, { MURMUR_CONFIG: stock.file });
+    assert.equal(code, 0, stderr);
+    return stdout;
+  };
+  const counters = 5000;
+  const addToAll = (amount: number) => {
+    const lineOf = (_: unknown, at: number) => JSON.stringify({ bucket: "stock", key: `k${at}`, ...add(amount) });
+    return enter("import - --bucket stock", Array.from({ length: counters }, lineOf).join("\n"));
+  };
+  const backups = join(temporaryFolder(), "backups");
+  await addToAll(3);
+  const good = await enter("export stock");
+  await enter(`backup ${backups}`);
+  await addToAll(7);
+
+  const words = ["bucket", "rewind", "stock", "--from-backup", backups, "--no-undo", "--yes", "--config", stock.file];
+  const child = spawn(process.execPath, [MAIN_FILE, ...words]);
+  const closed = once(child, "close");
+  let stderr = "";
+  child.stderr.on("data", (chunk) => (stderr += chunk));
+  // The rewind goes in the order of the export.
+  const { key } = JSON.parse(good.slice(0, good.indexOf("\n")));
+  await eventually(async () => JSON.parse(await enter(`get stock ${key}`)).value === 3);
+  child.kill("SIGINT");
+  assert.notEqual((await closed)[0], 0);
+
+  const [, again] = /after an interruption: murmur (.*)/.exec(stderr) ?? [];
+  const { update } = JSON.parse(await enter(`${again} --yes --json`));
+  assert.ok(update > 0 && update < counters, `${update} counters were left`);
+  assert.equal(await enter("export stock"), good);
 });
 
 test("the walkthrough of the manual runs with a token for one bucket, and its undo works", async (context) => {
