@@ -69,6 +69,7 @@ const SLOWEST_SHOWN = 10;
  * mostly wait, and pass on a busy machine.
  */
 const ALONE = [
+  "bench/no-failed-request",
   "client/faults",
   "client/rolling",
   "cluster/drill",

@@ -104,7 +104,8 @@ async function changes(keep: Keep, cluster: TestCluster, plan: Plan, say: (text:
     const report = await loading;
     const answered = merged([...report.readRounds, report.writes]).count;
     const failed = [...report.errors].reduce((sum, [, count]) => sum + count, 0);
-    rows.push({ change, seconds, answered, failed, "p99 ms": answered === 0 ? undefined : p99Ms(report) });
+    const errors = report.errors.map(([code, count]) => `${count} ${code}`).join(", ") || undefined;
+    rows.push({ change, seconds, answered, failed, "p99 ms": answered === 0 ? undefined : p99Ms(report), errors });
   }
   return rows;
 }

@@ -14,10 +14,13 @@ export const MEASURED = circumstances(OPTIONS);
 const SHARDS = 3;
 /** run.long.ts runs this bench, with a profile. */
 export const REDIS = "redis";
+/** These benches fail if a single request does. So no-failed-request.long.ts runs them, with no other test beside it. */
+export const NO_FAILED_REQUEST = ["many-nodes", "sessions"];
 
 /** Declares a test for each bench of a shard. Shards count from 1. */
 export function testBenches(shard: number): void {
-  const names = [...BENCHES.keys()].filter((name, index) => index % SHARDS === shard - 1 && name !== REDIS);
+  const elsewhere = [REDIS, ...NO_FAILED_REQUEST];
+  const names = [...BENCHES.keys()].filter((name, index) => index % SHARDS === shard - 1 && !elsewhere.includes(name));
   for (const name of names) test(`bench ${name}`, () => assertRuns(name));
 }
 
@@ -28,7 +31,7 @@ export async function assertRuns(name: string): Promise<void> {
   const result = await (await load()).run(OPTIONS);
   assert.equal(result.name, name);
   assert.equal(result.command, `npm run bench -- ${name}`);
-  assert.ok(result.hasFailed !== true, result.notes.join("\n"));
+  assert.ok(result.hasFailed !== true, tableText(result, MEASURED));
   assertShape(result);
 }
 
