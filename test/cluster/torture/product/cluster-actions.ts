@@ -87,7 +87,9 @@ async function declareAgain(operator: Operator): Promise<void> {
   const { bucket, random } = operator;
   await drop(operator);
   const declaration = drawDeclaration(random, pick(random, ["register", "register", "siblings", "agreed"] as const));
-  await applyEdit(operator, [{ ...bucket, settings: newSettings("declared", declaration) }]);
+  const declare = () => applyEdit(operator, [{ ...bucket, settings: newSettings("declared", declaration) }]);
+  // Redis' clients cannot use siblings. The new file has no rule for their keys, which then go to the default bucket.
+  await (declaration.kind === "siblings" ? operator.workloads.without([bucket.name], declare, "redis") : declare());
 }
 
 async function applyEdit(operator: Operator, edited: readonly Bucket[]): Promise<void> {

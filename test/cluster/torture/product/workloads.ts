@@ -93,6 +93,7 @@ interface Turn {
 export class Workloads {
   readonly mirrors = new Map<string, Mirror>();
   private readonly stopped = new Set<string>();
+  private readonly stoppedForRedis = new Set<string>();
   /** The requests under way, each with the buckets that it may use. */
   private readonly open = new Map<Promise<void>, readonly string[]>();
   private readonly increments = new Map<string, number>();
@@ -149,13 +150,14 @@ export class Workloads {
   }
 
   /** Stops the programs of these buckets for the time of `work`, where the manual tells an operator to. */
-  async without(names: readonly string[], work: () => Promise<void>): Promise<void> {
-    for (const name of names) this.stopped.add(name);
+  async without(names: readonly string[], work: () => Promise<void>, only?: "redis"): Promise<void> {
+    const stopped = only === undefined ? this.stopped : this.stoppedForRedis;
+    for (const name of names) stopped.add(name);
     const open = [...this.open].filter(([, used]) => used.some((name) => names.includes(name)));
     // A held transaction of another bucket may write these too.
     await Promise.all([this.site.release(), ...open.map(([request]) => request)]);
     await work();
-    for (const name of names) this.stopped.delete(name);
+    for (const name of names) stopped.delete(name);
   }
 
   /** Sends a write of each workload that can use this bucket, and holds it until `released`. */
@@ -199,9 +201,7 @@ export class Workloads {
     let visitor = this.newVisitor(workload, random);
 
     while (!this.isOver && !site.hasFailed) {
-      const usable = [...site.buckets.values()].filter(
-        (each) => !this.stopped.has(each.name) && canUse(workload, each),
-      );
+      const usable = [...site.buckets.values()].filter((each) => this.mayUse(workload, each));
       const focus = usable.find(({ name }) => name === site.script.focus);
       if (happens(random, CALLER_SHARES.newVisitor)) visitor = this.newVisitor(workload, random);
       if (usable.length > 0) {
@@ -373,7 +373,12 @@ export class Workloads {
   private partnersOf({ workload, bucket }: Turn): Bucket[] {
     if (!isAgreed(bucket)) return [];
     const buckets = [...this.site.buckets.values()];
-    return buckets.filter((each) => isAgreed(each) && canUse(workload, each) && !this.stopped.has(each.name));
+    return buckets.filter((each) => isAgreed(each) && this.mayUse(workload, each));
+  }
+
+  private mayUse(workload: Workload, bucket: Bucket): boolean {
+    const isStopped = this.stopped.has(bucket.name) || (workload === "redis" && this.stoppedForRedis.has(bucket.name));
+    return !isStopped && canUse(workload, bucket);
   }
 }
 
