@@ -1,4 +1,4 @@
-/** The first third of the benches, each run tiny. */
+/** The first quarter of the benches, each run tiny. */
 import { testBenches } from "./shape.js";
 
 testBenches(1);

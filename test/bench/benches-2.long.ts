@@ -1,4 +1,4 @@
-/** The second third of the benches, each run tiny. */
+/** The second quarter of the benches, each run tiny. */
 import { testBenches } from "./shape.js";
 
 testBenches(2);

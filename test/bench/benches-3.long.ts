@@ -1,4 +1,4 @@
-/** The last third of the benches, each run tiny. */
+/** The third quarter of the benches, each run tiny. */
 import { testBenches } from "./shape.js";
 
 testBenches(3);

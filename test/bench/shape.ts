@@ -11,7 +11,7 @@ const OPTIONS = { quick: true, tiny: true } as const;
 export const MEASURED = circumstances(OPTIONS);
 
 /** The benches are dealt out to so many files, so that each file stays far below its time limit. */
-const SHARDS = 3;
+const SHARDS = 4;
 /** run.long.ts runs this bench, with a profile. */
 export const REDIS = "redis";
 /** These benches fail if a single request does. So no-failed-request.long.ts runs them, with no other test beside it. */
@@ -20,7 +20,8 @@ export const NO_FAILED_REQUEST = ["many-nodes", "sessions"];
 /** Declares a test for each bench of a shard. Shards count from 1. */
 export function testBenches(shard: number): void {
   const elsewhere = [REDIS, ...NO_FAILED_REQUEST];
-  const names = [...BENCHES.keys()].filter((name, index) => index % SHARDS === shard - 1 && !elsewhere.includes(name));
+  const dealt = [...BENCHES.keys()].filter((name) => !elsewhere.includes(name));
+  const names = dealt.filter((_, index) => index % SHARDS === shard - 1);
   for (const name of names) test(`bench ${name}`, () => assertRuns(name));
 }
 

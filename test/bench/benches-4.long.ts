@@ -1,0 +1,4 @@
+/** The last quarter of the benches, each run tiny. */
+import { testBenches } from "./shape.js";
+
+testBenches(4);
