@@ -290,3 +290,20 @@ tests:
             exp_annotations:
               summary: 'The job purge of n1 has been blocked for an hour'
               description: '`murmur jobs` says what it waits for: docs/operations.md.'
+
+  - name: a backup is too old and an archive fails, but a daily backup and a short delay are in order
+    interval: 1m
+    input_series:
+      - { series: 'murmur_backup_age_seconds{instance="n1"}', values: '107400+60x20' }
+      - { series: 'murmur_backup_age_seconds{instance="n2"}', values: '86400+60x20' }
+      - { series: 'murmur_archive_lag_seconds{instance="n1"}', values: '5+60x20' }
+      - { series: 'murmur_archive_lag_seconds{instance="n2"}', values: '5x19 65' }
+      - { series: 'murmur_archive_needs_backup{instance="n1"}', values: '1x20' }
+      - { series: 'murmur_archive_needs_backup{instance="n2"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="MurmurBackupTooOld", instance="n1"}', value: 1 }
+          - { labels: '{alertname="MurmurArchiveLags", instance="n1"}', value: 1 }
+          - { labels: '{alertname="MurmurArchiveNeedsBackup", instance="n1"}', value: 1 }
