@@ -118,6 +118,17 @@ async function assertCreatesIndexedBucket({ url }: TestNode): Promise<void> {
   }
 }
 
+/** A page of idempotency keys needs format 6. The programs alone would fill one only on a machine that is fast enough. */
+async function fillPageOfIds({ url }: TestNode): Promise<void> {
+  const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: 20_000 });
+  try {
+    for (let count = 0; count < 100; count++)
+      await db.bucket("pairs").put("popular", count, { idempotencyKey: `write-${count}` });
+  } finally {
+    await db.close();
+  }
+}
+
 /** Old nodes and upgraded ones both say what is missing. */
 async function assertNoTransactions(nodes: readonly TestNode[]): Promise<void> {
   const refusal = { code: "unavailable", message: /upgrade|release/, mayHaveApplied: false };
@@ -184,16 +195,17 @@ for (const release of RELEASES) {
       assert.equal((await run(`bucket create tags ${release.hasLog ? "--type set" : "--ttl 1h"}`)).code, 0);
       context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
       if (release.hasLog) return assert.deepEqual(await transactAt(nodes[0] as TestNode), [true, 1, 1]);
+      if (release.hasAgreement) await fillPageOfIds(nodes[2] as TestNode);
       // From its first change on, the cluster cannot go back to a release without the log.
       await cluster.drain("n3");
       (nodes[2] as TestNode).launch = launch;
-      // An agreed key that was written often enough has a page of idempotency keys, which needs format 6.
-      await assert.rejects(cluster.start("n3"), release.hasAgreement ? /has format [26]/ : /has format 2/);
+      await assert.rejects(cluster.start("n3"), release.hasAgreement ? /has format 6/ : /has format 2/);
       // Node by node the stores get the newest format, also with keys that no other node has.
       for (const node of [nodes[2], nodes[0]] as TestNode[]) {
         if (node.state === "running") await underLoad(working, () => cluster.drain(node.id));
         const upgraded = await murmur(["upgrade-store", node.id, "--config", cluster.file]);
-        assert.match(upgraded.stdout, /has format 3 now|keeps format 6, and has the tables of a new/, upgraded.stderr);
+        const expected = release.hasAgreement ? /keeps format 6, and has the tables of a new/ : /has format 3 now/;
+        assert.match(upgraded.stdout, expected, upgraded.stderr);
         node.launch = undefined;
         await underLoad(working, () => cluster.start(node.id));
         for (const program of programs) await program.check();
