@@ -134,6 +134,7 @@ export class AgreedLoad {
     key.open--;
     const name = `${request.name} at ${answers.map(({ text }) => text).join(", ")}`;
     this.onResponse(key, { ...request, name }, begin, outcomeOf(answers));
+    key.history.push(...lateCreationOf(request, answers));
     if (!key.isFull && key.history.length >= OPERATIONS_PER_KEY) {
       key.isFull = true;
       this.keys[slot] = this.newKey();
@@ -200,6 +201,7 @@ interface Answered {
   readonly answer: Answer;
   /** The node, and what it answered. */
   readonly text: string;
+  readonly begin: number;
 }
 
 /**
@@ -210,8 +212,9 @@ async function askUntilKnown(random: Random, doors: readonly Door[], wish: Wish)
   const answers: Answered[] = [];
   for (;;) {
     const door = pick(random, doors);
+    const begin = performance.now();
     const answer = await door.ask(wish);
-    answers.push({ answer, text: `${door.node ?? "client"}: ${answer.kind === "ok" ? "ok" : answer.code}` });
+    answers.push({ answer, begin, text: `${door.node ?? "client"}: ${answer.kind === "ok" ? "ok" : answer.code}` });
     const canRepeat = wish.idKey !== undefined && door.node !== undefined && answers.length < TRIES_MAX;
     if (!canRepeat || outcomeOf(answers).kind !== "unknown") return answers;
   }
@@ -221,6 +224,16 @@ async function askUntilKnown(random: Random, doors: readonly Door[], wish: Wish)
 function outcomeOf(answers: readonly Answered[]): Answer {
   const isFinal = ({ answer }: Answered) => answer.kind === "ok" || answer.kind === "wrong" || isUnmet(answer);
   return (answers.find(isFinal) ?? (answers[0] as Answered)).answer;
+}
+
+/**
+ * The refusal of a repeated creation does not cancel an attempt that is still on its way, which succeeds if the key is
+ * deleted first (docs/agreement.md). That attempt cannot have been made before the refused one, which would have found its id.
+ */
+function lateCreationOf({ name, wish, effect }: Request, answers: readonly Answered[]): Noted[] {
+  const { answer, begin } = answers.at(-1) as Answered;
+  if (wish.condition !== "absent" || answers.length === 1 || !isUnmet(answer)) return [];
+  return [{ name: `${name}, its unanswered attempt`, begin, end: Number.POSITIVE_INFINITY, versionUs: 0, ...effect }];
 }
 
 function isUnmet(answer: Answer): boolean {
