@@ -40,7 +40,8 @@ export async function startCassandra(keep: Keep, say: (text: string) => void): P
   }
   return {
     about: `Cassandra ${VERSION}: one, or two of three replicas. It syncs its log to disk every 10 s.`,
-    warmUpMs: 50_000,
+    // On two cores its rate can stay level for minutes, and then treble.
+    warmUpMs: 300_000,
     hasSlowSpells: true,
     pids,
     folders: HOSTS.map((host) => join(folder.path, host, "data")),

@@ -119,13 +119,14 @@ async function startAll(
 }
 
 /** The same nodes of Cassandra, with a table and a client that are set up for a short tail. */
-function tuned({ name, pids, access, warmUpMs }: Running): Running {
+function tuned({ name, pids, access }: Running): Running {
   return {
     name: `${name}, tuned`,
     about: `${name} has its default speculative_retry, the 99th percentile. Tuned, that is ${TUNED_AFTER_MS} ms, and its driver asks a second coordinator after the same time.`,
     pids,
     access: { ...access, speculatesAfterMs: TUNED_AFTER_MS },
-    warmUpMs,
+    // The nodes are warm already.
+    warmUpMs: 15_000,
     hasSlowSpells: true,
     cases: [STALL],
   };
