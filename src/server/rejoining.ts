@@ -67,6 +67,7 @@ function handleOf(first: RunningNode, attempt: (onEnd: (outcome: StartOutcome) =
     httpUrl: first.httpUrl,
     peerPort: first.peerPort,
     waitsFor: () => (node === undefined ? MUST_REJOIN : node.waitsFor()),
+    unansweredMs: (peer) => node?.unansweredMs(peer) ?? 0,
     onReady(fn) {
       let pending: (() => void) | undefined = fn;
       register((to) =>

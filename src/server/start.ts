@@ -49,6 +49,7 @@ import { abortWarning } from "./storage/sqlite-library.js";
 import { openStorage, type SqliteStorage } from "./storage/storage.js";
 import { Certificate } from "./system/certificate.js";
 import { RealClock } from "./system/clock.js";
+import { connectionsWithin } from "./system/file-descriptors.js";
 import { PromMeter } from "./system/meter.js";
 import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
@@ -56,35 +57,6 @@ import type { Facts } from "./transport/facts.js";
 import { PeerSecurity } from "./transport/peer-security.js";
 import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js";
 import { TcpTransport } from "./transport/transport.js";
-
-/**
- * The file descriptors that are kept from clients, for the store and its threads, for peers, and for modules loaded
- * later.
- */
-const RESERVED_FILES = 256;
-/** If the process may open only few files, this share of them is reserved. */
-const RESERVED_SHARE = 0.5;
-
-/**
- * How many client connections fit into the file descriptors of this process, at most `connectionsMax`.
- *
- * If clients could take all descriptors, idle connections would cut the node off from its cluster: it could neither
- * dial a peer nor run a checkpoint. `limits` is the text of /proc/self/limits; empty on other systems.
- */
-export function connectionsWithin(connectionsMax: number, limits: string = ownLimits()): number {
-  const [, text] = /^Max open files +(\d+)/m.exec(limits) ?? [];
-  if (text === undefined) return connectionsMax;
-  const files = Number(text);
-  return Math.min(connectionsMax, files - Math.min(RESERVED_FILES, Math.floor(files * RESERVED_SHARE)));
-}
-
-function ownLimits(): string {
-  try {
-    return readFileSync("/proc/self/limits", "utf8");
-  } catch {
-    return "";
-  }
-}
 
 export interface StartOptions {
   readonly config: ClusterConfig;
@@ -118,6 +90,8 @@ export interface RunningNode {
   onStopRequest(fn: () => void): void;
   /** Calls `fn` at most once, when the node cannot continue. */
   onFatal(fn: (message: string) => void): void;
+  /** @internal For test clusters: how long a peer has left this node's pings unanswered, in milliseconds. */
+  unansweredMs(peer: string): number;
 }
 
 export type StartOutcome =
@@ -483,6 +457,7 @@ class Starting {
         httpUrl: clientUrl(this.config.security, { host: node.host, http: http.port }),
         peerPort: (this.transport as TcpTransport).port,
         waitsFor: () => this.waitsFor(localNode),
+        unansweredMs: (peer) => localNode.unansweredMs(peer),
         onReady: (fn) => this.awaitReady(localNode, fn),
         stop: (onStopped) => this.leave(() => this.close(onStopped)),
         onStopRequest: (fn) => {

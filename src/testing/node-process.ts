@@ -58,7 +58,8 @@ function execute(command: Numbered, running: RunningNode, transport: FaultTransp
     transport.faults = command.faults;
     send({ kind: "done", number });
   } else if (kind === "look") {
-    look(running.httpUrl, token, (views) => send({ kind: "done", number, views }));
+    const withSilence = (view: View): View => ({ ...view, unansweredMs: running.unansweredMs(view.node) });
+    look(running.httpUrl, token, (views) => send({ kind: "done", number, views: views.map(withSilence) }));
   } else {
     running.stop(() => process.exit(0));
   }

@@ -40,11 +40,14 @@ import { OWN_TOKEN, writeTokens } from "./tokens.js";
  * up. If `isWhole`, no fault is left, and all nodes must also be ready.
  *
  * `views`: for each node that was asked, what it says of all nodes. `hear`: whether two nodes can reach each other.
+ * `sinceFaultMs`: how long ago the fault ended. A node that has been silent for longer may still count as up from before
+ * the fault, and as down a moment later.
  */
 export function lackingViews(
   views: ReadonlyMap<NodeId, readonly View[]>,
   hear: (one: NodeId, other: NodeId) => boolean,
   isWhole: boolean,
+  sinceFaultMs: number = Number.POSITIVE_INFINITY,
 ): string[] {
   const missing: string[] = [];
   for (const [id, viewsOfNode] of views) {
@@ -52,6 +55,7 @@ export function lackingViews(
       const view = viewsOfNode.find(({ node }) => node === other);
       if (!hear(id, other)) continue;
       if (view?.state !== "up") missing.push(`${id} does not see ${other}`);
+      else if ((view.unansweredMs ?? 0) > sinceFaultMs) missing.push(`${other} has not answered ${id} yet`);
       else if (isWhole && view.rebuilding !== 0) missing.push(`${id} does not see ${other} as ready`);
     }
   }
@@ -337,12 +341,14 @@ export class TestCluster implements AsyncDisposable {
   private async waitUntilStable(): Promise<void> {
     const hear = (one: string, other: string) =>
       !this.testNode(one).cutFrom.has(other) && !this.testNode(other).cutFrom.has(one);
+    const startedMs = performance.now();
     const ask = async () => {
+      const sinceFaultMs = performance.now() - startedMs;
       const members = this.testNodes.filter(({ id }) => !this.spares.has(id));
       const asked = members.filter(({ state, isPrompt }) => state === "running" && isPrompt);
       const views = new Map(await Promise.all(asked.map(async (node) => [node.id, await node.look()] as const)));
       const isWhole = asked.length === members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
-      const lacking = lackingViews(views, hear, isWhole);
+      const lacking = lackingViews(views, hear, isWhole, sinceFaultMs);
       return lacking.length > 0 || !isWhole ? lacking : this.lackingFeatures(members);
     };
     await untilNone(this.timeoutMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));

@@ -89,6 +89,12 @@ export class Reachability {
     return path !== undefined && this.world.clock.nowMs() - path.ackedMs <= this.limits.peerSilenceMsMax;
   }
 
+  /** How long a peer has left this node's pings unanswered, in milliseconds; 0 if no ping is open. */
+  unansweredMs(node: NodeId): number {
+    const askedMs = this.paths.get(node)?.askedMs;
+    return askedMs === undefined ? 0 : this.world.clock.nowMs() - askedMs;
+  }
+
   /** Pings peers that have not answered or are down, and marks those as down that were silent for too long. */
   tick(nowMs: number): void {
     for (const path of this.unanswered) this.watch(path, nowMs);
