@@ -16,7 +16,6 @@ import type {
 } from "../api/reports/reports.js";
 import type { FileSettings } from "../api/reports/settings-reports.js";
 import { valueJson } from "../api/value-json.js";
-import { clusterIdOf } from "../core/cluster-log/founding.js";
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import { overrideTexts } from "../core/config/bucket-overrides.js";
 import {
@@ -190,7 +189,7 @@ function clusterStatus(
   const dataLoss = localNode.lostData();
   return {
     cluster: config.cluster,
-    clusterId: localNode.clusterLog?.state === undefined ? "" : clusterIdOf(localNode.clusterLog.state),
+    clusterId: localNode.clusterLog?.clusterId ?? "",
     self,
     version: host.version,
     partitions: config.partitions,

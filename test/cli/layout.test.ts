@@ -21,6 +21,7 @@ const IDS = ["n1", "n2", "n3", "n4", "n5"];
 class InstantLog implements ClusterLogApi {
   state: ClusterState;
   readonly whyNoState = "";
+  readonly clusterId = undefined;
   readonly alterRefusal = undefined;
   releaseRefusal: ClusterLogApi["releaseRefusal"] = () => undefined;
   readonly leader = "n1";

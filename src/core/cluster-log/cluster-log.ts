@@ -133,6 +133,10 @@ export class ClusterLog {
     return this.driver.stored?.state;
   }
 
+  get clusterId(): string | undefined {
+    return this.driver.clusterId;
+  }
+
   get voterId(): VoterId {
     return this.driver.voterId;
   }

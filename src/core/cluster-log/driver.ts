@@ -7,6 +7,7 @@
 import { u64 } from "../../util/seeded-random.js";
 import type { NodeId, World, Write } from "../ports.js";
 import { holdsRows } from "../replica/rows.js";
+import { clusterIdOf, isFirstLog } from "./founding.js";
 import { Raft } from "./raft.js";
 import type { Entry, Input, Message, Output, Snapshot, VoterId } from "./raft-types.js";
 import { putStateRecord, putVoterRecord, readVoterRecord, type StateRecord } from "./records.js";
@@ -78,6 +79,18 @@ export class RaftDriver {
   /** Whether this node has joined a log of which it has no state, not even one on its way to the disk. */
   get lacksStateOfLog(): boolean {
     return this.logId > positionOf(this.latest?.state).logId;
+  }
+
+  /**
+   * The id of the cluster, as far as clients may know it. A client that knows the id uses only nodes that know it too.
+   * So the founder of the first log tells it only after the first commit: if the founder died before that, no other node
+   * would learn the id, and the client would have no node left.
+   */
+  get clusterId(): string | undefined {
+    const { configuration } = this.applied;
+    const isFounding = "founders" in configuration && configuration.founders[0] === this.host.self;
+    if (this.stored === undefined || (isFounding && isFirstLog(this.logId))) return undefined;
+    return clusterIdOf(this.stored.state);
   }
 
   /** The step of the newest state, which may still be on its way to the disk. */

@@ -23,6 +23,8 @@ export type ProposalOutcome =
 export interface ClusterLogApi {
   /** The latest state that this node knows; undefined if the cluster log is not founded yet, or has not reached it. */
   readonly state: ClusterState | undefined;
+  /** What tells this cluster from others of its name; undefined without a state, or while only the founder has one. */
+  readonly clusterId: string | undefined;
   /** Why there is no state, as a sentence. */
   readonly whyNoState: string;
   /** Why no feed or index can be made now, as a sentence; undefined if one can. */

@@ -90,6 +90,9 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     get state() {
       return log.state;
     },
+    get clusterId() {
+      return log.clusterId;
+    },
     get whyNoState() {
       return log.whyNoState;
     },
