@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PROMISED_MS_MAX } from "../../src/core/agreement/agreed-cells.js";
 import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
 import type { WriteRequest } from "../../src/core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
@@ -65,6 +66,9 @@ function costsWith(members: number): Map<string, number> {
     const writes = numbers.flatMap((n) => [edit(n, [""]), putOf(`m${n}`, { n })]);
     assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
   }
+
+  // A write skips the prepare phase if its key is among the latest that were written. That would favour the few members.
+  cluster.run(2 * PROMISED_MS_MAX);
 
   const counted = countBytes(cluster);
   const costs = new Map<string, number>();
