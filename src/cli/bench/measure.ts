@@ -111,6 +111,8 @@ class Run {
     const { target, watcher } = this;
     watcher.signal.throwIfAborted();
     await tryRequests(target, this.settings);
+    // A node's first scrape is slow, and would last into the measurement.
+    if (target.own !== undefined) await this.counts();
     await this.fill();
     const mostPerSecond = target.own === undefined ? undefined : await this.warmNewNodes();
     const fitted = this.settings.fitsRate ? await this.findRate(mostPerSecond) : undefined;
