@@ -36,6 +36,7 @@ export class OwnCluster {
   private identity: ClusterIdentity | undefined;
   private readonly findings = new WeakMap<Endpoint, Findings>();
   private reviewing: Promise<void> | undefined;
+  private turn = 0;
   private checkPath = "/v1/cluster";
 
   constructor(
@@ -113,6 +114,16 @@ export class OwnCluster {
       ...problemsOf(this.nodes.nodes),
     ];
     return first ?? { code: "unavailable", detail: "no node has answered as a member of the cluster" };
+  }
+
+  /**
+   * The periodic review asks one given address, and the others only if that one is no member. If all nodes did that work
+   * at the same moment, a hedged read would find no quick replica.
+   */
+  async reviewInTurn(): Promise<void> {
+    const { given } = this.nodes;
+    const isMember = await this.check(given[this.turn++ % given.length] as Endpoint);
+    if (!isMember) await this.review();
   }
 
   /** Asks where the given addresses lead now, and follows them. */

@@ -1,10 +1,14 @@
 /** A client talks only to its own cluster. `ours` and `twin` are two real clusters of the same name. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { after, before, type TestContext, test } from "node:test";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
+import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import { KnownNodes } from "../../src/client/nodes.js";
 import type { ClusterFacts } from "../../src/client/ring-view.js";
+import { REAL_WORLD } from "../../src/client/world.js";
 import { clusterFile, murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
@@ -157,6 +161,28 @@ test("one of two given addresses does not take the client away", async (context)
     assert.equal(await write(), "ours");
     return given.paths.length > 3;
   });
+});
+
+test("a refresh checks one given address, and not all at once", async (context) => {
+  const given = await Promise.all([1, 2, 3].map(() => Gateway.start(context, ours.url)));
+  const nodes = new KnownNodes(
+    given.map(({ url }) => url),
+    REAL_WORLD,
+    CLIENT_LIMITS,
+  );
+  context.after(() => nodes.destroy());
+  nodes.ownCluster.accept((await (await fetch(`${ours.url}/v1/cluster`)).json()) as ClusterFacts);
+
+  for (const checks of [
+    [1, 0, 0],
+    [1, 1, 0],
+  ]) {
+    await nodes.ownCluster.reviewInTurn();
+    assert.deepEqual(
+      given.map(({ paths }) => paths.length),
+      checks,
+    );
+  }
 });
 
 test("a command is refused by another cluster behind a proxy that removes Expect", async (context) => {
