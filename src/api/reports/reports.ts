@@ -145,7 +145,9 @@ const HINTS_OF_OWNER = report("HintsOfOwner", {
 export type ClusterStatus = TypeOf<typeof CLUSTER>;
 export const CLUSTER = report("Cluster", {
   cluster: text("Its name."),
-  clusterId: text("Tells it from other clusters of this name. Empty until this node has the cluster log.").optional(),
+  clusterId: text(
+    "Tells it from other clusters of this name. Empty until this node has the cluster log. The node that founds a cluster also waits for the log's first commit.",
+  ).optional(),
   self: NODE,
   version: text("The version of MurmurDB."),
   partitions: count("Partitions of the ring."),
