@@ -26,8 +26,20 @@ export const VALUE_BYTES = 100;
 const WARMING_IN_FLIGHT = 64;
 const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
 
-/** Fills a store, warms it up with each of its kinds, and returns its arms. */
+export interface FilledStore {
+  readonly arms: Arm[];
+  /** Warms the store up with each of its kinds. */
+  warm(): Promise<void>;
+}
+
+/** Fills a store, warms it up, and returns its arms. */
 export async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys: number): Promise<Arm[]> {
+  const { arms, warm } = await fillStore(keep, store, rounds, keys);
+  await warm();
+  return arms;
+}
+
+export async function fillStore(keep: Keep, store: Running, rounds: Rounds, keys: number): Promise<FilledStore> {
   const generator = keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR));
   const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number) =>
     generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs });
@@ -38,12 +50,17 @@ export async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys:
       return [`${kind.name}/${inFlight}`, loadOf(kind, { inFlight })];
     }),
   );
+  const warmUpLoads = [...kinds.values()];
+
   rounds.say(`filling ${store.name}`);
-  await rounds.warm(store, [...kinds.values()]);
-  return store.cases.map(({ name, kind, arrivals }) => ({
+  // The generator fills the store before its first load.
+  await warmUpLoads[0]?.(1);
+
+  const arms = store.cases.map(({ name, kind, arrivals }) => ({
     row: name,
     store,
     load: loadOf(kind, arrivals),
     rounds: [],
   }));
+  return { arms, warm: () => rounds.warm(store, warmUpLoads) };
 }

@@ -15,7 +15,14 @@ import type { BenchOptions, Result } from "../shared/report.js";
 import { detailTable, quantileOf, ratioTable, samplesOf } from "../shared/round-tables.js";
 import { type Arm, Rounds } from "../shared/rounds.js";
 import { spreadOf } from "../shared/spread.js";
-import { type Case as PlainCase, type Kind as PlainKind, type Running, VALUE_BYTES, warmArms } from "./arms.js";
+import {
+  type FilledStore,
+  fillStore,
+  type Case as PlainCase,
+  type Kind as PlainKind,
+  type Running,
+  VALUE_BYTES,
+} from "./arms.js";
 import { STALL_MS, stalling } from "./stall.js";
 import { NODES } from "./store.js";
 import { PEERS, startMurmur } from "./stores.js";
@@ -58,16 +65,23 @@ export async function run(options: BenchOptions): Promise<Result> {
   const rounds = new Rounds(options);
   return closingAfter(async (keep) => {
     const stores = await startAll(keep, cases, chosen, rounds.say);
-    const all: Arm[] = [];
-    for (const store of stores) all.push(...(await warmArms(keep, store, rounds, keys)));
+    // All tables are created before any warm-up, so that no change of the schema disturbs a warm Cassandra.
+    const filled: FilledStore[] = [];
+    for (const store of stores) filled.push(await fillStore(keep, store, rounds, keys));
+    const all = filled.flatMap((store) => store.arms);
     const arms = cases
       .flatMap(({ name }) => all.filter(({ row }) => row === name))
       .map((arm) => (arm.row === STALL.name ? withStalls(arm) : arm));
     const healthy = arms.filter(({ row }) => row !== STALL.name);
     const stalled = arms.filter(({ row }) => row === STALL.name);
+
+    const hasHealthyRows = (store: FilledStore) => store.arms.some(({ row }) => row !== STALL.name);
+    for (const store of filled) if (hasHealthyRows(store)) await store.warm();
     await rounds.alternate(healthy);
     // The stalls come last, because stores and clients go on avoiding a node that was slow.
+    for (const store of filled) if (!hasHealthyRows(store)) await store.warm();
     await rounds.alternate(stalled);
+
     const ratios = ratioTable(`MurmurDB beside other stores, ${NODES} nodes that hold every key`, healthy);
     const tails = {
       ...detailTable(stalled, (arm) => ({ "p99.9 ms": quantileOf(arm, TAIL) })),
