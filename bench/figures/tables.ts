@@ -239,14 +239,20 @@ const SAID_ELSEWHERE =
 /** The notes say how a bench has measured, and what it has refused. Failures and missing rows are not folded away. */
 function methodOf(...results: [Saved, ...Saved[]]): string {
   const commands = results.map(({ command }) => command).join("\n");
-  // Two benches may refuse equally many rounds, and then both notes must stay.
   const all = results
-    .flatMap(({ name, notes }) => notes.map((note) => note.replace(/^Refused/, `Refused in \`${name}\``)))
+    .flatMap(({ name, notes }) => notes.map((note) => noteOnPage(name, note)))
     .filter((note) => !SAID_ELSEWHERE.test(note));
   const notes = [machineText(results[0]), ...new Set(all)].map((note) => `- ${note}\n`);
   const needsReading = results.some(({ hasFailed, leftOut = [] }) => hasFailed || leftOut.length > 0);
   const head = `<details${needsReading ? " open" : ""}><summary>Command and method</summary>`;
   return `\n${head}\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${notes.join("")}\n</details>\n\n`;
+}
+
+function noteOnPage(bench: string, note: string): string {
+  // Two benches may refuse equally many rounds, and then both notes must stay.
+  const text = note.replace(/^Refused/, `Refused in \`${bench}\``);
+  // Beside the last release, both stores are MurmurDB.
+  return bench === "release" ? text : text.replaceAll(THIS_BUILD.name, OURS);
 }
 
 /** The first row, in any table of the result, that has these cells. */
