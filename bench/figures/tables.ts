@@ -171,7 +171,18 @@ export function headlinePeers(peers: Saved): string {
     return `${ratio.most < 1 ? "only " : ""}${roughly(ratio.median)} times Cassandra's for ${load}`;
   });
   const setting = "[Beside Cassandra](docs/speed.md#beside-cassandra), at `QUORUM` and without fsync";
-  return `${setting}, MurmurDB's throughput is ${new Intl.ListFormat("en").format(clauses)}.\n`;
+  return `${setting}, MurmurDB's throughput is ${new Intl.ListFormat("en").format(clauses)}.${worstLossText(peers)}\n`;
+}
+
+/** The README always says where MurmurDB is furthest behind, also if that load is not among those of the headline. */
+function worstLossText(peers: Saved): string {
+  const losses = peers.rows.flatMap(({ row, [`of ${CASSANDRA}`]: ratio }) => {
+    const isLoss = typeof ratio === "object" && ratio.most < 1 && counts(peers, row, THIS_BUILD.name, CASSANDRA);
+    return isLoss ? [{ name: String(row), share: ratio.median }] : [];
+  });
+  const [worst] = losses.sort((one, other) => one.share - other.share);
+  if (worst === undefined || worst.name in HEADLINE_LOADS) return "";
+  return ` It is behind for ${loadText(worst.name)}, with ${roughly(worst.share)} times Cassandra's throughput.`;
 }
 
 /** Two digits are as many as repeated runs agree on. */

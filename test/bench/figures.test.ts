@@ -78,6 +78,9 @@ test("the README tells wins, ties and losses, and no figure that does not count"
   assert.match(headlinePeers({ ...result, rows }), /is 1\.6 times .* reads, about the same .*, and only 0\.66 times/);
   const leftOut = [{ row: "read-quorum/16", store: "Cassandra", reason: REASONS.cold }];
   assert.match(headlinePeers({ ...result, rows, leftOut }), /is not known for concurrent reads/);
+  assert.doesNotMatch(headlinePeers({ ...result, rows }), /It is behind/);
+  const withWorse = [...rows, { row: "write-one/16", "of Cassandra": spreadOf([0.5]) }];
+  assert.match(headlinePeers({ ...result, rows: withWorse }), /behind for writes at ONE, 16 in flight, with 0\.5 /);
 
   const tails = [180, 57.9].map((ms) => ({
     fault: FAULT_TEXTS.stall,
