@@ -1,4 +1,5 @@
 # Builds the manual as a site, which fails on a dead link, and publishes that of main on GitHub Pages.
+# Where Pages is not turned on, as in most forks, it only builds.
 name: site
 
 on:
@@ -28,18 +29,18 @@ jobs:
           cache: npm
           cache-dependency-path: docs/.vitepress/package-lock.json
       - id: pages
-        if: github.ref == 'refs/heads/main'
-        uses: actions/configure-pages@v5
+        if: github.ref == 'refs/heads/main' && github.event.repository.has_pages
+        uses: actions/configure-pages@v6
       - run: npm ci && npm run build
         working-directory: docs/.vitepress
         env:
           SITE_BASE: ${{ steps.pages.outputs.base_path }}
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: docs/.vitepress/dist
 
   publish:
-    if: github.ref == 'refs/heads/main'
+    if: github.ref == 'refs/heads/main' && github.event.repository.has_pages
     needs: build
     runs-on: ubuntu-latest
     timeout-minutes: 10
@@ -51,4 +52,4 @@ jobs:
       url: ${{ steps.deployment.outputs.page_url }}
     steps:
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5
