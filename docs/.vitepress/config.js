@@ -11,6 +11,7 @@ import { defineConfig } from 'vitepress'
 const CONFIG_FILE = fileURLToPath(import.meta.url)
 const ROOT = join(CONFIG_FILE, '../../..')
 const SOURCES = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'docs']
+const ICON = readFileSync(join(ROOT, 'src/web/parts/icon.svg'), 'base64')
 const { GITHUB_REPOSITORY, SITE_BASE = '' } = process.env
 
 /** The files other than pages that links lead to, such as examples. The site gets a copy of each. */
@@ -75,10 +76,17 @@ const vueOfThisPackage = {
   },
 }
 
+/**
+ * Ranks the changelog and the release notes below every page about today's product. The browser gets only the text of
+ * this function, so it can use no other name of this file.
+ */
+const historyLast = (address) => (/\/(CHANGELOG\.html|docs\/releases\/)/.test(address) ? 1e-6 : 1)
+
 export default defineConfig({
   title: 'MurmurDB',
   description: 'A leaderless, replicated key-value store for Node.js',
   base: `${SITE_BASE}/`,
+  head: [['link', { rel: 'icon', href: `data:image/svg+xml;base64,${ICON}` }]],
   srcDir: '..',
   srcExclude: readdirSync(ROOT).filter((name) => !SOURCES.includes(name)),
   rewrites: { 'README.md': 'index.md' },
@@ -110,7 +118,7 @@ export default defineConfig({
       provider: 'local',
       options: {
         detailedView: true,
-        miniSearch: { searchOptions: { combineWith: 'AND' } },
+        miniSearch: { searchOptions: { combineWith: 'AND', boostDocument: historyLast } },
         _render: (source, page, markdown) => (source.startsWith('# Moved\n') ? '' : markdown.render(source, page)),
       },
     },
