@@ -16,6 +16,18 @@ test("a token is the first 64 bits of MurmurHash3 x64-128, signed", () => {
   assert.equal(tokenOf(utf8(text)), BigInt.asIntN(64, 0xe34bbc7bbc071b6cn));
 });
 
+test("a token equals the library's, for keys of every length and after any other hash", () => {
+  const assertEqual = (key: Uint8Array) => {
+    const expected = BigInt.asIntN(64, BigInt(`0x${murmurhash.x64.hash128(bytesToMapKey(key)).slice(0, 16)}`));
+    // This leaves other bytes than zeros in the memory that all hashes share.
+    hash128(0, Buffer.alloc(400, 0xff));
+    assert.equal(tokenOf(key), expected);
+  };
+  for (let length = 0; length <= 300; length++) assertEqual(Buffer.alloc(length, 0xfe));
+  // There are so many runs that the later ones meet V8's optimized code.
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 300, size: "max" }), assertEqual), { numRuns: 3000 });
+});
+
 test("the token of a text that is not ASCII is that of its UTF-8 bytes", () => {
   assert.notEqual(tokenOf(utf8("ü")), tokenOf(Uint8Array.of(0xfc)));
   assert.equal(tokenOf(utf8("ü")), tokenOf(Uint8Array.of(0xc3, 0xbc)));
