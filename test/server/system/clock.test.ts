@@ -40,6 +40,25 @@ test("real: a delay that has passed is due at once, and one beyond the timers of
   assert.deepEqual(events, ["passed", "near"]);
 });
 
+test("real: a clock has one timer of Node.js, and none once its own are cancelled", () => {
+  const countTimers = () => process.getActiveResourcesInfo().filter((kind) => kind === "Timeout").length;
+  const before = countTimers();
+  const clock = new RealClock();
+  const cancels = [60_000, 1000, Number.POSITIVE_INFINITY].map((delayMs) => clock.after(delayMs, () => {}));
+  assert.equal(countTimers(), before + 1);
+  for (const cancel of cancels) cancel();
+  assert.equal(countTimers(), before);
+});
+
+test("real: a timer fires although an earlier one was cancelled", async () => {
+  const clock = new RealClock();
+  const fired: string[] = [];
+  clock.after(5, () => fired.push("later"));
+  clock.after(1, () => fired.push("earlier"))();
+  await eventually(() => fired.length > 0);
+  assert.deepEqual(fired, ["later"]);
+});
+
 test("real: after a pause of the process, waiting input comes before overdue timers", async () => {
   const clock = new RealClock();
   const events: string[] = [];
