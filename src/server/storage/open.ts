@@ -221,6 +221,8 @@ function prepare(writer: Connection, file: string): void {
     );
   }
   writer.pragma("cell_size_check = ON");
+  // A statement of several rows keeps a journal of its pages, which must not need a folder for temporary files.
+  writer.pragma("temp_store = MEMORY");
   if (isNew) createTables(writer, NEW_STORE_FORMAT);
   // Creates the WAL, which a file that was written by VACUUM INTO does not have yet.
   else writer.exec("SELECT 1 FROM sqlite_schema");

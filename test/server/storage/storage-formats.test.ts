@@ -111,6 +111,22 @@ describe("large values", () => {
     assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS - 2);
   });
 
+  test("none is left behind by writes that say what they replace, even if one group has several of a key", async () => {
+    const dir = await filled();
+    const replacing = (write: Write, replacesBytesMax: number): Write => ({ ...write, replacesBytesMax });
+    // The new rows fill two statements and a part of a third.
+    const added = INDEXES.slice(0, 10).map((index) => replacing(putAt(ROWS + index, SMALL), 0));
+    const last = [replacing(putAt(0, SMALL + 1), 2 * SMALL), replacing(putAt(1, SMALL), 2 * LARGE), ...added];
+    const grown = replacing(putAt(ROWS, LARGE), 2 * SMALL);
+    await using(dir, async (storage) => {
+      await write(storage, [replacing(putAt(0, SMALL), 2 * LARGE), ...last]);
+      for (const { key, value } of last) assert.deepEqual(storage.durable(key), value);
+      await write(storage, [grown]);
+      assert.deepEqual(storage.durable(grown.key), grown.value);
+    });
+    assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS - 2 + 1);
+  });
+
   test("new ones take less than half as much of the log as in format 1", async () => {
     const walBytes = async (format: number) =>
       using(await filled(format), async (storage) => {
