@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { EditMap } from "../../../src/core/crdt/operation.js";
 import { readMessage, writeMessage } from "../../../src/core/rpc/codec.js";
-import { MESSAGES, type Message } from "../../../src/core/rpc/messages.js";
+import { itemsOf, MESSAGES, type Message, traitsOf, withItems } from "../../../src/core/rpc/messages.js";
 import { MalformedBytes, Reader, Writer } from "../../../src/util/bytes.js";
 import { anyMessage } from "./any-message.js";
 
@@ -91,4 +91,16 @@ test("an edit of a map with invalid UTF-8, or with two changes of one field, is 
     const twice = { kind: "update", changes: [{ ...change, op: { ...op, remove } }] } as const;
     assert.throws(() => decoded(encoded(twice)), MalformedBytes);
   }
+});
+
+test("the items of a message are those that its declaration names, and a copy with others keeps all else", () => {
+  fc.assert(
+    fc.property(anyMessage, (each) => {
+      const { items } = traitsOf(each);
+      if (items === undefined) return assert.deepEqual(itemsOf(each), []);
+      assert.equal(itemsOf(each), each[items as never]);
+      assert.deepEqual(withItems(each, ["other"]), { ...each, [items]: ["other"] });
+    }),
+    { numRuns: 1000 },
+  );
 });
