@@ -69,8 +69,8 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: TALLY,
-        find: "this.count(group, this.acknowledged) >= group.needed",
-        replace: "this.count(group, this.acknowledged) >= Math.min(1, group.needed)",
+        find: "isMetBy(this.groups, this.acknowledged)",
+        replace: "this.groups.every((group) => countAmong(group, this.acknowledged) >= Math.min(1, group.needed))",
       },
     ],
   },
@@ -184,14 +184,9 @@ export const ASK_MUTANTS: readonly Mutant[] = [
       },
       {
         file: TALLY,
-        find: "acknowledged = new Set();\n    refused",
-        replace: "acknowledged = Object.assign([], { add(node) { this.push(node); }, has: () => true });\n    refused",
-      },
-      {
-        file: TALLY,
-        find: "return count(group.replicas, ({ node }) => nodes.has(node));",
+        find: "isMetBy(this.groups, this.acknowledged)",
         replace:
-          "return Array.isArray(nodes) ? nodes.filter((each) => group.replicas.some(({ node }) => node === each)).length : count(group.replicas, ({ node }) => nodes.has(node));",
+          "this.groups.every(({ replicas, needed }) => this.acknowledged.filter((each) => replicas.some(({ node }) => node === each)).length >= needed)",
       },
     ],
   },

@@ -42,7 +42,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/coordinator/quorum.js",
-        find: "(isEmpty || this.otherLayoutGroups.every(isHeld))",
+        find: "(isEmpty || this.isHeldIn(this.otherLayoutGroups))",
         replace: "true",
       },
     ],

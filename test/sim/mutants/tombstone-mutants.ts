@@ -33,8 +33,9 @@ export const HINT_MUTANTS: readonly Mutant[] = [
       },
       {
         file: TALLY,
-        find: "this.count(group, this.acknowledged) >= group.needed",
-        replace: "this.count(group, this.acknowledged) + (this.hintsKept ?? 0) >= group.needed",
+        find: "isMetBy(this.groups, this.acknowledged)",
+        replace:
+          "this.groups.every((group) => countAmong(group, this.acknowledged) + (this.hintsKept ?? 0) >= group.needed)",
       },
     ],
   },
