@@ -79,6 +79,7 @@ export class Lifecycle {
     const drop = ({ state }: ClusterView) =>
       phaseOf(state, table) === "live" ? this.edge.node.dropCommand(table.bucket) : undefined;
     unlessRefused(await decideForAll({ edge: this.edge, by: this.by, callerWatch: this.caller?.callerWatch }, drop));
+    this.edge.log.info("a table was dropped", { table: name });
     await this.tryToSettle(catalog, name);
     return table;
   }

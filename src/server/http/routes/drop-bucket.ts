@@ -53,6 +53,7 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
     });
   });
   if (view instanceof Problem) return view;
+  if (dropped) call.log.info("a bucket was dropped", { bucket });
   await spread(call, bucket);
   return { node: view.self, bucket, dropped, declared: !node.isDropped(bucket) };
 }
