@@ -74,8 +74,11 @@ export class Sender {
     this.clients = [clientOf(cluster, CALL_MS_MAX)];
   }
 
-  /** Stores the items, and returns the refusal of each. */
-  async store(items: readonly Item[]): Promise<Refusal[]> {
+  /**
+   * Stores the items, and returns the refusal of each. Before items are sent again, `stillDue` chooses among them. The
+   * others count as refused.
+   */
+  async store(items: readonly Item[], stillDue?: (items: readonly Item[]) => Promise<Item[]>): Promise<Refusal[]> {
     const refusals = new Map<Item, string>();
     let left = items;
     for (let attempt = 1; ; attempt++) {
@@ -97,6 +100,12 @@ export class Sender {
       }
       left = failed.map(([item]) => item);
       await sleep(equalJitterMs(attempt - 1, BACKOFF, Math.random()), undefined, { signal: this.stop });
+      if (stillDue === undefined) continue;
+
+      const due = new Set(await stillDue(left));
+      for (const [item, error] of failed) if (!due.has(item)) refusals.set(item, error.message);
+      left = [...due];
+      if (left.length === 0) return items.map((item) => refusals.get(item));
     }
   }
 
