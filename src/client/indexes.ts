@@ -41,10 +41,10 @@ export class ClientIndex<Value> implements Index<Value> {
     const { pages, next } = await pagesToFill(
       this.shared,
       options,
-      () => this.page(options, options.after, options.signal),
+      () => this.page(options, options.after ?? undefined, options.signal),
       (after, left) => this.page(options, after, options.signal, left),
     );
-    return { items: pages.flatMap((page) => page.items), next };
+    return { items: joinedItems(pages), next };
   }
 
   each(options: FindOptions = {}): AsyncGenerator<Found<Value>, void, undefined> {
@@ -53,7 +53,7 @@ export class ClientIndex<Value> implements Index<Value> {
 
   private async *allPages(options: FindOptions, signal: Abort): AsyncGenerator<Found<Value>, void, undefined> {
     checkFindOptions(options);
-    let { after } = options;
+    let after = options.after ?? undefined;
     do {
       const { items, next } = (await this.page(options, after, signal)).page;
       yield* untilAborted(items, signal);
@@ -82,13 +82,27 @@ export class ClientIndex<Value> implements Index<Value> {
   }
 }
 
+/** The items of several pages of the nodes. A key that has moved from one of them to a later one comes only once. */
+function joinedItems<Value>(pages: readonly FoundPage<Value>[]): readonly Found<Value>[] {
+  const items = pages.flatMap((page) => page.items);
+  if (pages.length === 1) return items;
+  const listed = new Set<string>();
+  return items.filter(({ key, key64, sort, siblings }) => {
+    const name = JSON.stringify([key, key64, sort]);
+    // A key with siblings comes once for each of their terms.
+    const isRepeated = listed.has(name) && siblings.length <= 1;
+    listed.add(name);
+    return !isRepeated;
+  });
+}
+
 function checkFindOptions(options: FindOptions): void {
   if (typeof options !== "object" || options === null || Array.isArray(options)) {
     throw badRequest("find takes its query as an object, such as { equal: ['ada'] }");
   }
   checkOptions("find", options);
   checkLimit(options.limit, "items");
-  checkTexts({ after: options.after });
+  checkTexts({ after: options.after ?? undefined });
   if (options.equal !== undefined && !Array.isArray(options.equal)) {
     throw badRequest("find: equal takes a list with one value for each of the first fields, such as ['ada']");
   }
@@ -96,7 +110,7 @@ function checkFindOptions(options: FindOptions): void {
 
 function queryTextOf(
   options: FindOptions,
-  { after, limit }: Pick<FindOptions, "after" | "limit">,
+  { after, limit }: { readonly after: string | undefined; readonly limit: number | undefined },
   r: string | number | undefined,
 ): string {
   const { equal = [], reverse, hedge } = options;

@@ -14,7 +14,14 @@ import { textOf, utf8 } from "../util/bytes.js";
 import { below, between, happens, pick } from "../util/seeded-random.js";
 import { keyOf } from "./cells.js";
 import { wrongEntryAt } from "./checkers/index-entries.js";
-import { type IndexedKey, type Query, settledKeys, wrongItems } from "./checkers/index-queries.js";
+import {
+  type IndexedKey,
+  type Query,
+  settledKeys,
+  watchKeys,
+  wrongItems,
+  wrongPage,
+} from "./checkers/index-queries.js";
 import { type ClientHost, keepBeginning } from "./client-host.js";
 import type { IndexedBucket } from "./script/script.js";
 import { failureText } from "./trace.js";
@@ -163,8 +170,8 @@ export class IndexClients {
     const context = isSibling || kind === "agreed" ? EMPTY_CONTEXT : key.context;
     const address = { bucket: BUCKET, key: key.key, sort: key.sort };
     const begunMs = cluster.clock.wallMs();
-    key.writes++;
     key.attempted = [...(isSibling ? key.values : []), ...(isDelete ? [] : [{ text, n, expiresAtMs }])];
+    key.writes.push(key.attempted);
     key.isBusy = true;
     this.writing.set(key, node);
     cluster.member(node).write({ ...address, op, context, level: "QUORUM", timeoutMs: TIMEOUT_MS }, (outcome) => {
@@ -202,7 +209,7 @@ export class IndexClients {
       values: [],
       attempted: [],
       context: EMPTY_CONTEXT,
-      writes: 0,
+      writes: [],
       isBusy: false,
       isUnknown: false,
     });
@@ -229,6 +236,7 @@ export class IndexClients {
     const items: FoundItem[] = [];
     const page = (at: NodeId, after: Uint8Array | undefined, tries: number): void => {
       if (this.host.isStopped() || !this.host.serves(at)) return;
+      const watched = watchKeys(this.keys.filter(meets));
       cluster.member(at).find({ ...request, after }, (outcome) => {
         // A position means the same to all nodes, but a local level does not.
         const next = level === "LOCAL_QUORUM" ? at : pick(random, cluster.ids);
@@ -237,6 +245,8 @@ export class IndexClients {
           if (tries < PAGE_TRIES) cluster.clock.after(RETRY_MS, () => page(next, after, tries + 1));
           return;
         }
+        const wrong = wrongPage(query, after, outcome, watched);
+        if (wrong !== undefined) this.host.violations.push(`${name}: ${wrong}`);
         items.push(...outcome.items);
         if (outcome.next === undefined) this.check(name, query, items);
         else cluster.clock.after(0, () => page(this.host.serves(next) ? next : at, outcome.next, 1));

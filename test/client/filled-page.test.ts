@@ -41,6 +41,14 @@ test("keys, range and find go on past empty and short pages until they have thei
   assert.deepEqual(await bucket.keys(), { keys: ["a", "b", "c", "d"], next: undefined });
 });
 
+test("a key that moves to a later page of the node comes once in the page of find", async (context) => {
+  const { bucket } = await setUp(context, [["a"], ["b", "a"]]);
+  assert.deepEqual(
+    (await bucket.index("byEnd").find()).items.map(({ key }) => key),
+    ["a", "b"],
+  );
+});
+
 test("a page that is short because of large values is not filled", async (context) => {
   const { bucket } = await setUp(context, [["a"], ["b"]], { value: "A".repeat(2 ** 20) });
   assert.equal((await bucket.range("k")).next, "1");

@@ -2,9 +2,12 @@
  * Finds keys by a secondary index, a page at a time.
  *
  * A round (index-scan.ts) gets the candidates: the entries of enough replicas of every partition. So a key whose last
- * write was acknowledged before is among them. An entry may be that of a replica that is behind, so each candidate is read
- * at the same level, and is kept only if it still has the entry's term. A page ends at a place, which means the same to
- * all nodes in any layout.
+ * write was acknowledged before is among them. An entry may be outdated, so each candidate is read at the same level,
+ * once for a page, and its value decides where it is listed. A page ends at a place, which means the same to all nodes
+ * in any layout.
+ *
+ * A replica reads its entries at one moment, so a key that moves within their span is a candidate at its old or its new
+ * place. Between two rounds a key can move behind the query's back, so a page uses up one round before it begins another.
  *
  * Several elements of an array may match. The value is returned at the first of them, which a page can tell from the value
  * alone, without knowing the pages before it.
@@ -13,7 +16,7 @@
  * and says where to go on.
  */
 
-import { compareBytes } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import { batch } from "../coordinator/batch.js";
 import {
@@ -33,6 +36,7 @@ import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
 import { type Candidate, type IndexScanDeps, type JoinedEntries, scanIndex } from "./index-scan.js";
+import { type FoundItem, PageItems } from "./page-items.js";
 import { boundsOf, type IndexQuery, jsonFor, matches, type TermBounds, termOf } from "./terms.js";
 import { type Tuple, tuplesOf } from "./tuples.js";
 
@@ -55,17 +59,21 @@ export interface FindRequest
   readonly itemsMax: number;
 }
 
-export interface FoundItem {
-  readonly key: Uint8Array;
-  /** The sort key of a cell. It is empty for a plain key. */
-  readonly sort: Uint8Array;
-  /** What a read returns, with all siblings. */
-  readonly view: View;
+export type { FoundItem };
+
+export interface FoundPage {
+  readonly ok: true;
+  /** A page may have fewer items than asked for, even none. Only a page without `next` is the last one. */
+  readonly items: readonly FoundItem[];
+  readonly next: Uint8Array | undefined;
+  /** How many rounds the page took. After only one, it has every key that has moved within its span. */
+  readonly rounds: number;
 }
 
-export type FindOutcome =
-  /** A page may have fewer items than asked for, even none. Only a page without `next` is the last one. */
-  { readonly ok: true; readonly items: readonly FoundItem[]; readonly next: Uint8Array | undefined } | Failed;
+export type FindOutcome = FoundPage | Failed;
+
+/** In an agreed bucket, a value that is being replaced has an entry for its row and one for the accepted state. */
+const AGREED_ENTRIES_PER_VALUE = 2;
 
 const DATA_LOST_DETAIL =
   "all replicas of some keys had their disks replaced at the same time, so the query might miss them: write them again from a backup, and run `murmur accept-data-loss`";
@@ -93,17 +101,21 @@ export function find(deps: FindDeps, request: FindRequest, done: (outcome: FindO
 class FindPath {
   private readonly time: RequestTime;
   private readonly bounds: TermBounds;
-  private readonly items: FoundItem[] = [];
+  private readonly items: PageItems;
+  /** The places of each row that this page has read. Further entries of such a row add nothing. */
+  private readonly placesByRow = new Map<string, readonly Uint8Array[]>();
   /** The last place that is done with. */
   private after: Uint8Array | undefined;
   private entriesSeen = 0;
-  private valueBytes = 0;
-  /** How many candidates gave no item. The more there were, the more the next round asks for. */
+  private rounds = 0;
+  /** How many candidates gave no item at their own place. The more there were, the more the next round asks for. */
   private dropped = 0;
   /** How many of those no longer had their term. */
   private stale = 0;
   /** How many candidates are read at once. */
-  private readsMax = Number.POSITIVE_INFINITY;
+  private readsMax: number;
+  private readonly compare = (a: Uint8Array, b: Uint8Array): number =>
+    this.request.isReverse ? compareBytes(b, a) : compareBytes(a, b);
 
   constructor(
     private readonly deps: FindDeps,
@@ -113,97 +125,120 @@ class FindPath {
   ) {
     this.time = new RequestTime(deps.clock, request.timeoutMs);
     this.bounds = boundsOf(index.parsedFields, request.query);
+    this.items = new PageItems(this.compare, request.itemsMax, deps.limits.batchAnswerBytesMax);
     this.after = request.after;
+    // The read of each agreed candidate may have to decide its expiry.
+    this.readsMax = isAgreed(deps, index.bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
   }
 
   nextRound(): void {
     const { index, after } = this;
-    const { isReverse, itemsMax, level, hedge, allowance } = this.request;
-    if (this.items.length === 0) allowance?.drop();
+    const { isReverse, level, hedge, allowance } = this.request;
+    if (this.items.isEmpty) allowance?.drop();
     let { from, to } = this.bounds;
     if (after !== undefined && isReverse && compareBytes(after, to) < 0) to = after;
     if (after !== undefined && !isReverse && compareBytes(after, from) >= 0) from = positionAfter(after);
-    // The read of each agreed candidate may have to decide its expiry.
-    const roundMax = isAgreed(this.deps, index.bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
-    const sought = Math.min(itemsMax - this.items.length + this.dropped, this.deps.limits.listKeysMax, roundMax);
+    const entriesPerValue = isAgreed(this.deps, index.bucket) ? AGREED_ENTRIES_PER_VALUE : 1;
+    const sought = Math.min(entriesPerValue * this.wanted, this.deps.limits.listKeysMax);
     const round = { index, from, to, isReverse, sought, level, hedge, allowance, timeoutMs: this.time.remainingMs };
-    scanIndex(this.deps, round, (outcome) => (outcome.ok ? this.onRound(outcome, sought) : this.fail(outcome.failure)));
+    this.rounds++;
+    scanIndex(this.deps, round, (outcome) => {
+      if (!outcome.ok) return this.fail(outcome.failure);
+      this.entriesSeen += outcome.entriesSeen;
+      this.readSome(outcome);
+    });
   }
 
-  /** Reads the first candidates whose states are not known yet, in one batch. */
-  private onRound({ candidates: all, last, entriesSeen }: JoinedEntries, sought: number): void {
+  /** Reads the rows of the first candidates of a round in one batch, unless their states are known. */
+  private readSome(round: JoinedEntries): void {
     const { bucket, level, hedge, allowance } = this.request;
-    this.entriesSeen += entriesSeen;
-    const candidates = all.slice(0, Math.min(sought, this.readsMax));
-    const end = candidates.length < all.length ? candidates.at(-1)?.place : last;
-    const timeoutMs = this.time.remainingMs;
-    const reads = candidates
-      .filter(({ state }) => state === undefined)
-      .map(({ row }) => ({
-        bucket,
-        key: keyOfRow(row),
-        sort: sortOfRow(row),
-        level,
-        hedge,
-        timeoutMs,
-        readRepair: true,
-        allowance,
-      }));
+    const candidates = round.candidates.slice(0, Math.min(this.wanted, this.deps.limits.listKeysMax, this.readsMax));
+    const unread = new Map<string, Uint8Array>();
+    for (const { row, state } of candidates) {
+      if (state === undefined && !this.placesByRow.has(bytesToMapKey(row))) unread.set(bytesToMapKey(row), row);
+    }
+    const asked = { bucket, level, hedge, timeoutMs: this.time.remainingMs, readRepair: true, allowance };
+    const reads = Array.from(unread.values(), (row) => ({ ...asked, key: keyOfRow(row), sort: sortOfRow(row) }));
     if (reads.length > 0) this.deps.meter.count("murmur_index_reads_total", undefined, reads.length);
-    batch(this.deps, { reads, writes: [] }, (outcome) => this.take(candidates, outcome.reads, end));
+    batch(this.deps, { reads, writes: [] }, (outcome) => {
+      const readsByRow = new Map(Array.from(unread.keys(), (name, at) => [name, outcome.reads[at] as ReadOutcome]));
+      this.take(candidates, readsByRow, { ...round, candidates: round.candidates.slice(candidates.length) });
+    });
   }
 
-  /** Takes the candidates in order. `end` is the place up to which they are complete, or undefined if none follows. */
-  private take(candidates: readonly Candidate[], reads: readonly ReadOutcome[], end: Uint8Array | undefined): void {
+  /** Takes the candidates in order, and goes on with the `rest` of their round. */
+  private take(candidates: readonly Candidate[], reads: ReadonlyMap<string, ReadOutcome>, rest: JoinedEntries): void {
     const { latticeOf, hybridClock, limits, clock } = this.deps;
     const lattice = latticeOf(this.request.bucket);
     const nowMs = hybridClock.nowMs();
-    let nextRead = 0;
     for (const candidate of candidates) {
       if (this.isFull) return this.respond(this.after);
-      const read = candidate.state === undefined ? reads[nextRead++] : undefined;
-      if (read?.ok === false) return this.onFailedRead(read.failure);
-      const view = read?.view ?? lattice.view(lattice.decode(candidate.state as Uint8Array), nowMs);
-      const { place, row } = candidate;
-      const term = place.subarray(0, place.length - row.length);
-      const ranks = view.contents.map((content) => this.rankOf(term, content));
-      if (ranks.every((rank) => rank === "absent")) this.stale++;
-      if (ranks.includes("first")) {
-        for (const { value } of view.contents) this.valueBytes += value.length;
-        if (this.valueBytes > limits.batchAnswerBytesMax && this.items.length > 0) return this.respond(this.after);
-        this.items.push({ key: keyOfRow(row), sort: sortOfRow(row), view });
-      } else this.dropped++;
-      this.after = place;
+      const rowName = bytesToMapKey(candidate.row);
+      let places = this.placesByRow.get(rowName);
+      if (places === undefined) {
+        const read = reads.get(rowName);
+        if (read?.ok === false) return this.onFailedRead(read.failure);
+        places = this.list(
+          candidate.row,
+          read?.view ?? lattice.view(lattice.decode(candidate.state as Uint8Array), nowMs),
+        );
+        this.placesByRow.set(rowName, places);
+      }
+      if (!places.some((place) => this.compare(place, candidate.place) === 0)) this.countDropped(candidate, places);
+      this.after = candidate.place;
     }
-    this.after = end;
-    const hasWorkedEnough = this.time.isMostlyOver || this.entriesSeen >= limits.listRowsMax;
-    if (end === undefined || this.isFull || hasWorkedEnough) this.respond(end);
-    // The round begins in a later turn: if this node owns everything, the whole page would otherwise be one long turn.
-    else clock.after(0, () => this.nextRound());
+
+    const isRoundOver = rest.candidates.length === 0;
+    if (isRoundOver) this.after = rest.last;
+    const hasWorkedEnough = this.time.isMostlyOver || (isRoundOver && this.entriesSeen >= limits.listRowsMax);
+    if (this.after === undefined || this.isFull || hasWorkedEnough) this.respond(this.after);
+    // The page goes on in a later turn: if this node owns everything, the whole page would otherwise be one long turn.
+    else clock.after(0, () => (isRoundOver ? this.nextRound() : this.readSome(rest)));
   }
 
-  /** Where a term comes among the matching terms of a value. Behind the first one, it is not looked for. */
-  private rankOf(term: Uint8Array, content: Content): "first" | "later" | "absent" {
-    const { parsedFields } = this.index;
-    const { query, isReverse } = this.request;
-    const tuples = tuplesOf(parsedFields, jsonFor([this.index], content));
-    if (typeof tuples === "string") return "absent";
-    let isPresent = false;
-    // Arrays are often sorted, and then this order meets an earlier term at once.
-    for (const tuple of isReverse ? tuples.reverse() : tuples) {
-      if (!matches(query, tuple)) continue;
-      const order = compareBytes(termOf(parsedFields, tuple), term) * (isReverse ? -1 : 1);
-      if (order < 0 && tuples.length > 1) return "later";
-      isPresent ||= order === 0;
+  /** Adds a row to the page at the places that its values have now, unless an earlier page has passed them. */
+  private list(row: Uint8Array, view: View): Uint8Array[] {
+    const { after } = this.request;
+    const places: Uint8Array[] = [];
+    for (const content of view.contents) {
+      const term = this.firstTermOf(content);
+      if (term === undefined) continue;
+      const place = Buffer.concat([term, row]);
+      if (places.some((other) => place.equals(other))) continue;
+      places.push(place);
+      if (after !== undefined && this.compare(place, after) <= 0) continue;
+      this.items.add(place, { key: keyOfRow(row), sort: sortOfRow(row), view });
     }
-    return isPresent ? "first" : "absent";
+    return places;
+  }
+
+  /** The first of a value's matching terms in the direction of the query, or undefined if the value does not match. */
+  private firstTermOf(content: Content): Uint8Array | undefined {
+    const { parsedFields } = this.index;
+    const tuples = tuplesOf(parsedFields, jsonFor([this.index], content));
+    if (typeof tuples === "string") return undefined;
+    let first: Uint8Array | undefined;
+    for (const tuple of tuples) {
+      if (!matches(this.request.query, tuple)) continue;
+      const term = termOf(parsedFields, tuple);
+      if (first === undefined || this.compare(term, first) < 0) first = term;
+    }
+    return first;
+  }
+
+  /** Counts an entry at which its row is not listed. It is stale unless it may be that of a further element. */
+  private countDropped(candidate: Candidate, places: readonly Uint8Array[]): void {
+    const isOfArray = this.index.parsedFields.some(({ inElement }) => inElement !== undefined);
+    const isFurtherElement = isOfArray && places.some((place) => this.compare(place, candidate.place) < 0);
+    this.dropped++;
+    if (!isFurtherElement) this.stale++;
   }
 
   /** If the values did not fit into one batch, the next round reads only as many as fit even if all are the largest. */
   private onFailedRead(failure: Failure): void {
     const { batchAnswerBytesMax, valueBytesMax, stateBytesMax } = this.deps.limits;
     const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / Math.max(valueBytesMax, stateBytesMax)));
-    if (failure.kind !== "too-large" || this.readsMax <= fitting || this.items.length > 0) return this.fail(failure);
+    if (failure.kind !== "too-large" || this.readsMax <= fitting || this.listed > 0) return this.fail(failure);
     this.readsMax = fitting;
     this.deps.clock.after(0, () => this.nextRound());
   }
@@ -214,12 +249,22 @@ class FindPath {
     else this.respond(this.after);
   }
 
-  private get isFull(): boolean {
-    return this.items.length >= this.request.itemsMax;
+  /** The number of items up to the last place that is done with. */
+  private get listed(): number {
+    return this.after === undefined ? 0 : this.items.countUpTo(this.after);
   }
 
-  private respond(next: Uint8Array | undefined): void {
+  /** How many more candidates should fill the page. */
+  private get wanted(): number {
+    return this.request.itemsMax - this.listed + this.dropped;
+  }
+
+  private get isFull(): boolean {
+    return this.after !== undefined && this.items.isFullAt(this.after);
+  }
+
+  private respond(end: Uint8Array | undefined): void {
     if (this.stale > 0) this.deps.meter.count("murmur_index_stale_entries_total", undefined, this.stale);
-    this.done({ ok: true, items: this.items, next });
+    this.done({ ok: true, ...this.items.pageUpTo(end), rounds: this.rounds });
   }
 }

@@ -2,11 +2,14 @@
  * What a query of an index over the field `n` promises. Every item matches. A key whose last write was acknowledged before
  * the query began, and that is not written meanwhile, comes with those values, once for each matching `n`. After a write
  * with an unknown outcome it has the former or the new values, and may change from one page to the next.
+ *
+ * A page has a key at most once for each of its values, and a page of one round has every key that moves within it.
  */
 
 import type { Context } from "../../core/crdt/causal-context.js";
-import type { FoundItem } from "../../core/indexes/find.js";
-import { textOf } from "../../util/bytes.js";
+import type { FoundItem, FoundPage } from "../../core/indexes/find.js";
+import { termOf } from "../../core/indexes/terms.js";
+import { compareBytes, textOf } from "../../util/bytes.js";
 import type { Checks } from "./checks.js";
 
 interface WrittenValue {
@@ -26,8 +29,8 @@ export interface IndexedKey {
   /** What the acknowledged writes have left, and their joined context. */
   values: readonly WrittenValue[];
   context: Context;
-  /** How many writes have begun. */
-  writes: number;
+  /** What each write that has begun leaves if it happens. */
+  readonly writes: (readonly WrittenValue[])[];
   /** Whether a write has no response yet. */
   isBusy: boolean;
   /** What the last write leaves if it happens. */
@@ -45,7 +48,7 @@ export interface Query {
 }
 
 export function settledKeys(keys: readonly IndexedKey[]): Query["settled"] {
-  return new Map(keys.flatMap((key) => (key.isBusy ? [] : [[key, key.writes] as const])));
+  return new Map(keys.flatMap((key) => (key.isBusy ? [] : [[key, key.writes.length] as const])));
 }
 
 /** What is wrong with the items of all pages of a query; undefined if nothing is. No clock is ahead of `latestMs`. */
@@ -67,7 +70,7 @@ export function wrongItems(
   const order = found.flatMap(({ terms }) => (terms.length === 1 ? (query.isReverse ? -1 : 1) * Number(terms[0]) : []));
   if (order.some((n, at) => at > 0 && n < (order[at - 1] as number))) return "the items are out of order";
   for (const [{ name, values, attempted, isUnknown, writes }, writesBefore] of query.settled) {
-    if (writes !== writesBefore) continue;
+    if (writes.length !== writesBefore) continue;
     const outcomes = isUnknown ? [values, attempted] : [values];
     if (
       !checks.count(
@@ -95,6 +98,44 @@ export function wrongItems(
         .join(),
     );
     if (own.some((item) => !texts.includes(item.texts.join()))) return `a key came with other values (${name})`;
+  }
+  return undefined;
+}
+
+/** For each key, a function that returns all values that the key may have had since this call. */
+export function watchKeys(keys: readonly IndexedKey[]): ReadonlyMap<IndexedKey, () => (readonly WrittenValue[])[]> {
+  return new Map(
+    keys.map((key) => {
+      const { values, writes, isBusy, isUnknown } = key;
+      const firstOpen = isBusy || isUnknown ? writes.length - 1 : writes.length;
+      return [key, () => [values, ...writes.slice(firstOpen)]];
+    }),
+  );
+}
+
+/** What is wrong with one page, which began behind `after` when the keys were watched; undefined if nothing is. */
+export function wrongPage(
+  query: Query,
+  after: Uint8Array | undefined,
+  page: FoundPage,
+  watched: ReturnType<typeof watchKeys>,
+): string | undefined {
+  const names = page.items.map(({ key, sort }) => `${textOf(key)}/${textOf(sort)}`);
+  const timesOf = (name: string) => names.filter((each) => each === name).length;
+  const repeated = names.find((name, at) => timesOf(name) > (page.items[at] as FoundItem).view.contents.length);
+  if (repeated !== undefined) return `a key came too often in one page (${repeated})`;
+  if (page.rounds > 1) return undefined;
+
+  const [lower, upper] = query.isReverse ? [page.next, after] : [after, page.next];
+  const isWithin = ({ n, expiresAtMs }: WrittenValue) => {
+    if (n === undefined || n < query.from || n >= query.to || expiresAtMs !== undefined) return false;
+    const term = termOf([], [n]);
+    const orderTo = (place: Uint8Array) => compareBytes(term, place.subarray(0, term.length));
+    return (lower === undefined || orderTo(lower) > 0) && (upper === undefined || orderTo(upper) < 0);
+  };
+  for (const [{ name }, valuesSince] of watched) {
+    const hasStayed = valuesSince().every((values) => values.length > 0 && values.every(isWithin));
+    if (hasStayed && !names.includes(name)) return `a key that stayed within a page was missed (${name})`;
   }
   return undefined;
 }

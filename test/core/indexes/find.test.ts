@@ -87,6 +87,47 @@ for (const [kind, nodes, settings] of KINDS) {
   });
 }
 
+for (const [kind, nodes, settings] of KINDS.filter(([name]) => name !== "siblings")) {
+  test(`while keys move within the first page, it has each of them once and in order: ${kind}`, () => {
+    const random = new SimRandom(`moves/${kind}`);
+    const cluster = new IndexedCluster({ nodes }, settings).build();
+    const cell = settings.type === "row" ? { sort: utf8("a") } : {};
+    const movers = ["a", "b", "c", "d", "e", "f"];
+    for (const key of movers) cluster.put(key, { n: 50 }, cell);
+    for (const n of [-2, -1, 100, 101]) cluster.put(`still${n}`, { n }, cell);
+    const move = (key: string) => {
+      const write = { ...putOf(key, { n: below(random, 100) }), ...cell };
+      cluster.member(pick(random, cluster.ids)).write(write, () => cluster.clock.after(1, () => move(key)));
+    };
+    for (const key of movers) move(key);
+
+    for (let count = 0; count < 40; count++) {
+      const isReverse = count % 2 === 1;
+      const query = isReverse ? { to: 100 } : { from: 0 };
+      const page = cluster.page({ query, isReverse, at: pick(random, cluster.ids), itemsMax: movers.length });
+      assert.ok(page.ok);
+      assert.deepEqual(page.items.map(({ key }) => textOf(key)).sort(), movers);
+      const order = page.items.map(({ view }) => JSON.parse(textOf(view.contents[0]?.value as Uint8Array) as string).n);
+      assert.deepEqual(
+        order,
+        order.toSorted((a, b) => (isReverse ? b - a : a - b)),
+      );
+    }
+  });
+}
+
+test("a key with an outdated entry comes on the page of its new place only, however the pages are cut", () => {
+  for (const itemsMax of [1, 2, 3, 4, 5, 6]) {
+    const cluster = new IndexedCluster({ limits: NO_REPAIRS }).fill(6).build();
+    cluster.without("n3", () => {
+      cluster.put("k0", { n: 3.5 });
+      cluster.put("k4", { n: -1 });
+      cluster.put("k2", { n: 9 });
+    });
+    assert.deepEqual(cluster.keys({ at: "n3", itemsMax }), ["k4", "k1", "k3", "k0", "k5", "k2"]);
+  }
+});
+
 test("items come in the order of the index, and the last page says that it is the last", () => {
   const cluster = new IndexedCluster().fill(30).build(["-n"]);
   assert.deepEqual(cluster.keys({ query: { from: 9, to: 12 } }), ["k11", "k10", "k9"]);

@@ -59,7 +59,12 @@ test("every legal query parameter is accepted by the description, and by the nod
     ["stamped", { feed: { number: 1, sinceMs: 0 }, indexes: [{ name: "byA", fields: ["a"], number: 1 }] }],
   ]);
   const view = { contents: [{ contentType: "application/json", value: utf8('{"a":1}') }], context: EMPTY_CONTEXT };
-  edge.store.findOutcome = { ok: true, items: [{ key: utf8("ada"), sort: NO_BYTES, view }], next: utf8("place") };
+  edge.store.findOutcome = {
+    ok: true,
+    items: [{ key: utf8("ada"), sort: NO_BYTES, view }],
+    next: utf8("place"),
+    rounds: 1,
+  };
   const operations = fc.constantFrom(...(Object.keys(OPERATIONS) as Operation[]));
   const requests = operations.chain((operation) => {
     const names = [...PARAMETERS[operation].keys()].filter((name) => name in VALUES);

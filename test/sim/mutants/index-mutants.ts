@@ -18,8 +18,17 @@ const withIndex = ({ shape }: Script) => shape.indexed !== undefined;
 export const INDEX_MUTANTS: readonly Mutant[] = [
   {
     name: "query-trusts-entries",
-    defect: "a query returns each key that has an entry, whatever its value is now",
-    edits: [{ file: FIND, find: 'ranks.includes("first")', replace: "true" }],
+    defect: "a query returns a key that has an entry, although its value no longer matches",
+    edits: [
+      {
+        file: FIND,
+        find: "read?.view ?? lattice.view(lattice.decode(candidate.state), nowMs));",
+        replace: `read?.view ?? lattice.view(lattice.decode(candidate.state), nowMs));
+          if (places.length === 0 && read) {
+            this.items.add(candidate.place, { key: keyOfRow(candidate.row), sort: sortOfRow(candidate.row), view: read.view });
+          }`,
+      },
+    ],
     needs: withIndex,
   },
   {
@@ -35,9 +44,29 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
 export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "query-repeats-an-array",
-    defect: "a query returns a value once for each element that matches",
-    edits: [{ file: FIND, find: "order < 0 && tuples.length > 1", replace: "false" }],
+    defect: "a query returns a value once for each page on which an element matches",
+    edits: [
+      {
+        file: FIND,
+        find: "!matches(this.request.query, tuple)",
+        replace: `!matches(this.request.query, tuple) ||
+          (this.request.after && this.compare(termOf(parsedFields, tuple), this.request.after) < 0)`,
+      },
+    ],
     killedBy: [ARRAYS, "at its first matching element: register"],
+  },
+  {
+    name: "query-drops-a-moved-key",
+    defect: "a query leaves out a key whose value has changed since its entry was read",
+    edits: [
+      {
+        file: FIND,
+        find: "if (read?.ok === false)",
+        replace:
+          "if (read?.ok && !read.view.contents.some((each) => candidate.place.join().startsWith(this.firstTermOf(each)?.join()))) continue;\nif (read?.ok === false)",
+      },
+    ],
+    killedBy: [QUERIES, "while keys move within the first page"],
   },
   {
     name: "array-index-beside-earlier-release",
