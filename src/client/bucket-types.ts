@@ -243,6 +243,7 @@ export interface Bucket<Value = unknown, Input = Value> {
    * Reads one page of the cells of a key, in a bucket of type `row`.
    *
    *     const { cells, next } = await timelines.range('ada', { reverse: true, limit: 20 })
+   *     const older = await timelines.range('ada', { reverse: true, limit: 20, after: next })
    */
   range<Read extends Value = Value>(key: string, options: Single<RangeOptions>): Promise<SingleCellPage<Read>>;
   range<Read extends Value = Value>(key: string, options?: RangeOptions): Promise<CellPage<Read>>;
@@ -258,7 +259,7 @@ export interface Bucket<Value = unknown, Input = Value> {
   /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all these cells to count them. */
   countCells(key: string, options?: CellSelection): Promise<number>;
   /**
-   * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the answered `next` as `from`, until
+   * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the returned `next` as `after`, until
    * `next` is undefined, or call `deleteAllCells`.
    */
   deleteCells(key: string, options?: DeleteCellsOptions): Promise<DeletedCells>;

@@ -42,8 +42,8 @@ export interface FindOptions extends CallOptions {
   readonly reverse?: boolean | undefined;
   /** The most items of one page. Default: 100. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
-  /** The `next` of the previous page of the same query. */
-  readonly after?: string | undefined;
+  /** The `next` of the previous page of the same query. `null` and undefined ask for the first page. */
+  readonly after?: string | null | undefined;
   /** When the node asks one more replica, as for `get`: `p95`, `10ms`, `tied` or `never`. */
   readonly hedge?: string | undefined;
   /** Reject with a SiblingsError when a key has more than one value. */

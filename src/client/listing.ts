@@ -41,7 +41,8 @@ export async function listKeys(shared: ClientDeps, bucket: string, options: Keys
 }
 
 async function askForKeys(shared: ClientDeps, bucket: string, options: KeysOptions): Promise<NodePage<KeyPage>> {
-  const { limit, after, prefix } = options;
+  const { limit, prefix } = options;
+  const after = options.after ?? undefined;
   checkLimit(limit, "keys");
   checkTexts({ after, prefix });
   const query = queryOf({ limit, after, prefix: prefix || undefined, r: levelOf("r", options, shared.levels) });
@@ -127,14 +128,23 @@ export async function rangeOf<Value>(
   const { pages, next } = await pagesToFill(
     shared,
     options,
-    () => askForRange<Value>(shared, bucket, key, options),
+    () => askForRange<Value>(shared, bucket, key, restOfRange(options, options.after)),
     (position, left) => askForRange<Value>(shared, bucket, key, { ...restOfRange(options, position), ...left }),
   );
   return { cells: pages.flatMap((page) => page.cells), next };
 }
 
-function restOfRange(options: RangeOptions, next: string): RangeOptions {
-  return withPosition(options, options.reverse ? { to: next } : { from: next });
+/**
+ * The options for the cells that follow a page. Its `next` is the lower bound of the rest, or in reverse the upper one.
+ * It may come from a visitor's URL, so it never widens the bound that the application has given.
+ */
+function restOfRange(options: RangeOptions, next: string | null | undefined): RangeOptions {
+  if (next === undefined || next === null || next === "") return options;
+  const { from, to, reverse } = options;
+  checkTexts({ from, to, after: next });
+  const isBefore = (a: string, b: string) => compareBytes(utf8(a), utf8(b)) < 0;
+  if (reverse) return withPosition(options, { to: to !== undefined && isBefore(to, next) ? to : next });
+  return withPosition(options, { from: from !== undefined && isBefore(next, from) ? from : next });
 }
 
 async function askForRange<Value>(
@@ -174,7 +184,7 @@ export function eachCell<Value>(
 ): AsyncGenerator<Cell<Value>, void, undefined> {
   return closable(options, (signal) => {
     checkOptions("range", options);
-    return allCells(shared, bucket, key, withPosition(options, { signal }));
+    return allCells(shared, bucket, key, withPosition(restOfRange(options, options.after), { signal }));
   });
 }
 
@@ -219,7 +229,12 @@ export async function deleteCells(
   options: DeleteCellsOptions,
 ): Promise<DeletedCells> {
   checkRemoval("deleteCells", options);
-  return deletePage(shared, bucket, key, options);
+  const rest = restOfRange(options, options.after);
+  // A `next` is the last sort key of its page and a NUL. A bare sort key would be deleted, though `after` suggests not.
+  if (options.after && !options.after.endsWith("\0")) {
+    throw badRequest("deleteCells: after takes the next of a page, unchanged; to begin at a sort key, give it as from");
+  }
+  return deletePage(shared, bucket, key, rest);
 }
 
 /** Nodes of 0.2.0 show a change of an agreed cell in ranges only a moment after it was acknowledged, and the last cells must go too. */
@@ -272,7 +287,7 @@ const BOUNDS = ["from", "to", "prefix"] as const;
 function checkRemoval(call: "deleteCells" | "deleteAllCells" | "clearCells", options: CellSelection): void {
   checkOptions(call, options);
   const isAll = options.from === undefined && options.to === undefined && (options.prefix ?? "") === "";
-  // A loop over pages passes the `next` of the last one as `from`, and has none at first.
+  // A loop over pages may pass the `next` of the last one as `from`, and has none at first.
   const mayBeUnset = call === "deleteCells" && !isAll ? "from" : undefined;
   const unset = BOUNDS.find(
     (bound) => bound in options && bound !== mayBeUnset && (isAll || options[bound] === undefined),

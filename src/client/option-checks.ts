@@ -57,11 +57,11 @@ const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...C
 const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
 const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, expiresAt: true, ifAbsent: true };
 const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
-const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, limit: true };
+const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, after: true, limit: true };
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
 const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
-const FIND: Names<FindOptions> = { equal: true, ...RANGE, after: true, hedge: true };
+const FIND: Names<FindOptions> = { equal: true, ...RANGE, hedge: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
 const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
@@ -164,7 +164,7 @@ export type Concerns = readonly (Meaning | "unknown" | "any")[];
 
 const OF_READS: Concerns = ["level", "readLevel"];
 const OF_WRITES: Concerns = ["level", "writeLevel", "condition", "absence", "fence", "idempotency", "cell"];
-const OF_SELECTIONS: Concerns = ["prefix", "filter", "start", "end"];
+const OF_SELECTIONS: Concerns = ["prefix", "filter", "start", "cursor", "end"];
 const OF_PAGES: Concerns = [...OF_READS, ...OF_SELECTIONS, "order", "limit"];
 const OF_PUTS: Concerns = [...OF_WRITES, "expiry", "stamp", "context", "contentType"];
 /** The condition decides what these calls replace. So a context is harmless, as in the result of a read that is passed on. */
@@ -211,7 +211,7 @@ export const CONCERNS = {
   "a read of a batch": [...OF_READS, "cell", "siblings"],
   "a write of a batch": OF_PUTS,
   publish: ["condition", "absence", "fence", "idempotency"],
-  subscribe: ["prefix", "filter", "start"],
+  subscribe: ["prefix", "filter", "start", "cursor"],
   bucket: [...OF_DEFAULTS, "setting"],
   session: OF_DEFAULTS,
   MurmurClient: [...OF_DEFAULTS, "datacenter"],
@@ -299,6 +299,7 @@ const OUR_OPTIONS: Readonly<Record<Meaning, readonly string[]>> = {
   prefix: ["prefix", "pattern"],
   filter: ["equal", "prefix", "pattern"],
   start: ["from", "after"],
+  cursor: ["after", "from"],
   end: ["to"],
   limit: ["limit"],
   siblings: [],

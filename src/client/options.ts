@@ -368,8 +368,8 @@ export interface ReadResult<Value> extends InSessionResult {
 export interface KeysOptions extends CallOptions {
   /** The most keys of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
-  /** The `next` of the previous page. */
-  readonly after?: string | undefined;
+  /** The `next` of the previous page. `null` and undefined ask for the first page. */
+  readonly after?: string | null | undefined;
   /** List only keys that begin with this text. The nodes still go through all keys of the bucket. */
   readonly prefix?: string | undefined;
 }
@@ -379,7 +379,7 @@ export interface EntriesOptions extends KeysOptions, Pick<GetOptions, "single"> 
 
 /** Selects cells of a key by their sort keys. Without any of the three, it selects all. */
 export interface CellSelection extends CallOptions {
-  /** The first sort key, or the `next` of the previous page. */
+  /** The lower bound: cells with an earlier sort key are left out. */
   readonly from?: string | undefined;
   /** The end: cells with this sort key or a later one are left out. */
   readonly to?: string | undefined;
@@ -389,13 +389,15 @@ export interface CellSelection extends CallOptions {
 
 /** Options of `deleteCells`. */
 export interface DeleteCellsOptions extends CellSelection {
+  /** The `next` of the previous page, and not a sort key. `null` and undefined ask for the first page. */
+  readonly after?: string | null | undefined;
   /** The most cells of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
 }
 
 /** Options of `range` and `eachCell`. */
 export interface RangeOptions extends DeleteCellsOptions {
-  /** Begin with the last cell. `from` stays the lower bound and `to` the upper one, so `next` is the next `to`. */
+  /** Begin with the last cell. `from` stays the lower bound and `to` the upper one. */
   readonly reverse?: boolean | undefined;
   /** Reject with a SiblingsError when a cell has more than one value. */
   readonly single?: boolean | undefined;
@@ -490,7 +492,7 @@ export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | 
 export interface CellPage<Value = unknown> {
   /** The cells, ordered by the UTF-8 bytes of their sort keys. Large values or the end of `timeoutMs` can cut a page short. */
   readonly cells: readonly Cell<Value>[];
-  /** Give this as `from` to read the next page; with `reverse`, as `to`. Undefined after the last page. */
+  /** Give this as `after` to read the next page, in either direction. Undefined after the last page. */
   readonly next: string | undefined;
 }
 
@@ -504,6 +506,6 @@ export interface SingleCellPage<Value = unknown> extends CellPage<Value> {
 export interface DeletedCells {
   /** How many cells were deleted. Even after 0 there may be more: see `next`. */
   readonly deleted: number;
-  /** Give this as `from` to delete more. Undefined when no cell is left. */
+  /** Give this as `after` to delete more. Undefined when no cell is left. */
   readonly next: string | undefined;
 }

@@ -133,6 +133,62 @@ test("getMany and entries read more keys than one batch may have", async () => {
   await assert.rejects(all(pages.entries({ reverse: true } as never)), /one order/);
 });
 
+/** The items of all pages, which are asked for as a web application does: with the `after` of a URL. */
+async function paged<Item>(page: (after: string | null) => Promise<readonly [readonly Item[], string | undefined]>) {
+  const items: Item[] = [];
+  for (let query = "", pages = 0; pages < 100; pages++) {
+    const [more, next] = await page(new URLSearchParams(query).get("after"));
+    items.push(...more);
+    if (next === undefined) return items;
+    query = new URLSearchParams({ after: next }).toString();
+  }
+  assert.fail("the pages do not end");
+}
+
+test("range, eachCell and deleteCells go on after the next of a page, and keep their bounds", async () => {
+  const rows = db.bucket("daily-cells");
+  for (const sort of "abcdefg") await rows.put("paged", sort, { sort });
+  const bounds = { from: "b", to: "g", limit: 2 };
+  const sortsOf = (cells: readonly { sort: string }[]) => cells.map(({ sort }) => sort).join("");
+
+  for (const reverse of [false, true]) {
+    const expected = reverse ? "fedcb" : "bcdef";
+    const range = (more: object) => rows.range("paged", { ...bounds, reverse, ...more });
+    assert.equal(sortsOf(await paged((after) => range({ after }).then(({ cells, next }) => [cells, next]))), expected);
+    const { next } = await range({ after: "" });
+    assert.equal(sortsOf(await all(rows.eachCell("paged", { ...bounds, reverse, after: next }))), expected.slice(2));
+    assert.equal(sortsOf((await range({ [reverse ? "to" : "from"]: next })).cells), expected.slice(2, 4));
+    assert.equal(sortsOf((await range({ after: reverse ? "z" : "a" })).cells), expected.slice(0, 2));
+    assert.equal(sortsOf((await range({ after: reverse ? "a" : "z" })).cells), "");
+    await assert.rejects(range({ after: 7 }), { name: "BadRequestError", message: /after/ });
+  }
+
+  const counts = await paged((after) =>
+    rows.deleteCells("paged", { ...bounds, after }).then(({ deleted, next }) => [[deleted], next]),
+  );
+  assert.deepEqual(counts, [2, 2, 1]);
+  assert.equal(sortsOf((await rows.range("paged")).cells), "ag");
+});
+
+test("the listings of keys and of an index take null for their first page", async () => {
+  const keys = ["paged-1", "paged-2", "paged-3"];
+  for (const [at, key] of keys.entries()) await shop.put(key, { price: 9000 + at });
+  const listing = { prefix: "paged-", limit: 2 };
+  const listed = await paged((after) => shop.keys({ ...listing, after }).then((page) => [page.keys, page.next]));
+  assert.deepEqual(listed.sort(), keys);
+  assert.deepEqual((await all(shop.eachKey({ ...listing, after: null }))).sort(), keys);
+  assert.equal((await all(shop.entries({ ...listing, after: null }))).length, 3);
+
+  const byPrice = shop.index("byPrice");
+  const query = { from: 9000, to: 9003, reverse: true, limit: 2 };
+  const found = await paged((after) => byPrice.find({ ...query, after }).then(({ items, next }) => [items, next]));
+  assert.deepEqual(
+    found.map(({ key }) => key),
+    keys.toReversed(),
+  );
+  assert.deepEqual(await all(byPrice.each({ ...query, after: null })), found);
+});
+
 test("getMany, entries and exists know cells, counters and siblings", async () => {
   const rows = db.bucket("rows");
   for (const sort of ["a", "b"]) await rows.put("row", sort, { sort, ttl: "1h" });
