@@ -108,6 +108,31 @@ test("Kubernetes: the Secret has each file that the cluster file names, and not 
   assert.deepEqual(secretGenerator[0].files, ["cluster.yaml", "tokens", "metrics.token", "ca.crt", ...own]);
 });
 
+test("the overlays give all nodes one volume, at the folder that their line for the cluster file names", () => {
+  const folderIn = (path: string) => parse(/archive: \{.*\}/.exec(pageText(path))?.[0] ?? "").archive.folder;
+  const folder = folderIn("deploy/docker/compose.archive.yaml");
+  const { services, volumes } = parse(pageText("deploy/docker/compose.archive.yaml"));
+  assert.deepEqual(Object.keys(services), Object.keys(parse(pageText("deploy/docker/compose.yaml")).services));
+  for (const service of Object.values(services)) assert.deepEqual(service, { volumes: [`archive:${folder}`] });
+  assert.deepEqual(Object.keys(volumes), ["archive"]);
+  assert.match(pageText("deploy/docker/Dockerfile"), new RegExp(`^RUN mkdir .*--mode=1777 .*${folder}$`, "m"));
+
+  const claim = parse(pageText("deploy/kubernetes/archive/volume.yaml"));
+  const [{ patch }] = parse(pageText("deploy/kubernetes/archive/kustomization.yaml")).patches;
+  const pod = parse(patch).spec.template.spec;
+  assert.equal(folderIn("deploy/kubernetes/cluster.yaml"), folder);
+  assert.deepEqual(pod.containers, [{ name: "murmur", volumeMounts: [{ name: "archive", mountPath: folder }] }]);
+  assert.deepEqual(pod.volumes, [{ name: "archive", persistentVolumeClaim: { claimName: claim.metadata.name } }]);
+  assert.deepEqual(claim.spec.accessModes, ["ReadWriteMany"]);
+});
+
+test("the unit of systemd comes after the archive's volume, and starts without it", () => {
+  const text = pageText("deploy/systemd/murmur@.service");
+  assert.match(text, /^After=remote-fs.target .*backup-archive.mount$/m);
+  assert.doesNotMatch(text, /^(Requires|BindsTo)/m);
+  assert.match(text, /^ReadWritePaths=-\/backup\/archive$/m);
+});
+
 test("the health check of the image finds a node that listens on one address alone", async (context) => {
   if (process.platform !== "linux") return context.skip("only Linux has 127.0.0.2");
   const server = createServer((_request, response) => response.end()).listen(0, "127.0.0.2");

@@ -19,8 +19,8 @@ RUN npm init --yes \
 
 FROM node:24-slim
 COPY --from=install /opt/murmur /opt/murmur
-# The node runs as the owner of its keys, which can be any user.
-RUN mkdir --mode=1777 /data
+# The node runs as the owner of its keys, which can be any user. A new volume gets the mode of the folder that it covers.
+RUN mkdir --parents --mode=1777 /data /backup/archive
 ENV PATH="/opt/murmur/node_modules/.bin:$PATH" NODE_ENV=production MURMUR_CONFIG=/etc/murmur/cluster.yaml
 USER node
 WORKDIR /etc/murmur

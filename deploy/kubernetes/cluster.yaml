@@ -17,6 +17,9 @@ security:
   tls: { ca: ./ca.crt, cert: "./{id}.crt", key: "./{id}.key" }
   allowedHosts: [murmur-clients]      # the service for clients
 
+# With this line the nodes back themselves up (docs/point-in-time.md). It needs the component in kustomization.yaml.
+# archive: { folder: /backup/archive, keep: 7d }
+
 # For Redis' clients (docs/redis.md), take the comment signs away before their first write. Without this bucket, a first SET
 # makes `redis` an ordinary bucket for good, and a node that has rows of it does not start with these lines.
 # buckets:

@@ -8,6 +8,8 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [murmur.yaml]
+# For backups and restores to any time, take the comment sign away here, and before `archive` in cluster.yaml.
+# components: [archive]
 # The image of deploy/docker/Dockerfile, in a registry that your machines can read.
 images:
   - { name: murmurdb, newName: registry.example/murmurdb, newTag: latest }

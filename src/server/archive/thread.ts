@@ -7,6 +7,8 @@ import type { FolderOptions, WriteRequest, WriteResponse } from "./folder.js";
 
 const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
 const HUNG_MS = 3000;
+/** Shells and containers report this code for a process that SIGKILL has ended. */
+const KILLED_EXIT_CODE = 137;
 
 export class ArchiveThread {
   private worker: Worker | undefined;
@@ -43,6 +45,16 @@ export class ArchiveThread {
 
   /** An exiting process waits for its threads, so one that is stuck in a system call would keep it for ever. */
   private readonly killIfHung = (): void => {
-    if (this.isHung) process.kill(process.pid, "SIGKILL");
+    if (this.isHung) killProcess();
   };
+}
+
+function killProcess(): void {
+  process.kill(process.pid, "SIGKILL");
+
+  // Process 1 of a container ignores its own signals. Its threads end when another program takes its place, which
+  // Node.js offers from 22.15 on. An abort ends it too, but may dump core.
+  const { execve } = process as { execve?: (file: string, args: readonly string[], env: object) => never };
+  execve?.(process.execPath, [process.execPath, "--eval", `process.exit(${KILLED_EXIT_CODE})`], {});
+  process.abort();
 }
