@@ -57,7 +57,7 @@ export async function complaintsUntilFeedsAreOn(operator: Operator, names: reado
 }
 
 /** Repeats the request while the cluster log has no leader. */
-async function ask<Report = LayoutReport>(operator: Operator, method: string, path: string): Promise<Report> {
+export async function ask<Report = LayoutReport>(operator: Operator, method: string, path: string): Promise<Report> {
   const { url, token, timeoutMs, lastLines } = operator;
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   let report: Report | undefined;

@@ -12,6 +12,7 @@ import type { NodeId } from "../core/ports.js";
 import { defaultReplication } from "../server/cluster-file/rules.js";
 import { CleanupProcess } from "./cleanup.js";
 import { withConfigFile } from "./config-option.js";
+import { emptyBuckets } from "./empty-buckets.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
 import {
   changeMembers,
@@ -270,6 +271,20 @@ export class TestCluster implements AsyncDisposable {
     }
     await Promise.all(this.testNodes.map((node) => (node.state === "paused" ? node.resume() : node.applyFaults())));
     await this.waitUntilStable();
+  }
+
+  /**
+   * Prepares the cluster for the next test: ends all faults, starts killed nodes, and empties all buckets, declared or
+   * not. They keep their settings, feeds and indexes.
+   *
+   *     afterEach(() => cluster.reset())
+   */
+  async reset(): Promise<void> {
+    await this.heal();
+    await this.start();
+    const spares = this.testNodes.filter(({ id }) => this.spares.has(id));
+    const urls = this.testNodes.flatMap((node) => (spares.includes(node) ? [] : node.url));
+    await emptyBuckets(this.operatorBesides(spares), urls);
   }
 
   /** Kills all nodes and deletes their data. May be called more than once. */
