@@ -8,7 +8,7 @@
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { View } from "../core/crdt/lattice.js";
 import { utf8 } from "../util/bytes.js";
-import { badRequest, Problem } from "./problem.js";
+import { badRequest, howToCreate, Problem } from "./problem.js";
 
 export type CollectionPart =
   | { readonly kind: "has"; readonly elements: readonly string[] }
@@ -29,10 +29,8 @@ export function withPart(
 ): CollectionPart | Problem {
   const types = TYPES[added.kind];
   if (!types.includes(cells)) {
-    return new Problem(
-      "type-mismatch",
-      `${added.kind} is for a ${types.join(" or a ")}, and this bucket has type ${cells}`,
-    );
+    const mismatch = `${added.kind} is for a ${types.join(" or a ")}, and this bucket has type ${cells}`;
+    return new Problem("type-mismatch", `${mismatch}. ${howToCreate(types[0] as string, type === "row")}`);
   }
   if (earlier === undefined) return added;
   if (earlier.kind === "has" && added.kind === "has") {

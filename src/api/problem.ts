@@ -110,6 +110,15 @@ export const ONLY_AGREED =
   "is for keys of a bucket with `writes: agreed`: elsewhere two replicas could decide differently. " +
   "A bucket that has held a key cannot become one, so make a new one: `murmur bucket create NAME --writes agreed`";
 
+/** The remedy for a call that needs a bucket of another type. Most often nobody has created the bucket at all. */
+export function howToCreate(type: string, isOfCells = false): string {
+  const [options, flags] = isOfCells
+    ? [`type: 'row', cells: '${type}'`, `--type row --cells ${type}`]
+    : [`type: '${type}'`, `--type ${type}`];
+  const calls = `\`db.createBucket(NAME, { ${options} })\` or \`murmur bucket create NAME ${flags}\``;
+  return `Give a bucket its type before its first write, as with ${calls}`;
+}
+
 const ECHO_CHARACTERS_MAX = 40;
 
 /** A text that a client has sent, in quotes. A long one is cut. */

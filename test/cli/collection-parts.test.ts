@@ -38,7 +38,7 @@ test("the client asks for elements, sizes and fields", async () => {
   assert.deepEqual(fields, ["Ada", null, 2, undefined]);
   await node.db.bucket("days").addTo("ada", "run", { sort: "monday" });
   assert.equal(await node.db.bucket("days").has("ada", "run", { sort: "monday" }), true);
-  await assert.rejects(profiles.has("ada", "name"), /has is for a set, and this bucket has type map/);
+  await assert.rejects(profiles.has("ada", "name"), /has is for a set, and this bucket has type map\. .*createBucket/);
   await assert.rejects(tags.has("small", [1 as never]), /an element is a string, not number/);
 });
 

@@ -67,6 +67,12 @@ test("an operation that does not fit the bucket's type is a 409 that says what t
     ["POST", "/v1/buckets/users/keys/ada", /^a register bucket takes PUT \(murmur put\) and DELETE; POST changes/],
     [
       "POST",
+      "/v1/buckets/unknown/keys/ada",
+      /`db\.createBucket\(NAME, \{ type: 'counter' \}\)` or `murmur bucket create/,
+    ],
+    ["POST", "/v1/buckets/row/keys/ada", /`murmur bucket create NAME --type row --cells counter`$/],
+    [
+      "POST",
       "/v1/buckets/row/keys/ada",
       /^a row bucket of register cells takes PUT \(murmur put\) and DELETE of a cell, with \?sort=;/,
     ],

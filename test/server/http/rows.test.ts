@@ -38,7 +38,7 @@ test("sort addresses a cell: for PUT, GET, DELETE and POST", async () => {
 test("sort is required in a row bucket, and refused in all others", async () => {
   for (const [path, expected] of [
     ["/v1/buckets/row/keys/ada", /sort is missing: in this bucket a key has many cells, and sort names one/],
-    ["/v1/buckets/users/keys/ada?sort=a", /sort addresses a cell of a row bucket/],
+    ["/v1/buckets/users/keys/ada?sort=a", /sort addresses a cell of a row bucket.*createBucket/],
     ["/v1/buckets/row/keys/ada?sort=", /sort is empty/],
     [`/v1/buckets/row/keys/ada?sort=${"x".repeat(21)}`, /sort has 21 bytes; the limit is 20/],
     ["/v1/buckets/row/keys/ada?sort=%ff", /percent-encoded UTF-8/],
