@@ -114,7 +114,7 @@ for (const page of WALKTHROUGHS) {
   });
 }
 
-test("the README's read at QUORUM succeeds with a node down, and that at ALL fails", async (context) => {
+test("the README's read at QUORUM succeeds with a node down, that at ALL fails, and no update is lost", async (context) => {
   const all = [...pageText("README.md").matchAll(STEP)];
   const { nodes, cluster: name, replication } = parse(all.find(([, action]) => action === "file")?.[3] ?? "");
   // Only nodes that run as `murmur node` obey `murmur drain`.
@@ -126,7 +126,12 @@ test("the README's read at QUORUM succeeds with a node down, and that at ALL fai
   context.after(() => reader.leave());
   const steps = all.filter(([, action = ""]) => ["run", "fails", "output"].includes(action));
   assert.ok(steps.some(([, action]) => action === "fails"));
+  const sample = all.find(([, action]) => action === "sample")?.[3] ?? "";
+  await reader.follow("program", "hello.mjs", sample.replace("http://127.0.0.1:8101", cluster.url("n1")));
   for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
+
+  const { out } = await cluster.command(["conflicts", "--json"]);
+  assert.deepEqual(JSON.parse(out).conflicts, []);
 });
 
 test("the node that the README stops is a replica of its key in the cluster of npm start too", () => {

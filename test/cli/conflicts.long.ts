@@ -69,6 +69,15 @@ describe("murmur conflicts with fake nodes", () => {
   });
 });
 
+test("overwrites without a read are listed, but not called lost updates", async (context) => {
+  const report = { node: "n1", conflicts: [{ ...conflict("ada", 30), kind: "blind" }] };
+  const three = await startThree((_index, _request, response) => reply(response, 200, report));
+  context.after(() => three.stop());
+  const { stdout, stderr } = await murmur(["conflicts", "--config", three.file]);
+  assert.match(stdout, /users +ada +blind/);
+  assert.match(stderr, /^none of these is known to be a lost update/);
+});
+
 test("a real cluster counts and lists a lost update, and does not show its value", async () => {
   const cluster = await ProcessCluster.create({ nodes: 3 });
   try {

@@ -428,6 +428,9 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await put("third", context);
     await go("lost", "users");
     await sees(/users\/ben.*had read an older value.*through n3/);
+    await put("plain");
+    await sees(/through n3.*Overwritten without a read.*users\/ben/s);
+    assert.equal(await page.getByRole("table", { name: "Lost updates" }).getByRole("row").count(), 2);
     await look("lost-updates");
     await db.bucket("locks").put("setting", { is: "no lock" });
     const lock = await db.bucket("locks").lock("scheduler", { ttl: "10m" });

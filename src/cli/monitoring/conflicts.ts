@@ -41,6 +41,7 @@ export async function conflicts(options: ConflictsOptions): Promise<ExitCode> {
     printJson({ silent: silentOf(responses), conflicts: all });
     return exitCode;
   }
+  if (all.length > 0 && all.every(({ kind }) => kind === "blind")) say(wrapped(ONLY_OVERWRITES, invocation().stderr));
   if (all.length > 0) print(table([HEADS.map((head) => paint("bold", head)), ...all.map(rowOf)], [], 1));
   else if (exitCode === EXIT.ok) say("no conflicts: no node remembers a lost update");
   else say("no conflicts at the nodes that answer");
@@ -50,6 +51,8 @@ export async function conflicts(options: ConflictsOptions): Promise<ExitCode> {
 }
 
 const HEADS = ["bucket", "key", "kind", "lost", "by", "in favour of", "by", "through"];
+const ONLY_OVERWRITES =
+  "none of these is known to be a lost update: they were overwritten without a read, as by any plain put";
 const LEGEND =
   "stale: the writer had read an older value; blind: the writer sent no context; beaten: a write with a newer timestamp was there; apart: written on both sides of a network partition";
 

@@ -4,7 +4,7 @@
 import type { ClusterConflicts, Overview } from "#built/api/reports/survey-reports.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
-import { Head } from "../parts/shell.js";
+import { Head, Section } from "../parts/shell.js";
 import { queryOf, useReport } from "./api.js";
 import { BucketLinks, bucketNames, settingsOf } from "./buckets.js";
 import { type Column, table } from "./table.js";
@@ -18,6 +18,11 @@ const HOW: Readonly<Record<Conflict["kind"], string>> = {
   blind: "replaced without a read",
   beaten: "beaten by a write with a later timestamp",
   apart: "replaced from the other side of a network partition",
+};
+/** Most applications overwrite without reading, and mean to, so such writes are kept apart from the losses. */
+const OVERWRITES = {
+  title: "Overwritten without a read",
+  note: "Any plain put does this. It matters only if the writer meant to build on the earlier value.",
 };
 
 export function LostUpdates({
@@ -36,10 +41,23 @@ export function LostUpdates({
     { title: "The lost write", cell: ({ lost }) => written(lost) },
     { title: "The one that stayed", cell: ({ kept }) => written(kept) },
   ];
-  const draw = ({ conflicts, missing }: ClusterConflicts) => html`
-    ${conflicts.length === 0 ? html`<p>None since the nodes have started.</p>` : table("Lost updates", conflicts, columns)}
-    ${h(MissingNodes, { missing })}
-  `;
+  const overwriteColumns: Column<Conflict>[] = [
+    { title: "Key", cell: (name) => h(KeyLink, { name }) },
+    { title: "The earlier write", cell: ({ lost }) => written(lost) },
+    { title: "The later one", cell: ({ kept }) => written(kept) },
+  ];
+  const draw = ({ conflicts, missing }: ClusterConflicts) => {
+    const lost = conflicts.filter(({ kind }) => kind !== "blind");
+    const overwrites = conflicts.filter(({ kind }) => kind === "blind");
+    // The report has only the newest entries, so overwrites may have taken the place of a loss.
+    const none =
+      overwrites.length === 0 ? "None since the nodes have started." : "None is known among the last entries.";
+    return html`
+      ${lost.length === 0 ? html`<p>${none}</p>` : table("Lost updates", lost, columns)}
+      ${overwrites.length > 0 && h(Section, OVERWRITES, table(OVERWRITES.title, overwrites, overwriteColumns))}
+      ${h(MissingNodes, { missing })}
+    `;
+  };
   const registers = bucketNames(cluster).filter((name) => {
     const { type, cells = type, writes } = settingsOf(cluster, name);
     return cells === "register" && writes === undefined;
@@ -51,7 +69,7 @@ export function LostUpdates({
     ${h(Head, { title: "Lost updates" }, lead)}
     <div class="stack">
       ${registers.length > 1 && h(BucketLinks, { screen: "lost", names: registers, chosen: bucket })}
-      <div>${whenLoaded(report, draw)}</div>
+      <div class="stack">${whenLoaded(report, draw)}</div>
     </div>
     ${h(Command, { text: "murmur conflicts", why: "lists them in a terminal" })}
   `;

@@ -105,8 +105,8 @@ function Lost(): VNode {
       return html`<p class="quiet">None. No write has replaced a value that it had not read.</p>`;
     const sentences = [
       conflicts.length === CONFLICTS_MAX && `Of the last ${CONFLICTS_MAX}:`,
-      lost > 0 && `${counted(lost, "write was", "writes were")} lost to another at the same time.`,
-      blind > 0 && `${counted(blind, "value was", "values were")} overwritten without a read.`,
+      lost > 0 ? `${counted(lost, "write was", "writes were")} lost to another at the same time.` : "None is known.",
+      blind > 0 && `${counted(blind, "value was", "values were")} overwritten without a read, as by any plain put.`,
     ];
     return html`<p class="quiet">${sentences.filter(Boolean).join(" ")} <a href=${linkTo("lost")}>Which ones?</a></p>`;
   };
