@@ -7,7 +7,7 @@ import { Changes } from "../../src/server/archive/changes.js";
 import { markRecord } from "../../src/server/archive/files.js";
 import { fold } from "../../src/server/archive/fold.js";
 import { ArchiveFolder } from "../../src/server/archive/folder.js";
-import { replaysOf } from "../../src/server/archive/reach.js";
+import { Reach } from "../../src/server/archive/reach.js";
 import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";
@@ -45,9 +45,10 @@ export function foldSeconds(records: number, valueAt: (count: number) => string)
 
     const n1 = { rows: 0, written: 0, gone: 0, damaged: 0, bytes: 0, chain: [], mark: { run: RUN, number: 0 } };
     const beganMs = performance.now();
-    const [replay] = replaysOf(root, [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }], root);
+    const [replay] = new Reach(root, { dir: root, backups: [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }] })
+      .replays;
     assert.ok(replay !== undefined);
-    const options = { dir: root, atMs: replay.toMs, increment: join(root, "n1.db"), onProgress: async () => {} };
+    const options = { atMs: replay.toMs, increment: join(root, "n1.db"), onProgress: async () => {} };
     assert.ok("backup" in (await fold(replay, options)));
     return (performance.now() - beganMs) / 1000;
   });

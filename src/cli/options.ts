@@ -42,9 +42,11 @@ export const READ_LEVEL = () => new Option("--consistency <level>", `how many re
 export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ANY, ${LEVELS}`);
 
 export const AS_OF = () =>
-  new Option("--as-of <time>", 'replay the archive up to 2026-12-20T14:02Z, "15m ago" or latest').conflicts("at");
+  new Option("--as-of <time>", 'replay the archive up to 2026-12-20T14:02Z, "15 minutes ago" or latest').conflicts(
+    "at",
+  );
 export const ARCHIVE = () =>
-  new Option("--archive <dir>", "the folder of the archive, if it has moved since the backup");
+  new Option("--archive <dir>", "the folder of the archive (default: that of the backups, or of the cluster file)");
 
 export const TOKEN_FILE = () =>
   new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");

@@ -29,8 +29,7 @@ import { holdsRows } from "../core/replica/rows.js";
 import { storedBuckets } from "../core/replica/stored-buckets.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
-import { reportBackupAge } from "./archive/backup-notes.js";
-import { Recorder } from "./archive/recorder.js";
+import { NodeArchive } from "./archive/node-archive.js";
 import { lastFileBeforeStop } from "./archive/stop-note.js";
 import { fileSettingsOf } from "./cluster-file/file-settings.js";
 import { openCommonAbilities } from "./common-abilities.js";
@@ -115,8 +114,7 @@ class Starting {
   /** The cluster file, with the bucket names that the store uses: see `asStored`. */
   private config: ClusterConfig;
   private storage: SqliteStorage | undefined;
-  private recorder: Recorder | undefined;
-  private stopBackupAge: (() => void) | undefined;
+  private archive: NodeArchive | undefined;
   private transport: TcpTransport | undefined;
   /** The node, from the moment when it listens for clients. */
   private serving: Node | undefined;
@@ -182,8 +180,7 @@ class Starting {
   private openStore(node: NodeConfig): void {
     const { id, dataDir, log } = this.options;
     const { config, clock, meter } = this;
-    const { archive } = config;
-    const last = archive && lastFileBeforeStop(dataDir);
+    const last = config.archive && lastFileBeforeStop(dataDir);
     try {
       const storage = openStorage({
         dir: dataDir,
@@ -200,10 +197,8 @@ class Starting {
       if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
       if (!this.acceptsStore()) return;
-      const clockCondition = () => this.serving?.clockCondition();
-      this.recorder =
-        archive && new Recorder({ config, archive, id, dataDir, storage, last, clock, meter, log, clockCondition });
-      this.stopBackupAge = reportBackupAge(dataDir, meter);
+      const serving = () => this.serving;
+      this.archive = new NodeArchive({ config, id, dataDir, storage, last, clock, meter, log, serving });
       noteCluster(storage, config.cluster);
       this.settleNames(storage);
       this.openLayout(node, true);
@@ -423,7 +418,7 @@ class Starting {
         return { pid: process.pid, data, memoryBytes, connections: connections(), storeBytes };
       },
       waitsFor: () => this.waitsFor(localNode),
-      archive: () => this.recorder?.status(),
+      archive: () => this.archive?.status(),
       disk: () => this.storage?.disk,
       roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.expiry,
@@ -507,11 +502,11 @@ class Starting {
     this.isClosing = true;
     this.access?.close();
     this.mergers.close();
-    this.stopBackupAge?.();
+    this.archive?.stopBackups();
     this.certificate?.close();
     const closeStorage = () => {
       if (this.storage === undefined) onClosed();
-      else (this.recorder ?? this.storage).close(onClosed);
+      else (this.archive ?? this.storage).close(onClosed);
     };
     if (this.transport === undefined) closeStorage();
     else this.transport.close(closeStorage);

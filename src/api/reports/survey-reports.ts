@@ -43,6 +43,7 @@ export const VITALS = CLUSTER.pick({
   hints: true,
 })
   .extend({
+    cluster: CLUSTER.shape.cluster.optional(),
     nodes: CLUSTER.shape.nodes.describe("Itself, and the members that it does not reach."),
     freeBytes: count("By how much its records may still grow.").optional(),
     seconds: z.array(SECOND).describe("The oldest first."),

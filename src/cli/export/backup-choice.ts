@@ -69,8 +69,13 @@ export function timesOf({ members }: Coverage): string[] {
     .map((time) => `${time} of ${nodesAt(time).join(", ")}`);
 }
 
-/** Tells `onLoss` of the partitions that no part covers, and warns of those that lack some of their replicas. */
-export function checkCoverage(coverage: Coverage, placement: number, onLoss: (sentence: string) => void): void {
+/** Tells `onLoss` of the partitions that no part covers, and may warn of those that lack some of their replicas. */
+export function checkCoverage(
+  coverage: Coverage,
+  placement: number,
+  onLoss: (sentence: string) => void,
+  warns: boolean,
+): void {
   const uncovered = new Map<string, number[]>();
   const absent = new Set<string>();
   const thin: number[] = [];
@@ -92,7 +97,7 @@ export function checkCoverage(coverage: Coverage, placement: number, onLoss: (se
     if (lines.length > GROUPS_NAMED_MAX) lines.splice(GROUPS_NAMED_MAX, lines.length, "  …");
     onLoss([`the backup does not cover ${share}:`, ...lines].join("\n"));
   }
-  if (thin.length === 0) return;
+  if (thin.length === 0 || !warns) return;
   const reasons = [...absent].sort().map((node) => reasonFor(coverage, node));
   say(
     `warning: in ${partitionsText(thin)} the export lacks writes that only these replicas had: ${reasons.join("; ")}`,

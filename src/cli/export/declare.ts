@@ -13,7 +13,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     "murmur export users --to spreadsheet --columns _key,name,address.city --output users.csv",
     "murmur export users --to database --output users.csv",
     "murmur export users --from-backup /backup/shop --at 2026-12-20 --output users.ndjson",
-    "murmur export users --from-backup /backup/shop --as-of 2026-12-20T14:02Z --key ada",
+    "murmur export users --as-of 2026-12-20T14:02Z --key ada",
   ])
     .argument("<bucket>")
     .option(
@@ -47,11 +47,11 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     .addOption(AS_OF())
     .addOption(ARCHIVE())
     .addOption(
-      new Option("--key <key>", "with --from-backup: only this key")
+      new Option("--key <key>", "with --from-backup or --as-of: only this key")
         .argParser(textOfWord)
         .conflicts(["resume", "after"]),
     )
-    .option("--force", "with --from-backup: write what is there, although partitions are missing or damaged")
+    .option("--force", "with --from-backup or --as-of: write what is there, in spite of gaps or damage")
     .addOption(READ_LEVEL())
     .addOption(CONFIG())
     .addOption(NODE())

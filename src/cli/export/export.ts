@@ -36,10 +36,12 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   if (resume && path === undefined)
     throw usage("--resume goes on with the file of --output; for stdout there is --after");
   if (after !== undefined && path !== undefined) throw usage("--after is for stdout; a file goes on with --resume");
-  if (fromBackup === undefined && (options.at ?? options.force) !== undefined)
-    throw usage("--at and --force go with --from-backup DIR");
-  if (fromBackup === undefined && (options.asOf ?? options.archive ?? options.key) !== undefined)
-    throw usage("--as-of, --archive and --key go with --from-backup DIR");
+  const isOfPast = (fromBackup ?? options.asOf) !== undefined;
+  if (!isOfPast && (options.at ?? options.force) !== undefined)
+    throw usage("--at and --force go with --from-backup DIR, and --force also with --as-of TIME");
+  if (!isOfPast && (options.archive ?? options.key) !== undefined)
+    throw usage("--archive and --key go with --as-of TIME, and --key also with --from-backup DIR");
+  if (isOfPast && options.consistency !== undefined) throw usage("--consistency is for the cluster, not for --as-of");
   if (options.key !== undefined) checkKey(options.key);
   if (options.columns !== undefined && options.format === "ndjson") throw usage("--columns writes CSV, not ndjson");
   if (options.to !== undefined && options.format === "ndjson") throw usage("--to writes a table, not ndjson");
@@ -48,7 +50,7 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   if (named?.includes(ALL) && after !== undefined)
     throw usage("--after: name the columns of the first part with --columns, because the fields may have changed");
 
-  const bucket = fromBackup === undefined && !options.fromShelf ? await bucketNamed(name, options) : name;
+  const bucket = !isOfPast && !options.fromShelf ? await bucketNamed(name, options) : name;
   checkBucket(bucket);
   const open = () => sourceOf(bucket, options);
   const all = named?.includes(ALL) ? await allColumns(await open()) : undefined;
@@ -65,7 +67,7 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
 async function sourceOf(bucket: string, options: ExportOptions): Promise<ExportSource> {
   const { fromBackup, fromShelf } = options;
   if (fromShelf) return (await import("./from-shelf.js")).shelfSource(bucket, options);
-  if (fromBackup === undefined) return clusterSource(bucket, options);
+  if ((fromBackup ?? options.asOf) === undefined) return clusterSource(bucket, options);
   return (await import("./from-backup.js")).backupSource(bucket, fromBackup, options);
 }
 

@@ -48,7 +48,7 @@ import { writesOfCell } from "./stored-cells.js";
 interface BackupOptions extends ClusterOptions, AsOfOptions {
   readonly key?: string;
   readonly at?: string;
-  readonly force?: boolean;
+  readonly force?: boolean | undefined;
   readonly output?: string;
 }
 
@@ -58,14 +58,22 @@ const PAGE_BYTES = 256 * 1024;
 const PAGE_MS = 200;
 const KEYS_NAMED_MAX = 5;
 
-export async function backupSource(name: string, dir: string, options: BackupOptions): Promise<BackupSource> {
+/** With `--as-of`, the nodes' own backups are used beside those in the folder `given`, or without one. */
+export async function backupSource(
+  name: string,
+  given: string | undefined,
+  options: BackupOptions,
+): Promise<BackupSource> {
   const { at, force = false, output } = options;
   const until = timeOf(at);
   if (output !== undefined && existsSync(join(dirname(output), "backup.json"))) {
     throw usage(`--output: ${output} lies inside a backup, which must not change; name another folder`);
   }
-  const stored = withRemedy(dir, () => backupsUpTo(dir, until));
-  const point = await openPointInTime(dir, stored, { ...options, bucket: name });
+  const stored = given === undefined ? [] : withRemedy(given, () => backupsUpTo(given, until));
+  const named = given === undefined ? undefined : { dir: given, backups: stored };
+  const point = await openPointInTime(named, { ...options, bucket: name });
+  const dir = given ?? point?.clusterFolder;
+  if (dir === undefined) throw usage("name a folder of backups with --from-backup, or a time with --as-of");
   const backups = point?.backups ?? stored;
   const parts = openParts(dir, backups);
   try {
@@ -128,7 +136,8 @@ export class BackupSource implements ExportSource {
         parts.flatMap(({ buckets }) => buckets),
       ) ?? this.refuseName();
     this.type = this.bucket.lattice.name;
-    checkCoverage(coverage, this.bucket.placement, onLoss);
+    // A point in time has named the nodes that it leaves out.
+    checkCoverage(coverage, this.bucket.placement, onLoss, point === undefined);
     const risk = point
       ? point.transactionRisk
       : halfTransactionRisk(

@@ -1,47 +1,68 @@
 /**
  * The times of `--as-of`: how they are written, and which ones can be restored.
  */
-import { join } from "node:path";
-import { lastCutMs } from "../../core/config/archive.js";
-import { type Period, periodsOf, replaysOf } from "../../server/archive/reach.js";
-import { type Backup, backupsIn } from "../../server/storage/backup-folder.js";
+import { ARCHIVE_STEP_MS, lastCutMs } from "../../core/config/archive.js";
+import { periodsOf, Reach, type RestorablePeriod } from "../../server/archive/reach.js";
+import { backupsIn } from "../../server/storage/backup-folder.js";
 import { parseDurationMs } from "../../util/text.js";
 import { usage } from "../exit.js";
+import { type ArchiveOptions, clusterFolderOf } from "./archive-folder.js";
 
-export interface AsOfOptions {
+export interface AsOfOptions extends ArchiveOptions {
   readonly asOf?: string | undefined;
-  readonly archive?: string | undefined;
 }
 
-const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/;
+interface TimeOptions {
+  /** The option that has the time, for the error message. */
+  readonly option?: string;
+  readonly roundsUp?: boolean;
+  readonly nowMs?: number;
+}
 
-/** The cut that `--as-of` names. */
-export function cutNamed(text: string, nowMs: number = Date.now()): number | "latest" {
+const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)$/;
+/** The time in the name of a backup, which has no colons. */
+const BACKUP_TIME = /T(\d\d)-(\d\d)-(\d\d)Z$/;
+const UNIT_WORD = / ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:ours?|rs?)?|d(?:ays?)?|w(?:eeks?)?)(?: |$)/g;
+
+/** The cut that a time names. */
+export function cutNamed(text: string, options: TimeOptions = {}): number | "latest" {
+  const { option = "--as-of", roundsUp = false, nowMs = Date.now() } = options;
   if (text === "latest") return text;
-  const agoMs = text.endsWith(" ago") ? parseDurationMs(text.slice(0, -" ago".length)) : undefined;
-  if (agoMs !== undefined && agoMs <= nowMs) return lastCutMs(nowMs - agoMs);
+  const atMs = relativeMs(text, nowMs) ?? instantMs(text);
+  if (atMs !== undefined) return lastCutMs(roundsUp ? atMs + ARCHIVE_STEP_MS - 1 : atMs);
 
-  const [, day, time, zone] = INSTANT.exec(text.toUpperCase()) ?? [];
-  const atMs = Date.parse(`${day}T${time}${zone}`);
+  const expected = 'a time with its zone such as 2026-12-20T14:02Z, or "15 minutes ago", or latest';
+  throw usage(`${option}: expected ${expected}, found ${JSON.stringify(text)}`);
+}
+
+function relativeMs(text: string, nowMs: number): number | undefined {
+  if (!text.endsWith(" ago")) return undefined;
+  const agoMs = parseDurationMs(text.slice(0, -" ago".length).replace(UNIT_WORD, (_, unit) => unit[0]));
+  return agoMs !== undefined && agoMs <= nowMs ? nowMs - agoMs : undefined;
+}
+
+function instantMs(text: string): number | undefined {
+  const [, day, time, zone] = INSTANT.exec(text.toUpperCase().replace(BACKUP_TIME, "T$1:$2:$3Z")) ?? [];
+  if (day === undefined || zone === undefined) return undefined;
+  const offset = /^[A-Z]/.test(zone) ? "Z" : zone.padEnd("+0000".length, "0");
+  const atMs = Date.parse(`${day}T${time}${offset}`);
   // `Date` would take 30 February for a day in March.
-  if (day !== undefined && atMs >= 0 && instantText(Date.parse(day)).startsWith(day)) return lastCutMs(atMs);
-  const expected = 'a time with its zone such as 2026-12-20T14:02Z, or "15m ago", or latest';
-  throw usage(`--as-of: expected ${expected}, found ${JSON.stringify(text)}`);
+  return atMs >= 0 && instantText(Date.parse(day)).startsWith(day) ? atMs : undefined;
 }
 
 export function instantText(atMs: number): string {
   return new Date(atMs).toISOString().replace(".000", "");
 }
 
-/** The folder that has the archives of the backups' nodes. `archive` is the value of `--archive`. */
-export function clusterFolderOf(backups: readonly Backup[], archive: string | undefined): string | undefined {
-  const backup = backups.findLast((each) => each.archive !== undefined);
-  return backup?.archive && join(archive ?? backup.archive, backup.cluster);
-}
-
-/** The periods in which a bucket can be restored, or all buckets. The oldest comes first. */
-export function restorablePeriods(dir: string, options: AsOfOptions & { readonly bucket?: string } = {}): Period[] {
-  const backups = backupsIn(dir);
-  const folder = clusterFolderOf(backups, options.archive);
-  return folder === undefined ? [] : periodsOf(replaysOf(dir, backups, folder), options.bucket);
+/**
+ * The periods in which a bucket can be restored, or all buckets. The oldest comes first. `dir` is a folder of
+ * `murmur backup`, which is used beside the nodes' own backups.
+ */
+export function restorablePeriods(
+  dir: string | undefined,
+  options: AsOfOptions & { readonly bucket?: string } = {},
+): RestorablePeriod[] {
+  const named = dir === undefined ? undefined : { dir, backups: backupsIn(dir) };
+  const folder = clusterFolderOf(named, options);
+  return folder === undefined ? [] : periodsOf(new Reach(folder, named).replays, options.bucket);
 }

@@ -27,7 +27,6 @@ import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
-import { instantText, restorablePeriods } from "./as-of.js";
 import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
 import { openWithinHold, type StoresHere, sayHoldRisk } from "./backup-hold.js";
 
@@ -50,8 +49,12 @@ const MIB = 1024 * 1024;
 const WAIT = "6h";
 const RETRY_MS = 250;
 
-export async function backup(dir: string, ids: readonly string[], options: BackupOptions): Promise<ExitCode> {
-  if (options.list) return list(dir, ids, options);
+export async function backup(
+  dir: string | undefined,
+  ids: readonly string[],
+  options: BackupOptions,
+): Promise<ExitCode> {
+  if (dir === undefined) throw usage("name the folder of the backups, as in murmur backup /backup/shop");
   if (options.archive !== undefined) throw usage("--archive goes with --list");
   const startedMs = performance.now();
   const { config, nodes } = nodesHere(ids, options);
@@ -106,9 +109,13 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     } else say(`${leftOut}: run this command on its host too`);
   }
   sayHoldRisk(ownParts, done, options.together === true);
+  if (config.archive?.hasOwnBackups) {
+    const room = `which takes up to three times the size of each store in ${config.archive.folder}`;
+    say(`the nodes also back themselves up, ${room}; \`backups: false\` in \`archive\` turns that off`);
+  }
   if (options.json) printJson({ ok: isComplete, ...reported(done), missing });
   else if (Object.keys(done.nodes).length > 0) {
-    print(table([HEAD, ...linesOf(done)], NUMBERS));
+    print(backupsTable([done]));
     const saved = Object.keys(done.nodes);
     const isWholeCluster = saved.length === config.nodes.length;
     const words = isWholeCluster ? [dir] : [dir, ...saved];
@@ -171,36 +178,34 @@ async function backupInTurn(
   }
 }
 
-function list(dir: string, ids: readonly string[], options: BackupOptions): ExitCode {
-  const backups = withRemedy(dir, () => backupsIn(dir)).filter(
-    ({ nodes }) => ids.length === 0 || ids.some((id) => nodes[id] !== undefined),
-  );
-  const periods = withRemedy(dir, () => restorablePeriods(dir, options)).map(({ fromMs, toMs }) => ({
-    from: instantText(fromMs),
-    to: instantText(toMs),
-  }));
-  if (options.json) printJson({ backups: backups.map(reported), periods });
-  else if (backups.length === 0) say(`there is no backup in ${dir}`);
-  else {
-    print(table([HEAD, ...backups.flatMap(linesOf)], NUMBERS));
-    if (periods.length > 0) print(`\n${table([["RESTORABLE FROM", "TO"], ...periods.map(Object.values)])}`);
-    else if (backups.at(-1)?.archive !== undefined) say("the archive reaches no time yet, or has moved (--archive)");
-  }
-  return EXIT.ok;
-}
-
 /** A backup as `--json` shows it. Its notes of the cluster file have the form of the code, which is no promise to users. */
-function reported({ file: _, ...backup }: Backup): Omit<Backup, "file"> {
+export function reported({ file: _, ...backup }: Backup): Omit<Backup, "file"> {
   return backup;
 }
 
 const HEAD = ["TIME", "NODE", "RECORDS", "STORED", "GONE", "MIB"];
 const NUMBERS = [2, 3, 4, 5];
 
+export function backupsTable(backups: readonly Backup[]): string {
+  return table([HEAD, ...backups.flatMap(linesOf)], NUMBERS);
+}
+
 function linesOf({ time, nodes }: Backup): string[][] {
   return Object.entries(nodes).map(([node, { rows, written, gone, bytes }]) => {
     return [time, node, grouped(rows), grouped(written), grouped(gone), (bytes / MIB).toFixed(1)];
   });
+}
+
+/** Where the folder may be left out, the first word is a node if the cluster file has it, and no backups lie there. */
+export function folderAndNodes(
+  first: string | undefined,
+  ids: readonly string[],
+  options: StoreOptions,
+): [dir: string | undefined, ids: readonly string[]] {
+  if (first === undefined || !/^[\w-]+$/.test(first)) return [first, ids];
+  const isNode =
+    nodesNamed([], options).nodes.includes(first) && withRemedy(first, () => backupsIn(first)).length === 0;
+  return isNode ? [undefined, [first, ...ids]] : [first, ids];
 }
 
 /** The nodes that a command names, or all of the cluster file. */

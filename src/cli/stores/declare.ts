@@ -9,8 +9,9 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "backup", "back up the nodes on this machine, while they run; later backups store only changes", [
     "murmur backup /backup/shop",
     "murmur backup /backup/shop --list",
+    "murmur backup --list",
   ])
-    .argument("<dir>", "the folder of all backups of this cluster")
+    .argument("[dir]", "the folder of all backups of this cluster; without it, --list shows the nodes' own backups")
     .argument("[node...]", "ids of nodes (default: those of this machine)")
     .option("--list", "list the backups in the folder and the periods that can be restored, and make none")
     .addOption(ARCHIVE())
@@ -20,7 +21,10 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())
-    .action(async (dir, nodes, options) => onExit(await (await import("./backup.js")).backup(dir, nodes, options)));
+    .action(async (dir, nodes, options) => {
+      if (options.list) onExit((await import("./backup-list.js")).listBackups(dir, nodes, options));
+      else onExit(await (await import("./backup.js")).backup(dir, nodes, options));
+    });
   declare(program, "buckets", "show the number of records and the size of each bucket on this machine", [
     "murmur buckets",
     "murmur buckets n1 --json",
@@ -33,9 +37,9 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "restore", "write the data of stopped nodes anew from a backup", [
     "murmur restore /backup/shop",
     "murmur restore /backup/shop --at 2026-12-20T13:57 --replace",
-    "murmur restore /backup/shop --as-of latest --replace",
+    "murmur restore --as-of latest --replace",
   ])
-    .argument("<dir>", "the folder of the backups")
+    .argument("[dir]", "the folder of the backups; with --as-of, the nodes' own backups serve without it")
     .argument("[node...]", "ids of nodes (default: all of the cluster file)")
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
     .addOption(AS_OF())

@@ -10,9 +10,19 @@ import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CUT_SKEW_MS_MAX, lastCutMs } from "../../core/config/archive.js";
 import { kindOfStoredType } from "../../core/replica/stored-buckets.js";
-import { runsIn } from "../../server/archive/files.js";
-import { type Folded, fold } from "../../server/archive/fold.js";
-import { includes, meetsEveryQuorum, periodsOf, type Replay, replaysOf } from "../../server/archive/reach.js";
+import type { ArchiveFile } from "../../server/archive/files.js";
+import { type Folded, type FoldFailure, fold } from "../../server/archive/fold.js";
+import { filesAcrossGaps, gapsIn } from "../../server/archive/gaps.js";
+import {
+  clusterIdsOf,
+  includes,
+  lackingReplicas,
+  periodsOf,
+  Reach,
+  type Replay,
+  replaysOfCluster,
+} from "../../server/archive/reach.js";
+import type { Series } from "../../server/archive/series.js";
 import { type Backup, msOfTime } from "../../server/storage/backup-folder.js";
 import { errorCode } from "../../server/storage/errors.js";
 import { bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
@@ -21,46 +31,44 @@ import { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { messageOf } from "../../util/text.js";
 import { failure, onStopSignals, usage } from "../exit.js";
 import { grouped, ProgressLine, say } from "../output/terminal.js";
-import { type AsOfOptions, clusterFolderOf, cutNamed, instantText } from "./as-of.js";
+import { clusterFolderOf } from "./archive-folder.js";
+import { type AsOfOptions, cutNamed, instantText } from "./as-of.js";
 import { withRemedy } from "./backup.js";
-import { nodesIn, restoredMembers } from "./backup-fit.js";
+import { restoredMembers } from "./backup-fit.js";
+import { latestCutMs, otherTimesText, periodsTable, WITHOUT_ARCHIVE, whyNotReached } from "./time-advice.js";
 
 interface PointOptions extends AsOfOptions {
   /** The only bucket that will be read. */
   readonly bucket?: string;
-  readonly force?: boolean;
+  readonly force?: boolean | undefined;
 }
 
 const SKEW_WARNING_MS = 1000;
-const WITHOUT_ARCHIVE = "without --as-of the command takes a backup alone";
 
-/** Returns undefined without `--as-of`. The caller closes the result. */
+/**
+ * Returns undefined without `--as-of`. The caller closes the result. `named` is a folder of `murmur backup`, which is used
+ * beside the nodes' own backups.
+ */
 export async function openPointInTime(
-  dir: string,
-  backups: readonly Backup[],
+  named: Series | undefined,
   options: PointOptions,
 ): Promise<PointInTime | undefined> {
   if (options.asOf === undefined) {
     if (options.archive !== undefined) throw usage("--archive goes with --as-of TIME");
     return undefined;
   }
-  const named = cutNamed(options.asOf);
-  const folder = clusterFolderOf(backups, options.archive);
-  if (folder === undefined)
-    throw failure(`the backups in ${dir} name no archive: see docs/point-in-time.md; ${WITHOUT_ARCHIVE}`);
-  if (!existsSync(folder)) throw failure(`there is no archive in ${folder}: if it has moved, name it with --archive`);
-
-  const replays = withRemedy(folder, () => replaysOf(dir, backups, folder));
-  const atMs = named === "latest" ? periodsOf(replays, options.bucket).at(-1)?.toMs : named;
-  if (atMs === undefined) throw failure(`the archive does not reach any time after a backup yet; ${WITHOUT_ARCHIVE}`);
+  const wanted = cutNamed(options.asOf);
+  const reach = reachOf(named, options);
+  const atMs = wanted === "latest" ? latestCutMs(reach, options.bucket, options.force === true) : wanted;
   say(`going back to ${instantText(atMs)}`);
-  const { time } = backups.at(-1) as Backup;
-  if (named === "latest" && msOfTime(time) > atMs) say(`warning: the backup ${time} is later; ${WITHOUT_ARCHIVE}`);
+  const time = named?.backups.at(-1)?.time;
+  if (wanted === "latest" && time !== undefined && msOfTime(time) > atMs)
+    say(`warning: the backup ${time} is later; ${WITHOUT_ARCHIVE}`);
 
   let point: PointInTime | undefined;
   try {
-    point = new PointInTime(dir, folder, atMs, replays, options);
-    await point.open(nodesIn(backups));
+    point = new PointInTime(reach, atMs, replaysAt(reach, atMs, named, options.bucket), options);
+    await point.open();
     return point;
   } catch (error) {
     point?.close();
@@ -69,21 +77,54 @@ export async function openPointInTime(
   }
 }
 
+function reachOf(named: Series | undefined, options: PointOptions): Reach {
+  if (named?.backups.length === 0)
+    throw failure(`${named.dir} has no backup: name the folder of murmur backup, or none for the nodes' own backups`);
+  const folder = withRemedy(options.archive ?? "", () => clusterFolderOf(named, options));
+  if (folder === undefined) {
+    const lack =
+      named === undefined ? "the cluster file names no archive" : `the backups in ${named.dir} name no archive`;
+    throw failure(`${lack}: name it with --archive, or see docs/point-in-time.md; ${WITHOUT_ARCHIVE}`);
+  }
+  if (!existsSync(folder)) throw failure(`there is no archive in ${folder}: if it has moved, name it with --archive`);
+  return withRemedy(folder, () => new Reach(folder, named));
+}
+
+/** The replays of the cluster that wrote the archive at that time. Clusters of one name may have shared the folder. */
+function replaysAt(reach: Reach, atMs: number, named: Series | undefined, bucket: string | undefined): Replay[] {
+  const reaching = reach.replays.filter((replay) => includes(replay, atMs));
+  const ids = clusterIdsOf(reaching);
+  const namedIds = clusterIdsOf(reaching.filter(({ dir }) => dir === named?.dir));
+  if (ids.length > 1 && namedIds.length !== 1) {
+    const sentence = `several clusters of this name have written into ${reach.clusterFolder} at that time`;
+    const remedy = "name a folder of murmur backup of one of them, and give each cluster an archive of its own";
+    throw failure(`${sentence}: ${remedy}\n${periodsTable(periodsOf(reach.replays, bucket))}`);
+  }
+
+  const lastEarlier = reach.replays.findLast(({ fromMs, clusterId }) => fromMs <= atMs && clusterId !== undefined);
+  const clusterId = namedIds[0] ?? ids[0] ?? lastEarlier?.clusterId;
+  return clusterId === undefined ? [...reach.replays] : replaysOfCluster(reach.replays, clusterId);
+}
+
 export class PointInTime {
   /** Why the backups may have half a transaction, or undefined if they cannot. */
   transactionRisk: string | undefined;
   private readonly folded = new Map<string, Folded>();
   private readonly failures = new Map<string, string>();
+  private readonly damaged = new Set<ArchiveFile>();
   private readonly temporary = mkdtempSync(join(tmpdir(), "murmur-as-of-"));
 
   constructor(
-    private readonly dir: string,
-    readonly clusterFolder: string,
+    private readonly reach: Reach,
     readonly atMs: number,
-    private replays: readonly Replay[],
+    private readonly replays: readonly Replay[],
     private readonly options: PointOptions,
   ) {
     process.on("exit", this.close);
+  }
+
+  get clusterFolder(): string {
+    return this.reach.clusterFolder;
   }
 
   /** One backup for each node that is used, the oldest first. */
@@ -96,14 +137,16 @@ export class PointInTime {
     rmSync(this.temporary, { recursive: true, force: true });
   };
 
-  async open(nodes: readonly string[]): Promise<void> {
-    const { atMs, folded } = this;
-    for (const node of nodes) await this.foldNode(node, atMs);
-    const { members, lacking, hasTransactions } =
-      folded.size === 0 ? { members: nodes, lacking: nodes, hasTransactions: true } : this.inspect();
-    for (const node of folded.keys()) if (!members.includes(node)) folded.delete(node);
+  async open(): Promise<void> {
+    const { folded, reach } = this;
+    const nodes = [...new Set([...reach.runs.keys(), ...reach.broken.map(({ node }) => node)])];
+    for (const node of nodes) await this.foldNode(node);
+    const { lacking } = folded.size === 0 ? { lacking: nodes } : this.inspect();
+    const isForced = lacking.length > 0 || folded.size === 0;
+    if (isForced) await this.refuseUnlessForced(lacking);
 
-    if (lacking.length > 0) await this.refuseUnlessForced(lacking);
+    const { members, hasTransactions } = this.inspect();
+    for (const node of folded.keys()) if (!members.includes(node)) folded.delete(node);
     const absent = members.filter((node) => !folded.has(node));
     for (const node of absent) say(`warning: the archive of ${node} is left out: ${this.reasonFor(node)}`);
 
@@ -112,18 +155,50 @@ export class PointInTime {
     const skew = `the clocks differed by ${grouped(skewMs)} ms at that time`;
     if (skewMs > SKEW_WARNING_MS) say(`warning: ${skew}, so the result may be earlier or later by as much`);
 
-    if (!hasTransactions || members.length === 1) return;
+    if (!hasTransactions) return;
+    if (isForced) this.transactionRisk = "the archives of too few replicas reach that time";
+    if (isForced || members.length === 1) return;
     const unheld = absent.filter((node) => !this.wasArchiving(node)).join(", ");
-    if (lacking.length > 0) this.transactionRisk = "the archives of too few replicas reach that time";
-    else if (skewMs >= CUT_SKEW_MS_MAX) this.transactionRisk = skew;
+    if (skewMs >= CUT_SKEW_MS_MAX) this.transactionRisk = skew;
     else if (unheld !== "")
       this.transactionRisk = `${unheld} wrote no archive then, which is harmless for a node that was down`;
     else if (skewsMs.includes(null)) this.transactionRisk = "the members had not all compared their clocks";
   }
 
   /** Tries the node's backups, the newest first. */
-  private async foldNode(node: string, atMs: number): Promise<void> {
-    const { dir, options } = this;
+  private async foldNode(node: string): Promise<void> {
+    for (const replay of this.replays.filter((each) => each.node === node && includes(each, this.atMs)).toReversed()) {
+      const result = await this.fold(replay);
+      if ("backup" in result || "damaged" in result) return;
+    }
+  }
+
+  /** Replays all that the node's store has archived since its last backup, and says which times are missing. */
+  private async forceNode(node: string): Promise<void> {
+    const { atMs, reach, damaged } = this;
+    const replay = this.replays.findLast((each) => each.node === node && each.fromMs <= atMs);
+    if (replay === undefined) return;
+    const all = filesAcrossGaps(replay, reach.runs.get(node) ?? new Map(), atMs);
+    if (all === undefined) {
+      const cause = "its later files are not proved to be of the same store, as after a restore or with a new disk";
+      return void this.failures.set(node, `${this.reasonFor(node)}, and ${cause}`);
+    }
+
+    let files: ArchiveFile[];
+    let result: Folded | FoldFailure;
+    do {
+      files = all.filter((file) => !damaged.has(file));
+      result = await this.fold({ ...replay, files });
+    } while ("damaged" in result);
+    if (!("backup" in result)) return;
+
+    const gaps = gapsIn(files, atMs).map(({ fromMs, toMs }) => `from ${instantText(fromMs)} to ${instantText(toMs)}`);
+    if (gaps.length > 0)
+      say(`warning: the changes of ${node} ${gaps.join(" and ")} may be missing, and deletes among them may be undone`);
+  }
+
+  private async fold(replay: Replay): Promise<Folded | FoldFailure> {
+    const { node } = replay;
     const increment = join(this.temporary, `${node}.db`);
     const progress = { share: 0, text: `reading the archive of ${node}`, isStopped: false };
     const line = new ProgressLine(() => progress);
@@ -137,17 +212,12 @@ export class PointInTime {
     };
 
     try {
-      for (const replay of this.replays.filter((each) => each.node === node && includes(each, atMs)).toReversed()) {
-        rmSync(increment, { force: true });
-        const result = await fold(replay, { dir, atMs, increment, bucket: options.bucket, onProgress });
-        if ("backup" in result) return void this.folded.set(node, result);
-        const { reason, damaged } = result;
-        this.failures.set(node, reason);
-        if (damaged === undefined) continue;
-        const toMs = lastCutMs(damaged.endMs - 1);
-        this.replays = this.replays.map((each) => (each.files.includes(damaged) ? { ...each, toMs } : each));
-        return;
-      }
+      rmSync(increment, { force: true });
+      const result = await fold(replay, { atMs: this.atMs, increment, bucket: this.options.bucket, onProgress });
+      if ("backup" in result) this.folded.set(node, result);
+      else this.failures.set(node, result.reason);
+      if ("damaged" in result) this.damaged.add(result.damaged);
+      return result;
     } finally {
       line.end();
       offSignals();
@@ -157,10 +227,11 @@ export class PointInTime {
   /** `lacking` are the missing replicas of the partitions that have too few, by the layout of the very time. */
   private inspect(): { members: string[]; lacking: string[]; hasTransactions: boolean } {
     const { bucket } = this.options;
+    const present = [...this.folded.keys()];
     const parts: OpenPart[] = [];
     try {
-      for (const [node, { backup }] of this.folded) parts.push(new OpenPart(this.dir, node, backup));
-      const coverage = withRemedy(this.dir, () => new Coverage(parts));
+      for (const [node, { backup }] of this.folded) parts.push(new OpenPart(this.clusterFolder, node, backup));
+      const coverage = withRemedy(this.clusterFolder, () => new Coverage(parts));
       const noted = parts.flatMap(({ buckets }) => buckets);
       const only = bucket === undefined ? undefined : bucketInBackup(bucket, coverage, noted);
       // The outcome of a transaction may lie in any other agreed bucket.
@@ -172,9 +243,7 @@ export class PointInTime {
         for (let partition = 0; partition < coverage.partitions; partition++) {
           const { replicas, ready } = coverage.of(placement, partition);
           const readyNodes = ready.map(({ part }) => part.node);
-          if (meetsEveryQuorum(replicas, readyNodes)) continue;
-          // If no replica is missing, the result has all that the cluster itself had.
-          for (const node of replicas) if (!this.folded.has(node)) lacking.add(node);
+          for (const node of lackingReplicas(replicas, present, readyNodes)) lacking.add(node);
         }
       }
       const hasTransactions = parts.some(({ part }) => part.abilities.includes("transactions"));
@@ -184,38 +253,38 @@ export class PointInTime {
     }
   }
 
-  /** With `--force`, the lacking nodes take part as they were at their last cut. */
   private async refuseUnlessForced(lacking: readonly string[]): Promise<void> {
     const { atMs, options } = this;
-    const reasons = lacking.map((node) => `${node}: ${this.reasonFor(node)}`).join("; ");
-    const sentence = `the archive does not reach ${instantText(atMs)}: ${reasons}`;
+    const sentence = () => {
+      const reasons = lacking.map((node) => `${node}: ${this.reasonFor(node)}`).join("; ");
+      return `the archive does not reach ${instantText(atMs)}: ${reasons || `${this.clusterFolder} has no files`}`;
+    };
     if (options.force) {
-      for (const node of lacking) await this.foldNode(node, this.lastReachedMs(node));
-      if (this.folded.size > 0) return say(`warning: ${sentence}`);
+      const warning = `warning: ${sentence()}`;
+      for (const node of lacking) await this.forceNode(node);
+      if (this.folded.size > 0) return say(warning);
     }
 
-    const [nearestMs] = periodsOf(this.replays, options.bucket)
-      .filter((period) => !includes(period, atMs))
-      .flatMap(({ fromMs, toMs }) => [fromMs, toMs])
-      .sort((a, b) => Math.abs(a - atMs) - Math.abs(b - atMs));
-    if (nearestMs === undefined) throw failure(`${sentence}\nno other time is known to work: ${WITHOUT_ARCHIVE}`);
-    throw failure(`${sentence}\nthe nearest time that works is --as-of ${instantText(nearestMs)}`);
+    const canBeForced = !options.force && this.replays.some(({ fromMs }) => fromMs <= atMs);
+    const force = canBeForced ? "\n--force takes what is there, and says which seconds may be missing" : "";
+    const periods = periodsOf(
+      this.reach.replays.map((replay) => this.untilDamage(replay)),
+      options.bucket,
+    );
+    throw failure(`${sentence()}\n${otherTimesText(periods, atMs)}${force}`);
   }
 
-  /** The node's last cut before the wanted one, or 0. */
-  private lastReachedMs(node: string): number {
-    return Math.max(0, ...this.replays.map((each) => (each.node === node && each.toMs < this.atMs ? each.toMs : 0)));
+  private untilDamage(replay: Replay): Replay {
+    const damaged = replay.files.find((file) => this.damaged.has(file));
+    return damaged === undefined ? replay : { ...replay, toMs: lastCutMs(damaged.endMs - 1) };
   }
 
   private reasonFor(node: string): string {
-    const lastMs = this.lastReachedMs(node);
-    const reason =
-      lastMs === 0 ? "no files lead from a backup to that time" : `its files break off at ${instantText(lastMs)}`;
-    return this.failures.get(node) ?? reason;
+    return this.failures.get(node) ?? whyNotReached(this.reach, this.replays, node, this.atMs);
   }
 
   /** A node that writes an archive holds its transactions at the cuts, even if its run has no backup. */
   private wasArchiving(node: string): boolean {
-    return [...runsIn(join(this.clusterFolder, node)).values()].flat().some(({ endMs }) => endMs === this.atMs);
+    return [...(this.reach.runs.get(node)?.values() ?? [])].flat().some(({ endMs }) => endMs === this.atMs);
   }
 }

@@ -24,10 +24,10 @@ import { type CopyCounts, withBackup } from "../../server/storage/backup-rows.js
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
-import { CommandFailure, EXIT, type ExitCode, failure } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import type { AsOfOptions } from "./as-of.js";
-import { nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
+import { folderAndNodes, nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
 import { missingRowsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import { halfTransactionRisk } from "./backup-hold.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
@@ -58,11 +58,18 @@ interface Choice {
 
 type Named = ReturnType<typeof nodesNamed>;
 
-export async function restore(dir: string, ids: readonly string[], options: RestoreOptions): Promise<ExitCode> {
+export async function restore(
+  first: string | undefined,
+  words: readonly string[],
+  options: RestoreOptions,
+): Promise<ExitCode> {
   const at = timeOf(options.at);
+  const [given, ids] = options.asOf === undefined ? [first, words] : folderAndNodes(first, words, options);
   const named = nodesNamed(ids, options);
-  const backups = withRemedy(dir, () => backupsIn(dir));
-  const point = await openPointInTime(dir, backups, options);
+  const backups = given === undefined ? [] : withRemedy(given, () => backupsIn(given));
+  const point = await openPointInTime(given === undefined ? undefined : { dir: given, backups }, options);
+  const dir = given ?? point?.clusterFolder;
+  if (dir === undefined) throw usage("name the folder of the backups, or a time in the archive with --as-of");
   try {
     const choice =
       point === undefined ? chooseBackups(dir, backups, named, at, options) : choosePoint(dir, point, named);
@@ -135,6 +142,8 @@ async function writeStores(
     });
     const tokens = keepRevocations(plans, found);
     const exitCode = finish(plans, copied, tokens, { missing, wholeTransactions: risk === undefined }, options);
+    if (config.archive?.hasOwnBackups === false)
+      say("make a backup when the nodes are ready: until then, their archive cannot restore any new time");
     sayWhoStaysOff(parts, [...config.nodes.map(({ id }) => id), ...nodesIn(backups)]);
     return exitCode;
   } catch (error) {

@@ -5,7 +5,12 @@
 export interface ArchiveConfig {
   readonly folder: string;
   readonly keepMs: number;
+  /** Whether each node backs itself up into the folder. */
+  readonly hasOwnBackups: boolean;
 }
+
+/** The failure that a node reports while its folder in the archive is absent. `murmur status` knows the remedy. */
+export const FOLDER_MISSING = "its folder is missing";
 
 /** A *cut* is a multiple of this on the wall clock. Only cuts can be restored. */
 export const ARCHIVE_STEP_MS = 10_000;

@@ -8,6 +8,7 @@ import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
 import type { Cancel, Meter } from "../../core/ports.js";
 import { syncFile } from "../storage/files.js";
 import type { Mark } from "./files.js";
+import { USABLE_AFTER_MS } from "./series.js";
 
 export interface BackupNote {
   readonly folder: string;
@@ -16,8 +17,6 @@ export interface BackupNote {
 }
 
 const NOTES = "backups.json";
-/** By this time after a backup, the archive has the next mark, and can build on the backup. */
-const USABLE_AFTER_MS = 3 * ARCHIVE_STEP_MS;
 
 /** The oldest note comes first. Notes that cannot be read count as none, so that the node asks for a backup. */
 export function backupNotesIn(dataDir: string): BackupNote[] {
@@ -46,10 +45,11 @@ export function neededSince(notes: readonly BackupNote[], sinceMs: number): Back
   return [...earlier.filter((note) => folders.has(note.folder) && isLastOfFolder(note)), ...later];
 }
 
-export function reportBackupAge(dataDir: string, meter: Meter): Cancel {
+/** The node's own backups count only where `murmur backup` has never run, so that they hide no timer that has stopped. */
+export function reportBackupAge(dataDir: string, meter: Meter, ownBackupMs: () => number | undefined): Cancel {
   const startedMs = Date.now();
   const report = () => {
-    const sinceMs = backupNotesIn(dataDir).at(-1)?.endedMs ?? startedMs;
+    const sinceMs = backupNotesIn(dataDir).at(-1)?.endedMs ?? ownBackupMs() ?? startedMs;
     meter.gauge("murmur_backup_age_seconds", Math.round((Date.now() - sinceMs) / 1000));
   };
   report();

@@ -7,13 +7,17 @@
  * With each new file the node stores a *mark* with the file's number. So a backup knows its place in the run: it has all
  * changes of the files before its mark, and none that followed the next mark.
  */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { constants, gunzipSync, gzipSync } from "node:zlib";
-import type { Row, Storage, Write } from "../../core/ports.js";
+import type { ArchiveConfig } from "../../core/config/archive.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { NodeId, Row, Storage, Write } from "../../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/rows.js";
-import { asBuffer, bytesToMapKey, Reader, utf8, Writer } from "../../util/bytes.js";
+import type { Layout } from "../../core/ring/layout.js";
+import { asBuffer, bytesToMapKey, equalBytes, Reader, utf8, Writer } from "../../util/bytes.js";
 import type { BackedUpFile } from "../storage/backup-folder.js";
+import { errorCode } from "../storage/errors.js";
 
 export interface Mark {
   readonly run: string;
@@ -24,6 +28,23 @@ export interface ArchiveFile extends Mark {
   readonly endMs: number;
 }
 
+/** The runs of a node by their names, the oldest first, each with its files in their order. */
+export type Runs = ReadonlyMap<string, readonly ArchiveFile[]>;
+
+/** The node's part in the cluster at the end of a file. It tells which times can be restored, without a replay. */
+export interface Standing {
+  /** The version and the digest of the layout by which the node served reads, or "" while it was starting. */
+  readonly layout: string;
+  /** Whether the node had the records of all its partitions. */
+  readonly isReady: boolean;
+}
+
+/** The distinct lists of replicas that a layout has, by placement. */
+export interface ReplicaSets {
+  readonly version: number;
+  readonly owners: Layout["owners"];
+}
+
 export interface Header extends ArchiveFile {
   /** How far the clocks of the other members were from this node's, or null if that was unknown. */
   readonly skewMs: number | null;
@@ -31,6 +52,12 @@ export interface Header extends ArchiveFile {
   readonly revokedIds: readonly string[];
   /** Only the first file of a process has the settings, which may have changed since the backup. */
   readonly settings?: BackedUpFile | undefined;
+  /** Files of release 0.6.0 lack this and the following fields. */
+  readonly standing?: Standing | undefined;
+  /** A file has this if its layout is not that of the file before it. */
+  readonly replicaSets?: ReplicaSets | undefined;
+  /** The first file of a run has the mark that the store had before, so that a store which was set back shows. */
+  readonly follows?: Mark | undefined;
 }
 
 const FORMAT = 1;
@@ -50,22 +77,65 @@ export function markIn(storage: Pick<Storage, "durable">, identity?: string): Ma
   return identity === undefined || marked === identity ? mark : undefined;
 }
 
+/** The identity of the store that has written the mark. */
+export function markedIdentityOf(storage: Pick<Storage, "durable">): string | undefined {
+  const bytes = readOwnRecord(storage, MARK_KEY);
+  return bytes && JSON.parse(asBuffer(bytes).toString()).identity;
+}
+
+/** The same for one record of a file. It is undefined if the record is no mark. */
+export function identityIn({ key, value }: Row): string | undefined {
+  return equalBytes(key, MARK_KEY) ? markedIdentityOf({ durable: () => value }) : undefined;
+}
+
+export function nodeFolderOf({ cluster }: ClusterConfig, { folder }: ArchiveConfig, node: NodeId): string {
+  return join(folder, cluster, node);
+}
+
 export function pathOf(nodeFolder: string, { run, number, endMs }: ArchiveFile): string {
   return join(nodeFolder, run, `${number}-${endMs}.gz`);
 }
 
-export function namesIn(folder: string): string[] {
-  return existsSync(folder) ? readdirSync(folder) : [];
+/** Unlike `existsSync`, this throws for EIO, ESTALE and EACCES, which say nothing about whether the file is there. */
+export function exists(path: string): boolean {
+  try {
+    statSync(path);
+    return true;
+  } catch (error) {
+    if (errorCode(error) === "ENOENT") return false;
+    throw error;
+  }
 }
 
-/** The runs of a node by their names, each with its files in their order. */
-export function runsIn(nodeFolder: string): Map<string, ArchiveFile[]> {
+/** Only a folder that does not exist counts as empty. One that cannot be read may have files. */
+export function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch (error) {
+    if (["ENOENT", "ENOTDIR"].includes(errorCode(error))) return [];
+    throw error;
+  }
+}
+
+/** When a run began, which its name tells. */
+export function startOf(run: string): number {
+  return Number.parseInt(run, 10);
+}
+
+/** The file that has the mark, and those that follow it without a gap. */
+export function filesSince(mark: Mark, runs: Runs): ArchiveFile[] {
+  const since = (runs.get(mark.run) ?? []).filter(({ number }) => number >= mark.number);
+  return since.filter(({ number }, index) => number === mark.number + index);
+}
+
+export function runsIn(nodeFolder: string): Runs {
   const filesOf = (run: string) =>
     namesIn(join(nodeFolder, run)).flatMap((name) => {
       const match = FILE_NAME.exec(name);
       return match === null ? [] : { run, number: Number(match[1]), endMs: Number(match[2]) };
     });
   const runs = namesIn(nodeFolder).filter((name) => RUN_NAME.test(name));
+  runs.sort((a, b) => startOf(a) - startOf(b));
   return new Map(runs.map((run) => [run, filesOf(run).sort((a, b) => a.number - b.number)]));
 }
 

@@ -2,6 +2,7 @@
  * Folds the files of a node's archive into one more increment of its backup. The result is the backup that the node would
  * have made at a cut, so the code that exports and restores backups needs to know nothing of the archive.
  */
+import { isDeepStrictEqual } from "node:util";
 import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import { lastReadyActorIn } from "../../core/replica/readiness.js";
 import { bucketOfRow, SPACE } from "../../core/replica/rows.js";
@@ -16,8 +17,6 @@ import { type ArchiveFile, markIn, pathOf, readFile } from "./files.js";
 import type { Replay } from "./reach.js";
 
 interface FoldOptions {
-  /** The folder of the backups. */
-  readonly dir: string;
   readonly atMs: number;
   /** The file to create. */
   readonly increment: string;
@@ -32,20 +31,18 @@ export interface Folded {
   readonly skewMs: number | null;
 }
 
-export interface FoldFailure {
-  readonly reason: string;
-  readonly damaged?: ArchiveFile;
-}
+export type FoldFailure = { readonly reason: string } | { readonly reason: string; readonly damaged: ArchiveFile };
 
 /** Records are sorted in memory, in batches of about this size. */
 const SORTED_BYTES = 32 * 1024 * 1024;
 
 export async function fold(replay: Replay, options: FoldOptions): Promise<Folded | FoldFailure> {
-  const { node, backup, nodeFolder } = replay;
-  const { dir, atMs, increment, bucket, onProgress } = options;
+  const { node, dir, backup, nodeFolder } = replay;
+  const { atMs, increment, bucket, onProgress } = options;
   const base = backup.nodes[node] as NodeBackup;
+  const baseFiles = filesOf(dir, node, base);
   const files = replay.files.filter(({ endMs }) => endMs <= atMs);
-  const skipped = new Set(bucket === undefined ? [] : bucketsUnrelatedTo(bucket, replay, filesOf(dir, node, base)));
+  const skipped = new Set(bucket === undefined ? [] : bucketsUnrelatedTo(bucket, replay, baseFiles));
   let settings = backup.file;
   let skewMs: number | null = null;
 
@@ -76,13 +73,14 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
     to.close();
   }
 
-  return withBackup(filesOf(dir, node, { ...base, increment }), (storage) => {
-    if (markIn(storage)?.number === base.mark?.number) return { reason: "its backup may have later writes" };
+  const allFiles = [...baseFiles, increment];
+  return withBackup(allFiles, (storage) => {
+    if (isDeepStrictEqual(markIn(storage), base.mark)) return { reason: "its backup may have later writes" };
     const clock = readClockRecord(storage);
     const isCopy = clock === undefined ? base.incarnation?.isCopy === true : clock.actor !== lastReadyActorIn(storage);
     // The nodes' cuts are not quite simultaneous, so a higher bound that a peer remembers would prove nothing.
     const incarnation = isCopy ? { isCopy, boundUs: 0 } : undefined;
-    const nodes = { [node]: { ...base, increment, incarnation } };
+    const nodes = { [node]: { ...base, files: allFiles, incarnation } };
     return { backup: { ...backup, time: timeOfMs(atMs), nodes, file: settings }, skewMs };
   });
 }

@@ -1,82 +1,118 @@
 /**
  * Writes and deletes the files of one node's archive. All calls are synchronous, and run in a thread of their own: a hung
  * mount must not occupy the pool of threads that syncs the store.
+ *
+ * The node's folder tells a volume that is away from one that was replaced. A node creates it only once. If it is absent
+ * later, the path may be an empty mount point, so the changes wait until it is back, or until an operator creates it.
  */
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { lastCutMs } from "../../core/config/archive.js";
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { FOLDER_MISSING, lastCutMs } from "../../core/config/archive.js";
 import { messageOf } from "../../util/text.js";
-import { bytesText } from "../../util/words.js";
-import { fileSystemOf } from "../storage/disk-room.js";
 import { syncDirectory, syncFile } from "../storage/files.js";
 import { backupNotesIn, neededSince } from "./backup-notes.js";
-import { type ArchiveFile, encodeFile, type Header, pathOf, runsIn } from "./files.js";
+import { type ArchiveFile, encodeFile, exists, type Header, pathOf, runsIn } from "./files.js";
+import { checkRoom } from "./room.js";
+import { OwnBackups, type OwnBackupsReport, removeUnfinished } from "./series.js";
 
 export interface FolderOptions {
   readonly root: string;
   readonly nodeFolder: string;
   readonly dataDir: string;
-  /** Only a store that has never had an archive creates `root`. If it is absent later, its volume may not be mounted. */
+  /** Whether the store has never had an archive. This decides only if the data folder has no note of the last one. */
   readonly mayCreate: boolean;
   readonly diskReserveBytes: number;
 }
 
+/** A request without a header writes no file. */
 export interface WriteRequest {
-  readonly header: Header;
-  readonly changes: Uint8Array;
-  /** If this is set, the files that no time since then needs are deleted first. */
+  readonly header?: Header;
+  readonly changes?: Uint8Array;
+  /** If this is set, the files and backups that no time since then needs are deleted first. */
   readonly keepSinceMs?: number | undefined;
+  /** If this is set, the response tells of the node's own backups, and of the base that they give this run. */
+  readonly inspect?: { readonly run: string | undefined; readonly isFirst: boolean } | undefined;
 }
 
 export interface WriteResponse {
   readonly error?: string;
   /** Whether the run cannot be continued, so that a retry is useless. */
   readonly isBreak?: boolean;
+  readonly ownBackups?: OwnBackupsReport;
 }
 
-/** The archive leaves free at least twice the room at which a store on the same disk would warn (disk-room.ts). */
-const FREE_SHARE = 1 / 5;
-const FREE_BYTES = 2 * 1024 ** 3;
+/** This file in the data folder has the path of the node's folder in the archive, once that exists. */
+const FOLDER_NOTE = "archive-folder.txt";
 
 export class ArchiveFolder {
   private last: ArchiveFile | undefined;
+  private hasHadFolder = false;
 
   constructor(private readonly options: FolderOptions) {}
 
-  write({ header, changes, keepSinceMs }: WriteRequest): WriteResponse {
-    const { root, mayCreate } = this.options;
+  write({ header, changes = new Uint8Array(), keepSinceMs, inspect }: WriteRequest): WriteResponse {
+    const { nodeFolder, diskReserveBytes } = this.options;
     try {
-      if (!existsSync(root) && !(mayCreate && this.last === undefined)) return { error: "its folder is missing" };
-      if (keepSinceMs !== undefined) this.prune(lastCutMs(keepSinceMs), header.run);
-      if (!this.continuesRun(header)) return { error: "its last file is gone or replaced", isBreak: true };
-      this.checkRoom(changes.length);
-      this.put(header, encodeFile(header, changes));
-      return {};
+      this.openFolder();
+      const ownBackups = inspect && this.inspect(inspect.run, inspect.isFirst);
+      if (header !== undefined) {
+        if (!this.continuesRun(header)) return { error: "its last file is gone or replaced", isBreak: true };
+        if (keepSinceMs !== undefined) this.prune(lastCutMs(keepSinceMs), header.run);
+        checkRoom(nodeFolder, changes.length, diskReserveBytes);
+        this.put(header, encodeFile(header, changes));
+      }
+      return ownBackups === undefined ? {} : { ownBackups };
     } catch (error) {
       return { error: messageOf(error) };
     }
+  }
+
+  /** Throws unless the node's folder is there, or may be created: at a first start, or after a change of `folder`. */
+  private openFolder(): void {
+    const { root, nodeFolder, dataDir, mayCreate } = this.options;
+    const note = join(dataDir, FOLDER_NOTE);
+    const noted = this.hasHadFolder ? nodeFolder : exists(note) ? readFileSync(note, "utf8") : undefined;
+    if (!exists(nodeFolder)) {
+      const isFirstUse = noted ? noted !== nodeFolder : mayCreate;
+      if (!isFirstUse) throw new Error(FOLDER_MISSING);
+      mkdirSync(nodeFolder, { recursive: true, mode: 0o700 });
+      for (const parent of [dirname(nodeFolder), root]) syncDirectory(parent);
+    }
+
+    this.hasHadFolder = true;
+    if (noted === nodeFolder) return;
+    try {
+      writeFileSync(`${note}.new`, nodeFolder);
+      syncFile(`${note}.new`);
+      renameSync(`${note}.new`, note);
+    } catch {
+      // The disk of the store may be full, and the archive can go on without the note.
+    }
+  }
+
+  private inspect(run: string | undefined, isFirst: boolean): OwnBackupsReport {
+    const { nodeFolder } = this.options;
+    // The node starts no copy before it has this response.
+    if (isFirst) removeUnfinished(nodeFolder);
+    return new OwnBackups(nodeFolder, basename(nodeFolder)).report(run, runsIn(nodeFolder));
   }
 
   private continuesRun({ run, number }: Header): boolean {
     const { nodeFolder } = this.options;
     if (number === 0) return true;
     this.last ??= runsIn(nodeFolder).get(run)?.at(-1);
-    return this.last?.number === number - 1 && existsSync(pathOf(nodeFolder, this.last));
-  }
-
-  private checkRoom(bytes: number): void {
-    const disk = fileSystemOf(this.options.nodeFolder);
-    if (disk === undefined) return;
-    const keptBytes = Math.min(disk.bytes * FREE_SHARE, FREE_BYTES + 4 * this.options.diskReserveBytes);
-    if (disk.freeBytes - bytes < keptBytes) throw new Error(`its disk has less than ${bytesText(keptBytes)} free`);
+    if (this.last?.number === number - 1 && exists(pathOf(nodeFolder, this.last))) return true;
+    // The volume may have gone away just now.
+    this.openFolder();
+    return false;
   }
 
   private put(file: ArchiveFile, bytes: Uint8Array): void {
-    const { root, nodeFolder } = this.options;
+    const { nodeFolder } = this.options;
     const path = pathOf(nodeFolder, file);
     if (file.number === 0) {
-      mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-      for (const parent of [nodeFolder, dirname(nodeFolder), root]) syncDirectory(parent);
+      if (!exists(dirname(path))) mkdirSync(dirname(path), { mode: 0o700 });
+      syncDirectory(nodeFolder);
     }
 
     const draft = join(dirname(path), "unfinished");
@@ -89,8 +125,15 @@ export class ArchiveFolder {
 
   private prune(sinceMs: number, currentRun: string): void {
     const { nodeFolder, dataDir } = this.options;
-    const marks = neededSince(backupNotesIn(dataDir), sinceMs).flatMap(({ mark }) => mark ?? []);
-    for (const [run, files] of runsIn(nodeFolder)) {
+    const runs = runsIn(nodeFolder);
+    const own = new OwnBackups(nodeFolder, basename(nodeFolder));
+    own.prune(sinceMs, runs);
+
+    const noted = neededSince(backupNotesIn(dataDir), sinceMs).flatMap(({ mark }) => mark ?? []);
+    const marks = [...noted, ...own.marksNeededSince(sinceMs)];
+    // The notes may have been lost, and a backup that this node knows nothing of may need any file.
+    if (marks.length === 0) return;
+    for (const [run, files] of runs) {
       if (run !== currentRun && files.every(({ endMs }) => endMs < sinceMs)) {
         rmSync(join(nodeFolder, run), { recursive: true, force: true });
         continue;

@@ -1,12 +1,18 @@
 /**
- * Which times the backups and the archive reach together, as far as the names of the archive's files tell.
+ * Which times the backups and the archive reach together, as far as the names of the archive's files and a few of their
+ * headers tell.
  */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { clusterIdOf } from "../../core/cluster-log/founding.js";
 import { ARCHIVE_STEP_MS, lastCutMs, nextCutMs } from "../../core/config/archive.js";
 import type { NodeId } from "../../core/ports.js";
+import { messageOf } from "../../util/text.js";
 import { type Backup, filesOf, type NodeBackup } from "../storage/backup-folder.js";
 import { type Part, readPart } from "../storage/backup-parts.js";
-import { type ArchiveFile, runsIn } from "./files.js";
+import { type ArchiveFile, filesSince, type Mark, namesIn, type ReplicaSets, type Runs, runsIn } from "./files.js";
+import { type Series, seriesIn } from "./series.js";
+import { type StandingChange, standingChangesIn } from "./standings.js";
 
 /** The cuts from the first to the last, both included. */
 export interface Period {
@@ -14,64 +20,220 @@ export interface Period {
   readonly toMs: number;
 }
 
+export interface RestorablePeriod extends Period {
+  /** It is undefined if the backups are from before the cluster had its log. */
+  readonly clusterId: string | undefined;
+}
+
 /** One node's backup, and the files that follow it without a gap. */
 export interface Replay extends Period {
   readonly node: NodeId;
+  /** The folder of the backup. */
+  readonly dir: string;
   readonly backup: Backup;
   readonly part: Part;
+  readonly clusterId: string | undefined;
   readonly nodeFolder: string;
   readonly files: readonly ArchiveFile[];
+  /** These are of the whole run. */
+  readonly standings: readonly StandingChange[];
 }
 
-/** The replays in the order of their backups. `clusterFolder` has a folder for each node. */
-export function replaysOf(dir: string, backups: readonly Backup[], clusterFolder: string): Replay[] {
-  const runs = new Map<NodeId, ReturnType<typeof runsIn>>();
-  const replayOf = (backup: Backup, node: NodeId, { mark, chain }: NodeBackup): Replay[] => {
-    if (mark === undefined) return [];
-    const nodeFolder = join(clusterFolder, node);
-    if (!runs.has(node)) runs.set(node, runsIn(nodeFolder));
-    const since = (runs.get(node)?.get(mark.run) ?? []).filter(({ number }) => number >= mark.number);
-    const files = since.filter(({ number }, index) => number === mark.number + index);
+/** A backup that cannot be used, and a sentence that says why. */
+export interface BrokenBackup {
+  readonly node: NodeId;
+  readonly reason: string;
+  /** Whether the node has no later backup in the same place. */
+  readonly isNewest: boolean;
+}
 
-    // The backup may have changes up to the next mark, which lies in the second file.
-    const [second, last] = [files[1], files.at(-1)];
-    if (second === undefined || last === undefined) return [];
-    const period = { fromMs: nextCutMs(second.endMs - 1), toMs: lastCutMs(last.endMs) };
+/** What the backups and the archive of a cluster have. */
+export class Reach {
+  /** In the order of their backups. */
+  readonly replays: readonly Replay[];
+  readonly broken: BrokenBackup[] = [];
+  /** The backups that the nodes have made of themselves. */
+  readonly ownSeries: readonly Series[];
+  readonly runs: ReadonlyMap<NodeId, Runs>;
+  private readonly standings = new Map<string, StandingChange[]>();
+
+  /** `clusterFolder` has a folder for each node. `named` is a folder of `murmur backup`. */
+  constructor(
+    readonly clusterFolder: string,
+    named?: Series,
+  ) {
+    const nodes = namesIn(clusterFolder).sort();
+    this.runs = new Map(nodes.map((node) => [node, runsIn(join(clusterFolder, node))]));
+    this.ownSeries = nodes.flatMap((node) =>
+      seriesIn(join(clusterFolder, node), (reason) => this.broken.push({ node, reason, isNewest: false })),
+    );
+
+    const places = [this.ownSeries, named === undefined ? [] : [named]];
+    this.broken.push(...places.flatMap(incompleteBackupsIn));
+    const replays = places.flat().flatMap(({ dir, backups }) => backups.flatMap((each) => this.replaysOf(dir, each)));
+    replays.sort((a, b) => a.backup.time.localeCompare(b.backup.time));
+    // A new cluster may change its first log, and so its id, within a run. The later id holds for the whole run.
+    const runOf = ({ node, files }: Replay) => `${node}/${files[0]?.run}`;
+    const ids = new Map(replays.map((replay) => [runOf(replay), replay.clusterId]));
+    this.replays = replays.map((replay) => ({ ...replay, clusterId: ids.get(runOf(replay)) }));
+  }
+
+  /** The last cut that any file of a node reaches, or 0. */
+  lastFileMs(node: NodeId): number {
+    const lastFiles = [...(this.runs.get(node)?.values() ?? [])].flatMap((files) => files.slice(-1));
+    return Math.max(0, ...lastFiles.map(({ endMs }) => lastCutMs(endMs)));
+  }
+
+  private replaysOf(dir: string, backup: Backup): Replay[] {
+    return Object.entries(backup.nodes).flatMap(([node, stored]) => {
+      const runs = this.runs.get(node);
+      const files = stored.mark === undefined || runs === undefined ? [] : filesSince(stored.mark, runs);
+      // The backup may have changes up to the next mark, which lies in the second file.
+      const [second, last] = [files[1], files.at(-1)];
+      if (second === undefined || last === undefined || missingFileOf(dir, node, stored) !== undefined) return [];
+
+      const part = this.partOf(node, backup.time, filesOf(dir, node, stored));
+      if (part === undefined) return [];
+      const clusterId = part.record && clusterIdOf(part.record.state);
+      const nodeFolder = join(this.clusterFolder, node);
+      const period = { fromMs: firstCutWith(second), toMs: lastCutMs(last.endMs) };
+      return {
+        node,
+        dir,
+        backup,
+        part,
+        clusterId,
+        nodeFolder,
+        files,
+        standings: this.standingsOf(node, last),
+        ...period,
+      };
+    });
+  }
+
+  /** A backup that cannot be read reaches no time. An earlier one of the same run takes its place. */
+  private partOf(node: NodeId, time: string, files: readonly string[]): Part | undefined {
     try {
-      const part = readPart(node, backup.time, filesOf(dir, node, { chain }));
-      return [{ node, backup, part, nodeFolder, files, ...period }];
-    } catch {
-      // A backup that cannot be read reaches no time. An earlier one of the same run takes its place.
-      return [];
+      return readPart(node, time, files);
+    } catch (error) {
+      this.broken.push({
+        node,
+        reason: `the backup ${time} of ${node} is damaged: ${messageOf(error)}`,
+        isNewest: false,
+      });
+      return undefined;
     }
-  };
-  return backups.flatMap((backup) => Object.entries(backup.nodes).flatMap((entry) => replayOf(backup, ...entry)));
+  }
+
+  private standingsOf(node: NodeId, { run }: Mark): StandingChange[] {
+    const name = `${node}/${run}`;
+    const changes =
+      this.standings.get(name) ??
+      standingChangesIn(join(this.clusterFolder, node), this.runs.get(node)?.get(run) ?? []);
+    this.standings.set(name, changes);
+    return changes;
+  }
+}
+
+/** Names each missing file once, with the newest backup that needs it. */
+export function incompleteBackupsIn(series: readonly Series[]): BrokenBackup[] {
+  const all = series.flatMap(({ dir, backups }) =>
+    backups.flatMap(({ time, nodes }) => Object.entries(nodes).map(([node, stored]) => ({ dir, time, node, stored }))),
+  );
+  const newest = new Map(all.map((each) => [each.node, each]));
+  const byFile = new Map<string, BrokenBackup>();
+  for (const each of all) {
+    const { dir, time, node, stored } = each;
+    const file = missingFileOf(dir, node, stored);
+    const reason = `the backup ${time} of ${node} needs ${file}, which is missing`;
+    if (file !== undefined) byFile.set(file, { node, reason, isNewest: newest.get(node) === each });
+  }
+  return [...byFile.values()];
+}
+
+function missingFileOf(dir: string, node: NodeId, stored: NodeBackup): string | undefined {
+  return filesOf(dir, node, stored).find((file) => !existsSync(file));
+}
+
+/** The first cut for which a file is replayed. */
+function firstCutWith({ endMs }: ArchiveFile): number {
+  return nextCutMs(endMs - 1);
 }
 
 export function includes({ fromMs, toMs }: Period, atMs: number): boolean {
   return fromMs <= atMs && atMs <= toMs;
 }
 
-/** Whether every quorum of the replicas has one of these nodes, so that they have each write at QUORUM. */
-export function meetsEveryQuorum(replicas: readonly NodeId[], nodes: readonly NodeId[]): boolean {
-  return 2 * replicas.filter((node) => nodes.includes(node)).length >= replicas.length;
+export function clusterIdsOf(found: readonly { readonly clusterId: string | undefined }[]): string[] {
+  return [...new Set(found.flatMap(({ clusterId }) => clusterId ?? []))];
 }
 
-/** The periods that enough replicas of a bucket reach, or of all buckets, by the layouts of the backups. */
-export function periodsOf(replays: readonly Replay[], bucket?: string): Period[] {
-  const edges = [...new Set(replays.flatMap(({ fromMs, toMs }) => [fromMs, toMs + ARCHIVE_STEP_MS]))];
-  const periods: Period[] = [];
-  for (const [index, edgeMs] of edges.sort((a, b) => a - b).entries()) {
-    const reaching = replays.filter((replay) => includes(replay, edgeMs));
-    const nodes = [...new Set(reaching.map(({ node }) => node))];
-    const { layout, record } = reaching.at(-1)?.part ?? {};
-    const buckets = record?.state.buckets;
-    const only = bucket === undefined ? undefined : (buckets?.get(bucket) ?? buckets?.get(""))?.placement;
-    const partitions = layout?.owners.filter((_, placement) => placement === (only ?? placement)).flat();
-    if (!partitions?.every((replicas) => meetsEveryQuorum(replicas, nodes))) continue;
+/** The replays that may be of this cluster. */
+export function replaysOfCluster(replays: readonly Replay[], clusterId: string | undefined): Replay[] {
+  return replays.filter((replay) => (replay.clusterId ?? clusterId) === clusterId);
+}
 
+/**
+ * The replicas of a partition without which a write at QUORUM may be missing. There are none if every quorum has a node
+ * that is `ready`. If no replica is absent, the result has all that the cluster itself had.
+ */
+export function lackingReplicas(
+  replicas: readonly NodeId[],
+  present: readonly NodeId[],
+  ready: readonly NodeId[],
+): NodeId[] {
+  const meetsEveryQuorum = 2 * replicas.filter((node) => ready.includes(node)).length >= replicas.length;
+  return meetsEveryQuorum ? [] : replicas.filter((node) => !present.includes(node));
+}
+
+/** The periods that enough replicas of a bucket reach, or of all buckets. The one that ends first comes first. */
+export function periodsOf(replays: readonly Replay[], bucket?: string): RestorablePeriod[] {
+  const ids = clusterIdsOf(replays);
+  return (ids.length === 0 ? [undefined] : ids)
+    .flatMap((clusterId) =>
+      periodsOfCluster(replaysOfCluster(replays, clusterId), bucket).map((period) => ({ ...period, clusterId })),
+    )
+    .sort((a, b) => a.toMs - b.toMs);
+}
+
+function periodsOfCluster(replays: readonly Replay[], bucket: string | undefined): Period[] {
+  const edgesOf = ({ fromMs, toMs, standings }: Replay) => [
+    fromMs,
+    toMs + ARCHIVE_STEP_MS,
+    ...standings.map(firstCutWith),
+  ];
+  const edges = [...new Set(replays.flatMap(edgesOf))].sort((a, b) => a - b);
+  const periods: Period[] = [];
+  for (const [index, edgeMs] of edges.entries()) {
+    if (!isRestorable(replays, edgeMs, bucket)) continue;
     const continued = periods.at(-1)?.toMs === edgeMs - ARCHIVE_STEP_MS ? periods.pop() : undefined;
     periods.push({ fromMs: continued?.fromMs ?? edgeMs, toMs: (edges[index + 1] as number) - ARCHIVE_STEP_MS });
   }
   return periods;
+}
+
+function isRestorable(replays: readonly Replay[], atMs: number, bucket: string | undefined): boolean {
+  const reaching = replays.filter((replay) => includes(replay, atMs));
+  const present = reaching.map(({ node }) => node);
+  const ready = reaching.flatMap((replay) =>
+    changesUntil(replay, atMs).at(-1)?.standing?.isReady === false ? [] : replay.node,
+  );
+
+  const layouts = reaching.flatMap((replay) => layoutAt(replay, atMs) ?? []);
+  const layout = layouts.sort((a, b) => a.version - b.version || a.owners.length - b.owners.length).at(-1);
+  const buckets = reaching.at(-1)?.part.record?.state.buckets;
+  const only = bucket === undefined ? undefined : (buckets?.get(bucket) ?? buckets?.get(""))?.placement;
+  const partitions = layout?.owners.filter((_, placement) => placement === (only ?? placement)).flat();
+  return partitions?.every((replicas) => lackingReplicas(replicas, present, ready).length === 0) ?? false;
+}
+
+function changesUntil({ standings }: Replay, atMs: number): StandingChange[] {
+  return standings.filter(({ endMs }) => endMs <= atMs);
+}
+
+/** The layout of the backup, unless a file since then has a later one. */
+function layoutAt(replay: Replay, atMs: number): ReplicaSets | undefined {
+  const firstNumber = replay.files[0]?.number ?? 0;
+  const change = changesUntil(replay, atMs).findLast(({ number, replicaSets }) => replicaSets && number >= firstNumber);
+  return change?.replicaSets ?? replay.part.layout;
 }

@@ -5,19 +5,28 @@
  * wrong, or the store was rebuilt, the run ends. The next run can be restored from the node's next backup on.
  */
 import { randomBytes } from "node:crypto";
-import { join } from "node:path";
 import type { ArchiveStatus } from "../../api/reports/reports.js";
 import { ARCHIVE_STEP_MS, type ArchiveConfig, nextCutMs } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
 import { storedTokens } from "../../core/replica/token-table.js";
+import type { Layout } from "../../core/ring/layout.js";
 import { type BackedUpFile, backedUpFile } from "../storage/backup-folder.js";
 import { BACKED_UP_SPACES } from "../storage/backup-rows.js";
 import type { SqliteStorage } from "../storage/storage.js";
 import { backupNotesIn } from "./backup-notes.js";
 import { Changes } from "./changes.js";
-import { type ArchiveFile, type Mark, markIn, markRecord } from "./files.js";
-import type { FolderOptions, WriteRequest, WriteResponse } from "./folder.js";
+import {
+  type ArchiveFile,
+  type Header,
+  type Mark,
+  markIn,
+  markRecord,
+  nodeFolderOf,
+  type ReplicaSets,
+} from "./files.js";
+import type { FolderOptions, WriteResponse } from "./folder.js";
+import type { OwnBackupsReport } from "./series.js";
 import { noteStop } from "./stop-note.js";
 import { ArchiveThread } from "./thread.js";
 
@@ -31,6 +40,13 @@ interface RecorderDeps extends Pick<World, "clock" | "meter" | "log"> {
   readonly last: ArchiveFile | undefined;
   /** See `Node.clockCondition`. It is undefined while the node starts. */
   clockCondition(): { readonly skewMs: number; readonly isWrong: boolean } | undefined;
+  /** The layout by which the node serves reads, and whether it has all its partitions. It is undefined while it starts. */
+  standing(): { readonly layout: Layout; readonly isReady: boolean } | undefined;
+}
+
+interface QueuedFile {
+  readonly header: Header;
+  readonly changes: Uint8Array;
 }
 
 type FileWriter = Pick<ArchiveThread, "write" | "isHung" | "close">;
@@ -45,13 +61,17 @@ const QUEUE_BYTES_MAX = 16 * FILE_BYTES;
 const QUEUE_FILES_MAX = 10_000;
 
 export class Recorder {
+  /** What the folder has of the node's own backups. It is undefined until the folder was read for the present run. */
+  ownBackups: OwnBackupsReport | undefined;
+  /** The folder is read again while the first of these numbers is the higher one. */
+  private readonly inspections = { wanted: 1, done: 0 };
   private readonly writer: FileWriter;
   /** The file that gets the changes. It is undefined between two runs. */
   private current: Mark | undefined;
   private changes = new Changes();
   private cutMs = 0;
   private identity = "";
-  private queue: WriteRequest[] = [];
+  private queue: QueuedFile[] = [];
   private isWriting = false;
   private isStopping = false;
   private writeError: string | undefined;
@@ -60,6 +80,10 @@ export class Recorder {
   private prunedMs: number;
   private settings: BackedUpFile | undefined;
   private revokedIds: readonly string[] = [];
+  private standing: ReturnType<RecorderDeps["standing"]>;
+  /** The layout of the last file of this process and run. */
+  private writtenLayout: string | undefined;
+  private follows: Mark | undefined;
   /** The readings of the last ticks. `aheadMs` is the wall clock minus the monotonic one, and changes with a jump. */
   private readings: { readonly skewMs: number; readonly aheadMs: number }[] = [];
   private cancelTick: Cancel = () => {};
@@ -71,9 +95,9 @@ export class Recorder {
     const { config, archive, id, dataDir, storage, clock, last } = deps;
     this.writer = openWriter({
       root: archive.folder,
-      nodeFolder: join(archive.folder, config.cluster, id),
+      nodeFolder: nodeFolderOf(config, archive, id),
       dataDir,
-      mayCreate: markIn(storage) === undefined,
+      mayCreate: markIn(storage, storage.identity()) === undefined,
       diskReserveBytes: config.limits.diskReserveBytes,
     });
     this.writtenUntilMs = clock.wallMs();
@@ -93,16 +117,28 @@ export class Recorder {
     const { clock, dataDir } = this.deps;
     const lagMs = Math.max(0, Math.round(clock.wallMs() - this.writtenUntilMs));
     const slowness = this.isWriting && lagMs > 2 * ARCHIVE_STEP_MS ? "its folder is slow or hung" : undefined;
-    const hasBackup = backupNotesIn(dataDir).some(({ mark }) => mark !== undefined && mark.run === this.current?.run);
+    const bases = [this.ownBackups?.base, ...backupNotesIn(dataDir).map(({ mark }) => mark)];
+    const hasBackup = bases.some((base) => base !== undefined && base.run === this.current?.run);
     return { lagMs, needsBackup: !hasBackup, failure: this.writeError ?? slowness ?? this.breakReason };
+  }
+
+  /** Whether a run is being recorded, and its files are written. */
+  get isFolderWorking(): boolean {
+    return this.current !== undefined && this.writeError === undefined && !this.writer.isHung;
+  }
+
+  /** Reads the node's own backups from the folder again. */
+  inspect(): void {
+    this.ownBackups = undefined;
+    this.inspections.wanted++;
+    this.writeNext();
   }
 
   /** Closes the store, and then writes the last file unless the folder fails. */
   close(onClosed: () => void): void {
     const { storage, clock, dataDir } = this.deps;
     this.cancelTick();
-    this.revokedIds = storedTokens(storage).revokedIds;
-    this.checkIdentity();
+    this.readStore();
     this.isStopping = true;
 
     storage.close(() => {
@@ -131,10 +167,13 @@ export class Recorder {
   }
 
   private tick(): void {
-    const { clock, meter } = this.deps;
+    const { clock, meter, storage } = this.deps;
     const isClockRight = this.checkClock();
     this.cutIfDue();
     if (this.current === undefined && this.queue.length === 0 && isClockRight) {
+      this.follows = markIn(storage, storage.identity());
+      this.ownBackups = undefined;
+      this.inspections.wanted++;
       this.beginRun({ run: `${Math.floor(clock.wallMs())}-${randomBytes(4).toString("hex")}`, number: 0 });
     }
     this.writeNext();
@@ -162,8 +201,12 @@ export class Recorder {
     return Math.max(...aheadMs) - Math.min(...aheadMs);
   }
 
-  private checkIdentity(): void {
-    if (this.deps.storage.identity() !== this.identity) this.endRun("the store was rebuilt");
+  /** Reads what the next header needs, while the store is still open. */
+  private readStore(): void {
+    const { storage, standing } = this.deps;
+    this.revokedIds = storedTokens(storage).revokedIds;
+    this.standing = standing();
+    if (storage.identity() !== this.identity) this.endRun("the store was rebuilt");
   }
 
   private cutIfDue(): void {
@@ -179,6 +222,7 @@ export class Recorder {
     this.cutMs = nextCutMs(clock.wallMs());
     this.identity = storage.identity();
     this.breakReason = undefined;
+    this.writtenLayout = undefined;
     this.beginFile(first);
   }
 
@@ -200,37 +244,58 @@ export class Recorder {
   }
 
   private endFile(endMs: number): void {
-    if (!this.isStopping) {
-      this.revokedIds = storedTokens(this.deps.storage).revokedIds;
-      this.checkIdentity();
-    }
+    if (!this.isStopping) this.readStore();
     const queuedBytes = this.queue.reduce((sum, { changes }) => sum + changes.length, 0);
     if (queuedBytes > QUEUE_BYTES_MAX || this.queue.length > QUEUE_FILES_MAX) this.endRun("too many changes wait");
-    const { current, revokedIds, settings } = this;
+    const { current, revokedIds, settings, follows } = this;
     if (current === undefined) return;
 
     // A slow ping looks like skew, so the best of the recent readings counts.
     const skewMs = Math.min(...this.readings.map((reading) => reading.skewMs)) + this.jumpMs();
     const header = { ...current, endMs, skewMs: Number.isFinite(skewMs) ? skewMs : null, revokedIds, settings };
-    this.queue.push({ header, changes: this.changes.finish() });
+    this.queue.push({ header: { ...header, ...this.standingFields(), follows }, changes: this.changes.finish() });
     this.settings = undefined;
+    this.follows = undefined;
     this.beginFile({ run: current.run, number: current.number + 1 });
     this.writeNext();
   }
 
+  private standingFields(): Pick<Header, "standing" | "replicaSets"> {
+    const { layout, isReady = false } = this.standing ?? {};
+    const name = layout === undefined ? "" : `${layout.version}-${layout.digest}`;
+    const replicaSets = layout !== undefined && name !== this.writtenLayout ? replicaSetsOf(layout) : undefined;
+    this.writtenLayout = name;
+    return { standing: { layout: name, isReady }, replicaSets };
+  }
+
   private writeNext(): void {
     const { clock, archive } = this.deps;
-    const [request] = this.queue;
-    if (request === undefined || this.isWriting) return;
-    const isPruneDue = !this.isStopping && clock.nowMs() - this.prunedMs >= PRUNE_EVERY_MS;
-    if (isPruneDue) this.prunedMs = clock.nowMs();
+    const { inspections } = this;
+    const [file] = this.queue;
+    if (this.isWriting) return;
+    const isPruneDue = file !== undefined && !this.isStopping && clock.nowMs() - this.prunedMs >= PRUNE_EVERY_MS;
+    if (isPruneDue) {
+      this.prunedMs = clock.nowMs();
+      // Somebody may have deleted a backup, or a file that follows it.
+      inspections.wanted++;
+    }
+    const { wanted, done } = inspections;
+    const inspect = wanted > done && !this.isStopping ? { run: this.current?.run, isFirst: done === 0 } : undefined;
+    if (file === undefined && inspect === undefined) return;
+
     const keepSinceMs = isPruneDue ? clock.wallMs() - archive.keepMs : undefined;
     this.isWriting = true;
-    this.writer.write({ ...request, keepSinceMs }, (response) => this.onWritten(request, response));
+    this.writer.write({ ...file, keepSinceMs, inspect }, (response) => {
+      if (response.ownBackups !== undefined && wanted === inspections.wanted) {
+        inspections.done = wanted;
+        this.ownBackups = response.ownBackups;
+      }
+      this.onWritten(file, response);
+    });
   }
 
   /** After an error, the next tick tries again. */
-  private onWritten({ header }: WriteRequest, { error, isBreak }: WriteResponse): void {
+  private onWritten(file: QueuedFile | undefined, { error, isBreak }: WriteResponse): void {
     const { log, archive } = this.deps;
     if (error !== this.writeError) {
       if (error === undefined) log.info("the archive is written again");
@@ -240,12 +305,20 @@ export class Recorder {
     this.writeError = error;
 
     if (error === undefined) {
-      this.writtenUntilMs = header.endMs;
-      this.queue.shift();
+      if (file !== undefined) {
+        this.writtenUntilMs = file.header.endMs;
+        this.queue.shift();
+      }
       this.writeNext();
     } else if (isBreak) {
       this.queue = [];
       this.endRun(error);
     }
   }
+}
+
+function replicaSetsOf({ version, owners }: Layout): ReplicaSets {
+  const distinct = (lists: ReplicaSets["owners"][number]) =>
+    new Map(lists.map((replicas) => [replicas.toSorted().join(), replicas])).values();
+  return { version, owners: owners.map((lists) => [...distinct(lists)]) };
 }

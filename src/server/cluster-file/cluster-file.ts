@@ -439,8 +439,9 @@ function bucketsOf({ buckets, redis }: ClusterShape): NonNullable<ClusterShape["
   return { ...buckets, [EXACT_BUCKET]: buckets?.[EXACT_BUCKET] ?? { writes: "agreed" } };
 }
 
-function archiveOf({ folder, keep = "7d" }: NonNullable<ClusterShape["archive"]>, beside: string): ArchiveConfig {
-  return { folder: fileNamed(folder, beside), keepMs: parseDurationMs(keep) as number };
+function archiveOf(archive: NonNullable<ClusterShape["archive"]>, beside: string): ArchiveConfig {
+  const { folder, keep = "7d", backups = true } = archive;
+  return { folder: fileNamed(folder, beside), keepMs: parseDurationMs(keep) as number, hasOwnBackups: backups };
 }
 
 function redisOf({ keys, rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {

@@ -41,7 +41,7 @@ export function fileSettingsOf(config: ClusterConfig, id: string, path: string |
     general: {
       ...textsOf("", { partitions, durability, "dynamodb.standIn": config.isStandIn }),
       ...textsOf(`nodes.${id}.`, { host, bind, http, peer, admin }),
-      ...textsOf("archive.", { keep: archive && durationText(archive.keepMs) }),
+      ...textsOf("archive.", { keep: archive && durationText(archive.keepMs), backups: archive?.hasOwnBackups }),
       ...textsOf("limits.", Object.fromEntries(ownLimits)),
       ...textsOf("security.", {
         ...security,

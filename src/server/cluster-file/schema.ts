@@ -386,6 +386,12 @@ const archive = section("a map such as { folder: /backup/archive, keep: 7d }", {
   keep: duration("a duration such as 36h or 7d")
     .optional()
     .describe("How far back the archive reaches. Default: `7d`."),
+  backups: flag
+    .optional()
+    .describe(
+      "Whether each node backs itself up into the folder. Without that, the archive builds only on `murmur backup`. " +
+        "Default: `true`.",
+    ),
 }).nullish();
 
 const NODES = "a list of at least one node";

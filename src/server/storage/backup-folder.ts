@@ -37,8 +37,8 @@ export interface NodeBackup {
   readonly incarnation?: BackedUpIncarnation | undefined;
   /** The backup's place in the node's archive. */
   readonly mark?: Mark | undefined;
-  /** A temporary file that follows the chain: see archive/fold.ts. No manifest has this. */
-  readonly increment?: string;
+  /** The paths of the chain's files and of a temporary one that follows them: see archive/fold.ts. No manifest has this. */
+  readonly files?: readonly string[];
 }
 
 /** What tells whether a store was an old copy. The record of its clock has it, and that is in no backup file. */
@@ -93,17 +93,23 @@ export interface Backup {
   readonly file?: BackedUpFile | undefined;
   /** The folder of the archive, if the cluster had one. */
   readonly archive?: string | undefined;
+  /** Only the backups that a node has made of itself have this: see archive/series.ts. */
+  readonly own?: { readonly clusterId: string } | undefined;
 }
 
-const UNFINISHED = "unfinished";
+export const UNFINISHED = "unfinished";
 const MANIFEST = "backup.json";
 const NAME = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/;
 /** How many files of each level a chain may have. */
 const FILES_PER_LEVEL = 7;
 
+export function isBackupName(name: string): boolean {
+  return NAME.test(name);
+}
+
 /** All backups in the folder, the oldest first. */
 export function backupsIn(dir: string): Backup[] {
-  const names = existsSync(dir) ? readdirSync(dir).filter((name) => NAME.test(name)) : [];
+  const names = existsSync(dir) ? readdirSync(dir).filter(isBackupName) : [];
   return names.sort().map((name) => readManifest(join(dir, name, MANIFEST)));
 }
 
@@ -112,7 +118,9 @@ function readManifest(path: string): Backup {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
     if ([1, 2, 4, 5, 6, 7].includes(backup.format)) return backup;
   } catch (error) {
-    throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`);
+    throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`, {
+      cause: error,
+    });
   }
   throw new BackupError(`${path} was written by a newer version of MurmurDB: use that one`);
 }
@@ -126,9 +134,9 @@ export class BackupError extends Error {
 export function filesOf(
   dir: string,
   node: string,
-  { chain, increment }: Pick<NodeBackup, "chain" | "increment">,
-): string[] {
-  return chain.map(({ time }) => join(dir, time, `${node}.db`)).concat(increment ?? []);
+  { chain, files }: Pick<NodeBackup, "chain" | "files">,
+): readonly string[] {
+  return files ?? chain.map(({ time }) => join(dir, time, `${node}.db`));
 }
 
 /**
@@ -218,9 +226,15 @@ export class NewBackup {
   }
 
   /** Puts the backup in place. A backup without any node is removed. */
-  finish(format: Backup["format"] = 1, hold?: HoldRecord, file?: BackedUpFile, archive?: string): Backup {
+  finish(
+    format: Backup["format"] = 1,
+    hold?: HoldRecord,
+    file?: BackedUpFile,
+    archive?: string,
+    own?: Backup["own"],
+  ): Backup {
     const { dir, folder, time, cluster, nodes } = this;
-    const backup: Backup = { format, time, cluster, nodes, hold, file, archive };
+    const backup: Backup = { format, time, cluster, nodes, hold, file, archive, own };
     if (Object.keys(nodes).length === 0) {
       rmSync(folder, { recursive: true });
     } else {

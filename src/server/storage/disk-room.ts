@@ -50,6 +50,9 @@ export type DiskState = "ok" | "low" | "full";
 interface FileSystem {
   readonly bytes: number;
   readonly freeBytes: number;
+  /** Both are 0 in a file system that has no limit of files. */
+  readonly inodes: number;
+  readonly freeInodes: number;
 }
 
 /** The limits of one of `stores` stores on the disk of `dir`: on a small disk their WALs are shorter. */
@@ -193,9 +196,10 @@ export function fileSystemOf(dir: string): FileSystem | undefined {
   try {
     // Blocks are counted in `frsize`, which older releases of Node.js lack. In a folder that Docker Desktop shares,
     // `bsize` is 256 times as large.
-    const { bavail, blocks, bsize, frsize }: StatsFs & { frsize?: number } = statfsSync(path);
+    const { bavail, blocks, bsize, frsize, files, ffree }: StatsFs & { frsize?: number } = statfsSync(path);
     const blockBytes = frsize || bsize;
-    return blocks === 0 ? undefined : { bytes: blocks * blockBytes, freeBytes: bavail * blockBytes };
+    if (blocks === 0) return undefined;
+    return { bytes: blocks * blockBytes, freeBytes: bavail * blockBytes, inodes: files, freeInodes: ffree };
   } catch {
     return undefined;
   }

@@ -86,6 +86,11 @@ export function identityOf(file: string): string {
   return identity !== undefined && files.includes(own) ? identity : own;
 }
 
+/** Whether no other file can have had this identity. Without creation times, a new file may get a former inode. */
+export function isUniqueIdentity(identity: string): boolean {
+  return !identity.endsWith(" 0");
+}
+
 /** Gives the copy of `file` the same identity. Until the copy replaces `file`, both have it. */
 export function shareIdentity(file: string): void {
   writeFileSync(

@@ -4,6 +4,7 @@
  */
 
 import type { ClusterStatus, RingStatus } from "../../api/reports/reports.js";
+import { FOLDER_MISSING } from "../../core/config/archive.js";
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
 import { counted, duration, grouped, list } from "../../util/words.js";
@@ -29,6 +30,7 @@ type Troubles =
 export interface NodeReport
   extends Pick<ClusterStatus, "self" | "version" | "clockMs">,
     Partial<Pick<ClusterStatus, Troubles>> {
+  readonly cluster?: string | undefined;
   readonly nodes: readonly Pick<ClusterStatus["nodes"][number], "node" | "state" | "rebuilding" | "clockOffsetMs">[];
   readonly hints?: readonly { readonly node: string; readonly hints: number }[] | undefined;
 }
@@ -303,14 +305,37 @@ function archivesOf(reports: Reports): Finding[] {
   const failures = new Set(reports.flatMap(({ archive }) => archive?.failure ?? []));
   const findings = [...failures].map((failure) => {
     const ids = reports.flatMap(({ self, archive }) => (archive?.failure === failure ? self : []));
-    const remedy = "correct that, and see with `murmur backup DIR --list` which times can be restored";
+    const remedy =
+      failure === FOLDER_MISSING
+        ? `mount its volume again; if that was replaced, accept the new one with \`mkdir -p ${nodeFoldersOf(reports, ids)}\` in the archive's folder, as the user of the nodes`
+        : "correct that, and see with `murmur backup --list` which times can be restored";
     return finding("warning", "archive", ids, `The archive of ${named(ids)} is not written (${failure}): ${remedy}`);
   });
 
-  const ids = reports.flatMap(({ self, archive }) => (archive?.needsBackup && !archive.failure ? self : []));
-  if (ids.length === 0) return findings;
-  const what = `The archive of ${named(ids)} is new or had a gap, and is of no use until the next backup`;
-  return [...findings, finding("warning", "archive", ids, `${what}: run \`murmur backup DIR\` there`)];
+  const written = reports.filter(({ archive }) => archive !== undefined && archive.failure === undefined);
+  const adviceOf = ({ archive }: NodeReport) => archive && backupAdviceOf(archive);
+  for (const advice of new Set(written.flatMap((report) => adviceOf(report) ?? []))) {
+    const ids = written.flatMap((report) => (adviceOf(report) === advice ? report.self : []));
+    findings.push(finding("warning", "archive", ids, `The archive of ${named(ids)} ${advice}`));
+  }
+  return findings;
+}
+
+/** What is wrong with the backups on which a node's archive builds, as the end of a sentence. */
+function backupAdviceOf({ needsBackup, ownBackups }: NonNullable<NodeReport["archive"]>): string | undefined {
+  const lack = "is new or had a gap, and is of no use until the next backup";
+  const list = "`murmur backup --list` shows which times can be restored";
+  if (ownBackups === undefined) return needsBackup ? `${lack}: run \`murmur backup DIR\` there` : undefined;
+  if (ownBackups.problem === undefined)
+    return needsBackup ? `${lack}, which the node makes itself: ${list}` : undefined;
+
+  const hindered = `the node does not back itself up (${ownBackups.problem})`;
+  if (needsBackup) return `${lack}, but ${hindered}: correct that, or run \`murmur backup DIR\` there`;
+  return `builds on an earlier backup, because ${hindered}: ${list}`;
+}
+
+function nodeFoldersOf([{ cluster = "CLUSTER" }]: Reports, ids: readonly string[]): string {
+  return ids.map((id) => `${cluster}/${id}`).join(" ");
 }
 
 /** Hints for nodes that are up. */

@@ -1,6 +1,6 @@
 /** The archive from the commit to the export, with its gaps, its retention and the failures of its folder. */
 import assert from "node:assert/strict";
-import { readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { cutNamed, instantText } from "../../../src/cli/stores/as-of.js";
@@ -11,7 +11,7 @@ import { ownRecord, SPACE } from "../../../src/core/replica/rows.js";
 import { storedTokens, tokensRecord } from "../../../src/core/replica/token-table.js";
 import { fold } from "../../../src/server/archive/fold.js";
 import { ArchiveFolder } from "../../../src/server/archive/folder.js";
-import { includes, replaysOf } from "../../../src/server/archive/reach.js";
+import { includes, Reach } from "../../../src/server/archive/reach.js";
 import { backupsIn, filesOf, type NodeBackup } from "../../../src/server/storage/backup-folder.js";
 import { BACKED_UP_SPACES, withBackup } from "../../../src/server/storage/backup-rows.js";
 import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
@@ -32,7 +32,8 @@ async function started(context: TestContext, keep = "7d"): Promise<ArchivedClust
 async function assertRefused(cluster: ArchivedCluster, seconds: number, nearest: number): Promise<string> {
   const { code, stdout, stderr } = await cluster.export(seconds);
   assert.deepEqual([code, stdout], [1, ""]);
-  assert.match(stderr, new RegExp(`nearest time that works is --as-of ${timeAt(nearest)}`));
+  const advice = nearest < seconds ? "the last time before it that works is" : "may have the mistake already, is";
+  assert.match(stderr, new RegExp(`${advice} --as-of ${timeAt(nearest)}`));
   return stderr;
 }
 
@@ -64,11 +65,11 @@ test("at each cut, backup and archive equal the disk", SLOW, async (context) => 
 
     const { dir } = cluster;
     const atMs = Date.parse(timeAt(seconds));
-    const replay = replaysOf(dir, backupsIn(dir), dirname(node.folder)).findLast(
+    const replay = new Reach(dirname(node.folder), { dir, backups: backupsIn(dir) }).replays.findLast(
       (each) => each.node === "n1" && includes(each, atMs),
     );
     const increment = join(cluster.folder, `${seconds}.db`);
-    const folded = replay && (await fold(replay, { dir, atMs, increment, onProgress: async () => {} }));
+    const folded = replay && (await fold(replay, { atMs, increment, onProgress: async () => {} }));
     assert.ok(folded !== undefined && "backup" in folded);
     assert.deepEqual(withBackup(filesOf(dir, "n1", folded.backup.nodes.n1 as NodeBackup), contentOf), onDisk);
   }
@@ -114,7 +115,7 @@ test("a minority is refused until the next backup", SLOW, async (context) => {
   assert.equal(cluster.periods(), "20-30 80-80");
   assert.equal(await cluster.values(30), "a=1");
   assert.match(await assertRefused(cluster, 40, 30), /n2: its files break off at/);
-  assert.equal(await cluster.values(40, "--force"), "a=1");
+  assert.equal(await cluster.values(40, "--force"), "a=1 b=2");
   assert.equal(await cluster.values(80), "a=1 b=2");
 });
 
@@ -203,6 +204,7 @@ test("changes wait for a missing or full folder, and an emptied one needs a back
   assert.equal(await cluster.values(30), "a=1");
 
   rmSync(n1.folder, { recursive: true });
+  mkdirSync(n1.folder);
   await cluster.runTo(80);
   assert.deepEqual(n1.recorder?.status(), { lagMs: 1, needsBackup: true, failure: undefined });
 });
@@ -285,17 +287,37 @@ test("a restore says whether transactions are whole, and keeps later revocations
 
 test("a time has a zone or is relative, and is rounded down", async () => {
   const nowMs = Date.parse("2026-12-20T14:17:05Z");
-  for (const text of ["2026-12-20T14:02Z", "2026-12-20 15:02:09.999+01:00", "2026-12-20T09:02-0500", "15m ago"])
-    assert.equal(instantText(cutNamed(text, nowMs) as number), "2026-12-20T14:02:00Z");
+  const zones = [
+    "2026-12-20T14:02Z",
+    "2026-12-20 15:02:09.999+01:00",
+    "2026-12-20T09:02-0500",
+    "2026-12-20 14:02:07 UTC",
+  ];
+  const others = ["2026-12-20 14:02:07.123456+00", "2026-12-20 16:02+02", "2026-12-20T14-02-07Z"];
+  const relative = [
+    "15m ago",
+    "15 minutes ago",
+    "15 min ago",
+    "0.25 hours ago",
+    "14 minutes 60 seconds ago",
+    "900000ms ago",
+  ];
+  for (const text of [...zones, ...others, ...relative])
+    assert.equal(instantText(cutNamed(text, { nowMs }) as number), "2026-12-20T14:02:00Z", text);
+  for (const text of ["2026-12-20T14:02:00.001Z", "2026-12-20T14:02:10Z"])
+    assert.equal(instantText(cutNamed(text, { roundsUp: true }) as number), "2026-12-20T14:02:10Z");
   for (const text of [
     "2026-12-20T14:02",
     "2026-12-20",
     "2026-02-30T00:00Z",
     "2026-13-01T00:00Z",
     "15 ago",
+    "2 months ago",
+    "2026-12-20 14:02 CET",
     "99999w ago",
     "",
   ])
-    assert.throws(() => cutNamed(text, nowMs), /--as-of: expected a time with its zone/);
-  await assert.rejects(openPointInTime("dir", [], { asOf: "latest" }), /name no archive/);
+    assert.throws(() => cutNamed(text, { nowMs }), /--as-of: expected a time with its zone/);
+  const backups = [{ format: 1, time: "", cluster: "shop", nodes: {} }] as const;
+  await assert.rejects(openPointInTime({ dir: "dir", backups }, { asOf: "latest" }), /name no archive/);
 });

@@ -45,6 +45,7 @@ export class ArchivedNode {
   recorder: Recorder | undefined;
   isUp = false;
   isHung = false;
+  isReady = true;
   condition = { skewMs: 0, isWrong: false };
   /** The writes that wait for a hung folder. */
   readonly blocked: (() => void)[] = [];
@@ -80,6 +81,7 @@ export class ArchivedNode {
       clock,
       last,
       clockCondition: () => this.condition,
+      standing: () => ({ layout: this.cluster.layout, isReady: this.isReady }),
     };
     this.recorder = new Recorder(dependencies, (options) => {
       const folder = new ArchiveFolder(options);
@@ -127,6 +129,7 @@ export class ArchivedCluster {
   readonly config: ClusterConfig;
   readonly archive: ArchiveConfig;
   readonly nodes: readonly [ArchivedNode, ArchivedNode, ArchivedNode];
+  layout: Layout;
   private stamps = 0;
 
   constructor(keep: string) {
@@ -137,6 +140,7 @@ export class ArchivedCluster {
     );
     this.config = loadConfig(this.file);
     this.archive = this.config.archive as ArchiveConfig;
+    this.layout = changeLayout(undefined, layoutSpecOf(this.config)) as Layout;
     this.nodes = [new ArchivedNode(this, "n1"), new ArchivedNode(this, "n2"), new ArchivedNode(this, "n3")];
   }
 
@@ -146,7 +150,7 @@ export class ArchivedCluster {
 
   /** Backs up new stores at second 0, and runs to second 20, which is the first that can be restored. */
   async start(): Promise<void> {
-    const topology = firstTopology(changeLayout(undefined, layoutSpecOf(this.config)) as Layout);
+    const topology = firstTopology(this.layout);
     const buckets = new Map(["", "users"].map((name) => [name, { settings: this.config.defaults, placement: 0 }]));
     const state = firstState(topology, buckets, new Map(), { by: "n1", atMs: 0 }, "n1");
     for (const node of this.nodes) node.start();

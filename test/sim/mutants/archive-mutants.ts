@@ -37,7 +37,7 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "archive-skips-missing-file",
     defect: "the changes of a deleted file are missing in silence",
-    edits: [{ file: "server/archive/reach.js", find: "number === mark.number + index", replace: "true" }],
+    edits: [{ file: "server/archive/files.js", find: "number === mark.number + index", replace: "true" }],
     killedBy: [TESTS, "deleted file"],
   },
   {
@@ -46,8 +46,8 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "cli/stores/point-in-time.js",
-        find: "meetsEveryQuorum(replicas, readyNodes)",
-        replace: "readyNodes.length > 0",
+        find: "lackingReplicas(replicas, present, readyNodes)",
+        replace: "readyNodes.length > 0 ? [] : replicas",
       },
     ],
     killedBy: [TESTS, "a minority"],

@@ -243,10 +243,12 @@ test("a node that is no member does not get round the hold", () => {
   );
 });
 
+const ARCHIVE = { folder: "", keepMs: 0, hasOwnBackups: false };
+
 /** A transaction begins `beginMs` after the cut of the `early` key's replica, whose clock is 20 ms ahead of the others. */
 function restoredAtCut(hasArchive: boolean, early: "first" | "other", beginMs: number): string {
   const skewMs = 20;
-  const scene = new Scene(hasArchive ? { archive: { folder: "", keepMs: 0 } } : {});
+  const scene = new Scene(hasArchive ? { archive: ARCHIVE } : {});
   const { cluster } = scene;
   const wallMs = cluster.clock.wallMs();
   const untilCutMs = nextCutMs(wallMs) - skewMs - wallMs;
@@ -265,7 +267,7 @@ test("a transaction is whole at a cut of the archive, although the clocks differ
 });
 
 test("the cuts of the archive cost transactions less than a twentieth of their rate", SLOW, (context) => {
-  const [off, on] = [{}, { archive: { folder: "", keepMs: 0 } }].map((options) => {
+  const [off, on] = [{}, { archive: ARCHIVE }].map((options) => {
     const scene = new Scene({ ...options, commitMs: 5 });
     const { clock } = scene.cluster;
     const latenciesMs: number[] = [];

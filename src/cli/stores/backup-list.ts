@@ -1,0 +1,54 @@
+/**
+ * `murmur backup --list`: shows the backups in a folder, the nodes' own backups, and the periods that can be restored.
+ */
+import { incompleteBackupsIn, periodsOf, Reach } from "../../server/archive/reach.js";
+import { type Backup, backupsIn } from "../../server/storage/backup-folder.js";
+import { EXIT, type ExitCode, usage } from "../exit.js";
+import { print, printJson, say, sayFailure } from "../output/terminal.js";
+import { clusterFolderOf } from "./archive-folder.js";
+import { type BackupOptions, backupsTable, folderAndNodes, reported, withRemedy } from "./backup.js";
+import { NOT_READ, periodsTable, reportedPeriod } from "./time-advice.js";
+
+export function listBackups(first: string | undefined, words: readonly string[], options: BackupOptions): ExitCode {
+  const [dir, ids] = folderAndNodes(first, words, options);
+  const named = dir === undefined ? undefined : { dir, backups: withRemedy(dir, () => backupsIn(dir)) };
+  const folder = withRemedy(options.archive ?? "", () => clusterFolderOf(named, options));
+  if (named === undefined && folder === undefined)
+    throw usage(
+      "name the folder of the backups: the cluster file has no archive, in which the nodes would keep their own",
+    );
+  const reach = folder === undefined ? undefined : withRemedy(folder, () => new Reach(folder, named));
+
+  const isWanted = (node: string) => ids.length === 0 || ids.includes(node);
+  const wanted = (all: readonly Backup[] = []) => all.filter(({ nodes }) => Object.keys(nodes).some(isWanted));
+  const backups = wanted(named?.backups);
+  const own = wanted(reach?.ownSeries.flatMap((series) => series.backups)).sort((a, b) => a.time.localeCompare(b.time));
+  const periods = periodsOf(reach?.replays ?? []);
+  const broken = (reach?.broken ?? incompleteBackupsIn(named === undefined ? [] : [named])).filter(({ node }) =>
+    isWanted(node),
+  );
+
+  if (options.json) {
+    const lists = {
+      backups: backups.map(reported),
+      ownBackups: own.map(reported),
+      periods: periods.map(reportedPeriod),
+    };
+    printJson({ ...lists, broken: broken.map(({ reason }) => reason) });
+  } else {
+    const sections = [
+      ...(backups.length > 0 ? [backupsTable(backups)] : []),
+      ...(own.length > 0 ? [`The nodes' own backups, for --as-of:\n${backupsTable(own)}`] : []),
+      ...(periods.length > 0 ? [periodsTable(periods)] : []),
+    ];
+    if (sections.length === 0) say(`there is no backup in ${dir ?? folder}`);
+    else print(sections.join("\n\n"));
+    if (periods.length > 0) say(NOT_READ);
+    else if (sections.length > 0 && reach !== undefined && broken.length === 0)
+      say("the archive reaches no time yet, or has moved (--archive)");
+  }
+
+  // A later backup that is whole has taken the place of a broken one.
+  for (const { reason, isNewest } of broken) (isNewest ? sayFailure : say)(isNewest ? reason : `warning: ${reason}`);
+  return broken.some(({ isNewest }) => isNewest) ? EXIT.failure : EXIT.ok;
+}

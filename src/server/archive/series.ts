@@ -1,0 +1,177 @@
+/**
+ * The backups that a node makes of itself: `<folder>/<cluster>/<node>/backups/<series>/`.
+ *
+ * A *series* is an ordinary folder of backups (storage/backup-folder.ts): a full one, and the increments that follow it.
+ * It is named by the time of its first backup. All that is decided here is judged by what the folder has now.
+ */
+import { renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
+import type { NodeId } from "../../core/ports.js";
+import {
+  type Backup,
+  BackupError,
+  backupsIn,
+  filesOf,
+  isBackupName,
+  msOfTime,
+  type NodeBackup,
+  UNFINISHED,
+} from "../storage/backup-folder.js";
+import { errorCode } from "../storage/errors.js";
+import { type ArchiveFile, exists, filesSince, type Mark, namesIn, type Runs } from "./files.js";
+
+export interface Series {
+  readonly dir: string;
+  /** The oldest comes first. */
+  readonly backups: readonly Backup[];
+}
+
+/** A series of which all backups were made by the node itself, for one cluster. */
+interface OwnSeries {
+  readonly dir: string;
+  readonly clusterId: string;
+  readonly backups: readonly OwnBackup[];
+}
+
+interface OwnBackup extends NodeBackup {
+  readonly time: string;
+  readonly atMs: number;
+  /** Whether all files of its chain are there. */
+  readonly isWhole: boolean;
+}
+
+/** What a node knows of its own backups. */
+export interface OwnBackupsReport {
+  /** The newest backup from which the files of the present run lead on. */
+  readonly base: { readonly atMs: number; readonly run: string; readonly clusterId: string } | undefined;
+  /** The room that all series take. */
+  readonly bytes: number;
+}
+
+/** By this time after a backup, the archive has the next mark, and can build on the backup. */
+export const USABLE_AFTER_MS: number = 3 * ARCHIVE_STEP_MS;
+
+export function backupsFolderOf(nodeFolder: string): string {
+  return join(nodeFolder, "backups");
+}
+
+function seriesFoldersIn(nodeFolder: string): string[] {
+  const folder = backupsFolderOf(nodeFolder);
+  const names = namesIn(folder).filter(isBackupName).sort();
+  return names.map((name) => join(folder, name));
+}
+
+/** The oldest series comes first. One with a manifest that cannot be read is left out, and `onUnreadable` is told why. */
+export function seriesIn(nodeFolder: string, onUnreadable: (reason: string) => void): Series[] {
+  return seriesFoldersIn(nodeFolder).flatMap((dir) => {
+    try {
+      return { dir, backups: backupsIn(dir) };
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+      // An error of the volume says nothing about the series, which may be needed.
+      if (!["", "ENOENT"].includes(errorCode(error.cause))) throw error.cause;
+      onUnreadable(error.message);
+      return [];
+    }
+  });
+}
+
+/** Removes what interrupted copies have left. No copy of this node may be running. */
+export function removeUnfinished(nodeFolder: string): void {
+  for (const dir of seriesFoldersIn(nodeFolder)) {
+    rmSync(join(dir, UNFINISHED), { recursive: true, force: true });
+    if (namesIn(dir).every(isLockFile)) rmSync(dir, { recursive: true, force: true });
+  }
+}
+
+function isLockFile(name: string): boolean {
+  return name === "lock.db";
+}
+
+/** The series that one node has made, as they are in the folder at this moment. */
+export class OwnBackups {
+  private series: OwnSeries[];
+
+  constructor(nodeFolder: string, node: NodeId) {
+    this.series = seriesIn(nodeFolder, () => {}).flatMap((series) => ownSeriesOf(series, node) ?? []);
+  }
+
+  /** The folder to which the next backup is added, or undefined if it must begin a new series. */
+  continuedSince(sinceMs: number, clusterId: string): string | undefined {
+    const last = this.series.findLast((series) => series.clusterId === clusterId);
+    const isYoung = (last?.backups[0]?.atMs ?? 0) > sinceMs;
+    return isYoung && last?.backups.at(-1)?.isWhole ? last.dir : undefined;
+  }
+
+  report(run: string | undefined, runs: Runs): OwnBackupsReport {
+    const all = this.series.flatMap(({ clusterId, backups }) => backups.map((backup) => ({ ...backup, clusterId })));
+    const lastFile = run === undefined ? undefined : runs.get(run)?.at(-1);
+    // The file that has the mark of a fresh backup is not written yet.
+    const leadsOn = (mark: Mark) => mark.number > (lastFile?.number ?? -1) || lastFileOf(mark, runs) === lastFile;
+    const base = all.findLast(
+      ({ mark, isWhole }) => isWhole && mark !== undefined && mark.run === run && leadsOn(mark),
+    );
+    return {
+      base: base && { atMs: base.atMs, run: run as string, clusterId: base.clusterId },
+      bytes: all.reduce((sum, { bytes }) => sum + bytes, 0),
+    };
+  }
+
+  /** The marks of the backups on which the times since `sinceMs` build: the later ones, and the last earlier one. */
+  marksNeededSince(sinceMs: number): Mark[] {
+    return this.series.flatMap(({ backups }) => {
+      const whole = backups.filter(({ isWhole }) => isWhole);
+      const lastEarlier = whole.findLastIndex(({ atMs }) => atMs + USABLE_AFTER_MS <= sinceMs);
+      return whole.slice(Math.max(0, lastEarlier)).flatMap(({ mark }) => mark ?? []);
+    });
+  }
+
+  /** Deletes each series whose place a later one takes for all times since `sinceMs`. */
+  prune(sinceMs: number, runs: Runs): void {
+    const replaced = this.series.filter((earlier, index) =>
+      this.series.slice(index + 1).some((later) => takesPlaceOf(later, earlier, sinceMs, runs)),
+    );
+    for (const { dir, backups } of replaced) {
+      // The newest backup goes first, so that an interruption leaves a series that is whole.
+      for (const { time } of backups.toReversed()) {
+        rmSync(join(dir, UNFINISHED), { recursive: true, force: true });
+        renameSync(join(dir, time), join(dir, UNFINISHED));
+      }
+      rmSync(dir, { recursive: true, force: true });
+    }
+    this.series = this.series.filter((series) => !replaced.includes(series));
+  }
+}
+
+/** Returns undefined if anything in the folder was not put there by this node. */
+function ownSeriesOf({ dir, backups }: Series, node: NodeId): OwnSeries | undefined {
+  const clusterId = backups[0]?.own?.clusterId;
+  const isOwn = (backup: Backup) => backup.own?.clusterId === clusterId && backup.nodes[node] !== undefined;
+  const isKnown = (name: string) => isBackupName(name) || isLockFile(name) || name === UNFINISHED;
+  if (clusterId === undefined || !backups.every(isOwn) || !namesIn(dir).every(isKnown)) return undefined;
+
+  const ownBackupOf = ({ time, nodes }: Backup): OwnBackup => {
+    const backup = nodes[node] as NodeBackup;
+    return { ...backup, time, atMs: msOfTime(time), isWhole: filesOf(dir, node, backup).every(exists) };
+  };
+  return { dir, clusterId, backups: backups.map(ownBackupOf) };
+}
+
+/** Whether `later` is complete, began before `sinceMs`, and reaches each time since then that `earlier` reaches. */
+function takesPlaceOf(later: OwnSeries, earlier: OwnSeries, sinceMs: number, runs: Runs): boolean {
+  const bases = later.backups.filter(({ atMs }) => atMs + USABLE_AFTER_MS <= sinceMs);
+  const isComplete = later.backups.every(({ isWhole }) => isWhole) && bases.some(({ damaged }) => damaged === 0);
+  if (later.clusterId !== earlier.clusterId || !isComplete) return false;
+
+  const reached = new Set(bases.map(({ mark }) => mark && lastFileOf(mark, runs)));
+  return earlier.backups.every(({ mark }) => {
+    const last = mark && lastFileOf(mark, runs);
+    return last === undefined || last.endMs < sinceMs || reached.has(last);
+  });
+}
+
+/** The last file to which the archive leads from a mark without a gap. */
+function lastFileOf(mark: Mark, runs: Runs): ArchiveFile | undefined {
+  return filesSince(mark, runs).at(-1);
+}
