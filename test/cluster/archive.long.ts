@@ -12,7 +12,7 @@ import { ProcessCluster } from "../process-cluster.js";
 
 const lines = [
   "durability: os",
-  "archive: { folder: ./archive }",
+  "archive: { folder: ./archive, backups: false }",
   "buckets: { accounts: { writes: agreed } }",
   "limits: { clockSkewMsMax: 2000 }",
 ];
