@@ -24,6 +24,7 @@
  *
  * The example has these limits:
  *
+ * - A `change` that fails may have been made. To repeat it safely, keep the request's id in the state, as shop.js does.
  * - An event that the queue refuses holds up the later events of its order. If the queue will never accept it, let
  *   `publish` store it elsewhere.
  * - While the queue is down, events pile up in their orders.

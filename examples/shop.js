@@ -3,6 +3,7 @@
  *
  *     node examples/shop.js http://127.0.0.1:8101
  */
+import { randomUUID } from "node:crypto";
 import { MurmurClient } from "murmurdb/client";
 import { applyOnce, Outbox } from "./outbox.js";
 
@@ -17,9 +18,18 @@ async function send(event) {
 }
 
 const outbox = new Outbox(db, send);
-const order = await outbox.change("17", ({ teas } = { teas: 0 }) => {
-  return { state: { teas: teas + 2 }, event: { item: "tea", quantity: 2 } };
-});
+
+/** The order keeps the ids of its requests, so one that is repeated changes nothing. */
+function orderTea(key, requestId, quantity) {
+  return outbox.change(key, ({ teas = 0, requests = [] } = {}) => {
+    if (requests.includes(requestId)) return undefined;
+    return { state: { teas: teas + quantity, requests: [...requests, requestId] }, event: { item: "tea", quantity } };
+  });
+}
+
+// The customer clicks twice.
+const requestId = randomUUID();
+const [order] = await Promise.all([orderTea("17", requestId, 2), orderTea("17", requestId, 2)]);
 
 // A service calls `sweep` every few seconds. One process does that for all; two at once would do no harm.
 await db.bucket("locks").lead("sweeper", { ttl: "10s" }, () => outbox.sweep());

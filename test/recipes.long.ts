@@ -121,9 +121,9 @@ const CASES: Record<string, (functions: Functions, own: string) => Promise<void>
     const hours = [0, 1, 2, 3, 4, 5];
     await hammer(hours, (hour) => save(`${own}/ 🎲`, `2026-12-01T0${hour}:00+06:00`, hour / 4));
     const values: number[] = [];
-    let next: string | undefined;
+    let next: string | null | undefined = null;
     for (const _ of hours) {
-      const page = await newest(`${own}/ 🎲`, "2026-11", 2, next);
+      const page: { values: number[]; next?: string } = await newest(`${own}/ 🎲`, "2026-11", 2, next);
       values.push(...page.values);
       next = page.next;
       if (next === undefined) break;
@@ -222,9 +222,25 @@ const CASES: Record<string, (functions: Functions, own: string) => Promise<void>
   },
 };
 
+/** A shop whose requests are doubled, and a queue that delivers each event twice. */
+async function sellThroughOutbox(own: string): Promise<void> {
+  const { Outbox, applyOnce } = await import(new URL("../../examples/outbox.js", import.meta.url).href);
+  const stock = db.bucket<{ state: number }>("stock");
+  const receive = (event: object) => applyOnce(stock, `${own}/sold`, event, (sold = 0) => sold + 1);
+  const outbox = new Outbox(db, (event: object) => Promise.all([receive(event), receive(event)]));
+  const sell = (request: string) =>
+    outbox.change(own, (requests: string[] = []) =>
+      requests.includes(request) ? undefined : { state: [...requests, request], event: {} },
+    );
+  await hammer(NAMES, sell);
+  await outbox.sweep();
+  assert.equal((await stock.get(`${own}/sold`)).value?.state, NAMES.length);
+}
+
 before(async () => {
   const { buckets } = parse(CODE.get("cluster.yaml") as string);
-  cluster = await startCluster({ nodes: 3, buckets }, DETECTS_FAILURES_SLOWLY);
+  const ofOutbox = { orders: { writes: "agreed" }, pending: { type: "set" } };
+  cluster = await startCluster({ nodes: 3, buckets: { ...buckets, ...ofOutbox } }, DETECTS_FAILURES_SLOWLY);
   for (const [, words = ""] of RECIPES.matchAll(/^npx murmur ((?:bucket|index) create .*)/gm)) {
     const { code, stderr } = await murmur([...words.split(" "), "--config", cluster.file]);
     assert.equal(code, 0, stderr);
@@ -269,6 +285,7 @@ for (const [fault, node] of [
   test(`${fault} ${node} during the first calls`, { concurrency: true }, async (context) => {
     context.after(() => cluster.reset());
     const cases = Object.entries(CASES).map(([name, run]) => context.test(name, () => run(functionsOf(name), fault)));
+    cases.push(context.test("examples/outbox.js", () => sellThroughOutbox(fault)));
     await db.bucket("cache").get("anything");
     await cluster[fault](node);
     await Promise.all(cases);
