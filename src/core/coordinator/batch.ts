@@ -132,7 +132,7 @@ export function withSharedMessages(deps: CoordinatorDeps, onFull: () => void): B
   const clock = new GroupingClock(deps.clock, deps.later);
   const { call, limits, later } = deps;
   const messages = new MessageBatcher({ call, clock, limits, later, onFull });
-  return withFields(deps, { clock, messages, call: messages.call });
+  return withFields(deps, { clock, messages, call: messages.call, copies: undefined });
 }
 
 /** Runs all items; `done` is called exactly once, when the last of them has its outcome. */

@@ -38,6 +38,7 @@ import type { LostUpdates } from "./lost-updates.js";
 import type { Here, NoPlan, Plan, ReplicaNode } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
 import type { Latencies } from "./replica-latency.js";
+import type { Copies } from "./waiting-copies.js";
 
 /** The replicas of each partition, and the placement of each bucket; see core/ring/ring.ts. */
 interface Ring extends Ownership {
@@ -48,6 +49,7 @@ interface Ring extends Ownership {
   placementOf(bucket: string): number;
   /** Nodes that can keep hints for a replica that is down, in an order that is fixed for each partition. */
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
+  beforeTopology(listener: () => void): void;
 }
 
 /** Requests to buckets with `writes: agreed` leave read.ts and write.ts through this interface, for Paxos. */
@@ -81,6 +83,8 @@ export interface CoordinatorDeps {
   readonly clock: Clock;
   /** Sends a request to a replica. */
   readonly call: RpcCall;
+  /** Sends the copies of a write that waits for no peer. Without it they go through `call`, as those of a batch do. */
+  readonly copies?: Copies | undefined;
   /** The topology version of a node's latest response. */
   readonly topologyVersionOf: (node: NodeId) => number;
   readonly meter: Meter;

@@ -8,11 +8,14 @@
  */
 
 import { withFields } from "../../util/with-fields.js";
-import type { RpcCall } from "../rpc/rpc.js";
+import type { NodeId } from "../ports.js";
+import type { Merge } from "../rpc/messages.js";
+import type { Rpc, RpcCall } from "../rpc/rpc.js";
 import { beforeOutputs } from "../turn.js";
 import { type CoordinatorDeps, isAgreed, type ReadRequest, type WriteRequest } from "./coordinator.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 import { isLevelOne } from "./read.js";
+import { WaitingCopies } from "./waiting-copies.js";
 
 /** Larger values go alone, because the other requests of their message would wait for them. */
 const VALUE_BYTES_MAX = 4096;
@@ -23,15 +26,27 @@ const MESSAGE_BYTES_MAX = 48 * 1024;
 export class RequestBatcher {
   /** The dependencies for a request that begins now. During a batch they share messages and timers. */
   deps: CoordinatorDeps;
+  /** The dependencies for a request that begins outside a batch. */
+  readonly alone: CoordinatorDeps;
+  /** The copies share the messages of the batches, so that writes reach each peer in order. */
+  readonly copies: WaitingCopies;
   private readonly sharing: CoordinatorDeps;
   private waiting: (() => void)[] = [];
 
   constructor(
-    private readonly alone: CoordinatorDeps,
+    deps: CoordinatorDeps,
+    rpc: Pick<Rpc, "beforeSending">,
     private readonly isDiskSlow: () => boolean,
   ) {
-    this.deps = alone;
-    this.sharing = sharingDeps(alone);
+    const { clock, call, copies } = sharedMessages(deps);
+    this.copies = copies;
+    this.alone = withFields(deps, { copies: copies.beside(deps.call) });
+    this.sharing = withFields(deps, { clock, call, copies: copies.beside(call) });
+    this.deps = this.alone;
+
+    rpc.beforeSending((to, message) => copies.sendAheadOf(to, message));
+    // A message must carry the topology version by which its replica was chosen.
+    deps.ring.beforeTopology(() => copies.sendAll());
   }
 
   /** Whether this is a put or delete that its coordinator stamps and sends at once. */
@@ -73,17 +88,24 @@ export class RequestBatcher {
   }
 }
 
-function sharingDeps(alone: CoordinatorDeps): CoordinatorDeps {
+function sharedMessages(alone: CoordinatorDeps): { clock: GroupingClock; call: RpcCall; copies: WaitingCopies } {
   const { self, ring, later } = alone;
   const clock = new GroupingClock(alone.clock, later);
   const gatherItemsMax = Math.min(MESSAGE_ITEMS_MAX, alone.limits.gatherItemsMax);
   // Each read has an allowance of its own, so the replies need no common bound.
   const limits = { gatherItemsMax, gatherBytesMax: MESSAGE_BYTES_MAX, batchAnswerBytesMax: Number.POSITIVE_INFINITY };
   const messages = new MessageBatcher({ call: alone.call, clock, limits, later, onFull: () => {} });
+
+  // A relay takes only what all replicas in its datacenter get alike (datacenter-relay.ts).
+  const isRemote = (to: NodeId) => ring.datacenterOf(to) !== ring.datacenterOf(self);
+  const mayShare = (to: NodeId, { entries }: Merge) =>
+    to !== self && !isRemote(to) && entries.every(({ state }) => state.length <= VALUE_BYTES_MAX);
+  const copies = new WaitingCopies({ clock: alone.clock, messages, copiesMax: gatherItemsMax, mayShare });
+
   const call: RpcCall = (to, request, timeoutMs, onReply) => {
-    // A relay takes only what all replicas in its datacenter get alike (datacenter-relay.ts).
-    const isForRelay = request.kind === "merge" && ring.datacenterOf(to) !== ring.datacenterOf(self);
-    return (isForRelay ? alone : messages).call(to, request, timeoutMs, onReply);
+    if (request.kind === "merge" && isRemote(to)) return alone.call(to, request, timeoutMs, onReply);
+    copies.addToBatch(to);
+    return messages.call(to, request, timeoutMs, onReply);
   };
-  return withFields(alone, { clock, call });
+  return { clock, call, copies };
 }

@@ -22,6 +22,7 @@ function servicesOf(deps: NodeDeps, clusterLog: ClusterLog | undefined, definiti
   const { incarnation, local, network, background, coordinators, agreement, tokens, feeds, pubsub } = deps;
   return [
     { stop: () => network.rpc.close() },
+    coordinators.batched.copies,
     incarnation,
     background.jobs,
     definitions,

@@ -50,6 +50,7 @@ export class Ring {
   private present: Topology;
   private readonly first: Layout;
   private readonly listeners: ((previous: Topology) => void)[] = [];
+  private readonly earlyListeners: Array<() => void> = [];
   private index: Index;
 
   /** `first` is the layout with which the cluster was created; `topology` the latest that this node has stored. */
@@ -104,6 +105,7 @@ export class Ring {
     const previous = this.present;
     if (topology.step < previous.step || topology === previous) return;
 
+    for (const listener of this.earlyListeners) listener();
     this.present = topology;
     this.index = indexOf(topology);
     for (const listener of this.listeners) listener(previous);
@@ -115,6 +117,11 @@ export class Ring {
    */
   onTopology(listener: (previous: Topology) => void): void {
     this.listeners.push(listener);
+  }
+
+  /** Registers a listener that runs just before each change of the topology. */
+  beforeTopology(listener: () => void): void {
+    this.earlyListeners.push(listener);
   }
 
   /** The partition of a signed token. */
