@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { ClientProcess } from "../shared/client-process.js";
 import type { Keep } from "../shared/closing.js";
-import type { Arm, Rounds } from "../shared/rounds.js";
+import type { Arm, Rounds, Warming } from "../shared/rounds.js";
 import type { Arrivals, LoadOrder, LoadReport, Requests } from "./load.js";
 import type { Store } from "./store.js";
 
@@ -28,21 +28,15 @@ const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
 
 export interface FilledStore {
   readonly arms: Arm[];
-  /** Warms the store up with each of its kinds. */
+  /** The store with a load for each of its kinds. */
+  readonly warming: Warming;
   warm(): Promise<void>;
-}
-
-/** Fills a store, warms it up, and returns its arms. */
-export async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys: number): Promise<Arm[]> {
-  const { arms, warm } = await fillStore(keep, store, rounds, keys);
-  await warm();
-  return arms;
 }
 
 export async function fillStore(keep: Keep, store: Running, rounds: Rounds, keys: number): Promise<FilledStore> {
   const generator = keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR));
-  const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number) =>
-    generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs });
+  const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number, calls?: number) =>
+    generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs, calls });
   const kinds = new Map(
     store.cases.map(({ kind, arrivals }) => {
       // A lone request runs other code than a batched one, and that code must be compiled too.
@@ -62,5 +56,5 @@ export async function fillStore(keep: Keep, store: Running, rounds: Rounds, keys
     load: loadOf(kind, arrivals),
     rounds: [],
   }));
-  return { arms, warm: () => rounds.warm(store, warmUpLoads) };
+  return { arms, warming: { store, loads: warmUpLoads }, warm: () => rounds.warm(store, warmUpLoads) };
 }

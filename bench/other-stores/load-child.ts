@@ -65,7 +65,7 @@ async function load(order: LoadOrder): Promise<LoadReport> {
     // A request that has timed out belongs to the tail.
     took.record(performance.now() - dueMs);
   };
-  if ("inFlight" in arrivals) await closedLoop(send, arrivals.inFlight, lastingMs);
+  if ("inFlight" in arrivals) await closedLoop(send, arrivals.inFlight, order);
   else await openLoop(send, arrivals.perSecond, lastingMs);
   const seconds = (performance.now() - beginMs) / 1000;
   const { user, system } = process.cpuUsage(cpuBefore);
@@ -73,11 +73,15 @@ async function load(order: LoadOrder): Promise<LoadReport> {
   return { answers, failures, complaint, seconds, tookMs: took.toCounts(), cpuMicros: user + system };
 }
 
-async function closedLoop(send: Send, inFlight: number, lastingMs: number): Promise<void> {
+async function closedLoop(send: Send, inFlight: number, { lastingMs, calls }: LoadOrder): Promise<void> {
   const endsMs = performance.now() + lastingMs;
+  let begun = 0;
+  const goesOn = () => (calls === undefined ? begun < inFlight || performance.now() < endsMs : begun < calls);
   const lane = async () => {
-    do await send(performance.now());
-    while (performance.now() < endsMs);
+    while (goesOn()) {
+      begun++;
+      await send(performance.now());
+    }
   };
   await Promise.all(Array.from({ length: inFlight }, lane));
 }

@@ -26,6 +26,8 @@ export interface LoadOrder {
   readonly requests: Requests;
   readonly arrivals: Arrivals;
   readonly lastingMs: number;
+  /** If it is set, a closed loop makes so many calls, however long they take. */
+  readonly calls?: number | undefined;
 }
 
 export interface LoadReport {

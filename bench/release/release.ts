@@ -31,6 +31,7 @@ export async function run(options: BenchOptions): Promise<Result> {
   const onCosts = [
     `${NODES} nodes that hold all ${keys} keys of ${VALUE_BYTES} bytes. The number in a row's name is that of the requests in flight.`,
     SETUPS_NOTE,
+    "Both builds were warmed up in turns, with the same number of calls of each kind.",
     ...notes,
     ...rounds.notesOn(arms),
   ];

@@ -1,6 +1,6 @@
 /** The rate and the CPU time of plain requests in each build, with the nodes and the client of that build. */
 
-import { type Case, type Kind, type Running, warmArms } from "../other-stores/arms.js";
+import { type Case, type FilledStore, fillStore, type Kind, type Running } from "../other-stores/arms.js";
 import { type Setup, startMurmur } from "../other-stores/stores.js";
 import { closingAfter } from "../shared/closing.js";
 import { residentMib } from "../shared/process-usage.js";
@@ -23,6 +23,7 @@ const WRITES: readonly Load[] = [
   [WRITE_QUORUM, 1],
   [WRITE_QUORUM, 16],
   [WRITE_QUORUM, 64],
+  [WRITE_ONE, 1],
   [WRITE_ONE, 16],
 ];
 const READS: readonly Load[] = [
@@ -49,6 +50,7 @@ export const COST_CASES: readonly CostCase[] = [
 export const USUAL_ROWS: readonly string[] = [
   "os/write-quorum/1",
   "os/write-quorum/16",
+  "os/write-one/1",
   "os/write-one/16",
   "os/read-one/16",
   "os/read-quorum/1",
@@ -83,12 +85,15 @@ export async function requestCosts(
     const cases = all.filter((each) => each.setup === setup);
     await closingAfter(async (keep) => {
       const stores: Running[] = [];
-      const arms: Arm[] = [];
+      const filled: FilledStore[] = [];
       for (const build of builds) {
         const store = { ...(await startMurmur(keep, build, setup)), name: build.name, cases };
         stores.push(store);
-        arms.push(...(await warmArms(keep, store, rounds, keys)));
+        filled.push(await fillStore(keep, store, rounds, keys));
       }
+      await rounds.warmAlike(filled.map(({ warming }) => warming));
+
+      const arms = filled.flatMap((each) => each.arms);
       const byRow = cases.flatMap(({ name }) => arms.filter(({ row }) => row === name));
       await rounds.alternate(byRow);
       costs.arms.push(...byRow);

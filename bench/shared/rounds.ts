@@ -6,7 +6,7 @@ import { ROUND_SECONDS_MIN, ROUNDS } from "./choice.js";
 import { BETWEEN_TURNS, cpuMicros, readBytes, rest } from "./process-usage.js";
 import { type LeftOut, REASONS, type Reason, refusalsText } from "./refusals.js";
 import type { BenchOptions } from "./report.js";
-import { warmUp } from "./warm-up.js";
+import { areLevel } from "./warm-up.js";
 
 export interface Contender {
   readonly name: string;
@@ -17,7 +17,14 @@ export interface Contender {
   readonly hasSlowSpells?: boolean | undefined;
 }
 
-type Load = (lastingMs: number) => Promise<LoadReport>;
+/** Runs for so long, or else until it has made `calls` calls. Only the loads of `warmAlike` need to know of these. */
+type Load = (lastingMs: number, calls?: number) => Promise<LoadReport>;
+
+/** A store, and the loads that warm it up. */
+export interface Warming {
+  readonly store: Contender;
+  readonly loads: readonly Load[];
+}
 
 /** One row of a comparison at one store. */
 export interface Arm {
@@ -43,7 +50,7 @@ export interface Round extends LoadReport {
 
 /** A round that has read more than this from the disk was not warm. */
 export const COLD_BYTES: number = 2 ** 20;
-/** `warmUp` needs three steps to see that a rate is level. */
+/** `areLevel` needs three steps to see that a rate is level. */
 const WARM_UP_STEPS = { least: 3, most: 12 } as const;
 const WARM_UP_LOAD_MS_MIN = 1000;
 /** A round is a slow spell if a request takes more than this many times the CPU time of the row's cheapest round. */
@@ -74,29 +81,54 @@ export class Rounds {
     this.say = onProgress ?? (() => {});
   }
 
-  /** Each step runs all loads. Its rate is their geometric mean, in which a slow load weighs as much as a fast one. */
-  async warm(store: Contender, loads: readonly Load[]): Promise<void> {
+  warm(store: Contender, loads: readonly Load[]): Promise<void> {
+    return this.warmAlike([{ store, loads }]);
+  }
+
+  /**
+   * Gives all stores the same work, until each has got warm. In each step the first store runs its loads for a time, and
+   * the others make as many calls, because V8 optimizes code by how often it has run.
+   */
+  async warmAlike(warmings: readonly Warming[]): Promise<void> {
+    const all = warmings.map((warming) => ({ ...warming, figures: [] as number[][], seconds: 0, isWarm: false }));
+    for (let step = 0; step < this.warmUpStepsMax && !all.every(({ isWarm }) => isWarm); step++) {
+      let calls: readonly number[] | undefined;
+      for (const each of all) {
+        const done = await this.warmOnce(each, calls);
+        calls ??= done.calls;
+        each.seconds += done.seconds;
+        each.figures.push(done.figures);
+        each.isWarm ||= areLevel(each.figures);
+      }
+    }
+
+    for (const { store, seconds, isWarm } of all) {
+      if (!isWarm) this.coldStores.add(store);
+      const doubt = isWarm ? "" : " (its rate may still have been rising)";
+      this.warmUps.push(`${store.name} ${seconds.toFixed(0)} s${doubt}`);
+    }
+  }
+
+  /** Runs all loads. The rate is their geometric mean, in which a slow load weighs as much as a fast one. */
+  private async warmOnce({ store, loads }: Warming, wantedCalls: readonly number[] | undefined) {
     const { name, pids, warmUpMs } = store;
     const lastingMs = this.patience * Math.max(WARM_UP_LOAD_MS_MIN, warmUpMs / WARM_UP_STEPS.least / loads.length);
+    const calls: number[] = [];
     let totalSeconds = 0;
-    const step = async () => {
-      let rate = 1;
-      let perCpuMicro = 1;
-      for (const load of loads) {
-        const microsBefore = cpuMicros(pids) ?? 0;
-        const { answers, seconds } = await load(lastingMs);
-        const micros = (cpuMicros(pids) ?? 0) - microsBefore;
-        // Where the system does not tell, this figure stays level.
-        if (micros > 0) perCpuMicro *= (Math.max(1, answers) / micros) ** (1 / loads.length);
-        rate *= (Math.max(1, answers) / seconds) ** (1 / loads.length);
-        totalSeconds += seconds;
-      }
-      this.say(`warming up ${name}: ${rate.toFixed(0)} a second`);
-      return [rate, perCpuMicro];
-    };
-    const isLevel = await warmUp(step, this.warmUpStepsMax);
-    if (!isLevel) this.coldStores.add(store);
-    this.warmUps.push(`${name} ${totalSeconds.toFixed(0)} s${isLevel ? "" : " (its rate may still have been rising)"}`);
+    let rate = 1;
+    let perCpuMicro = 1;
+    for (const [index, load] of loads.entries()) {
+      const microsBefore = cpuMicros(pids) ?? 0;
+      const { answers, failures, seconds } = await load(lastingMs, wantedCalls?.[index]);
+      const micros = (cpuMicros(pids) ?? 0) - microsBefore;
+      // Where the system does not tell, this figure stays level.
+      if (micros > 0) perCpuMicro *= (Math.max(1, answers) / micros) ** (1 / loads.length);
+      rate *= (Math.max(1, answers) / seconds) ** (1 / loads.length);
+      totalSeconds += seconds;
+      calls.push(answers + failures);
+    }
+    this.say(`warming up ${name}: ${rate.toFixed(0)} a second`);
+    return { figures: [rate, perCpuMicro], calls, seconds: totalSeconds };
   }
 
   /** Arms that are compared should be neighbours in the list, so that they meet the same disturbances. */

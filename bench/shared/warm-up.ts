@@ -11,11 +11,15 @@ const RISE = 1.05;
 export async function warmUp(round: () => Promise<number | readonly number[]>, roundsMax: number): Promise<boolean> {
   const rounds: number[][] = [];
   while (rounds.length < roundsMax) {
-    const figures = [await round()].flat();
-    rounds.push(figures);
-    if (figures.every((_, at) => isLevel(rounds.map((each) => each[at] as number)))) return true;
+    rounds.push([await round()].flat());
+    if (areLevel(rounds)) return true;
   }
   return false;
+}
+
+/** Whether each of the figures of these rounds has stopped rising. */
+export function areLevel(rounds: readonly (readonly number[])[]): boolean {
+  return rounds[0]?.every((_, at) => isLevel(rounds.map((each) => each[at] as number))) === true;
 }
 
 function isLevel(figures: readonly number[]): boolean {

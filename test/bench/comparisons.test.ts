@@ -51,6 +51,22 @@ test("a store is warmed up while any of its loads gets faster, and then takes ro
   assert.throws(() => choiceOf({ seconds: "4" }), /--seconds: expected a whole number from 5/);
 });
 
+test("stores that are warmed up alike make the same calls, until the last of them is warm", async () => {
+  const rounds = new Rounds({ quick: false });
+  const asked: (number | undefined)[] = [];
+  const seconds = [8, 4, 2, 1, 1, 1];
+  const [early, late] = [armOf("early"), armOf("late")];
+  const loadOfLate = async (_: number, calls?: number) =>
+    roundOf(calls ?? 0, { seconds: seconds[asked.push(calls) - 1] ?? 0 });
+  await rounds.warmAlike([
+    { store: early.store, loads: [async () => roundOf(700, { failures: 1 })] },
+    { store: late.store, loads: [loadOfLate] },
+  ]);
+  assert.deepEqual(asked, [701, 701, 701, 701, 701, 701]);
+  assert.equal(rounds.notesOn([])[1], "Warm-up: early 6 s; late 17 s.");
+  assert.deepEqual(rounds.leftOut([early, late]), []);
+});
+
 test("stores take turns in going first, and are compared round by round", async () => {
   const rates = [20, 10, 100, 400];
   const arms = ["this build", "etcd"].map((name) => armOf(name, { load: async () => roundOf(rates.shift() ?? 0) }));
