@@ -1,0 +1,108 @@
+/** The backups and the archive of 0.6.0 still restore, also with the files that later nodes add in a rolling upgrade. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { existsSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
+import { MurmurClient } from "../../src/client/client.js";
+import { nextCutMs } from "../../src/core/config/archive.js";
+import type * as clusterFile from "../../src/server/cluster-file/cluster-file.js";
+import type { TestNode } from "../../src/testing/test-node.js";
+import { murmur } from "../cli/harness.js";
+import { eventually, thinkTime } from "../eventually.js";
+import { COMMAND_MS_MAX, PATIENCE_MS } from "../patience.js";
+import { createCluster } from "../unstarted-cluster.js";
+import { fileOf, moduleOf, packageOf, RELEASES, type Release, reasonToSkip } from "./upgrade/releases.js";
+
+const release = RELEASES.find(({ commit }) => commit === "ba4bcde2") as Release;
+const skip = reasonToSkip(release) ?? false;
+
+test("the times that 0.6.0 has archived are exported, rewound and restored, and nodes copy only after the upgrade", {
+  skip,
+}, async (context) => {
+  const { cluster, nodes } = await createCluster({
+    archive: { folder: "./archive" },
+    // With one replica, each key shows whether the files of its own node are read.
+    buckets: { orders: { replication: 1 } },
+    limits: { clockSkewMsMax: 5000 },
+    partitions: 8,
+    deadlineMs: COMMAND_MS_MAX,
+  });
+  context.after(() => cluster.stop());
+  const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+  context.after(() => db.close());
+  const backups = join(dirname(cluster.file), "backups");
+  const fromBackup = ["--from-backup", backups];
+  const keys = Array.from({ length: 30 }, (_, index) => `k${index}`);
+
+  const run = async (...words: string[]) => {
+    const { code, stdout, stderr } = await murmur([...words, "--config", cluster.file]);
+    assert.equal(code, 0, stderr);
+    return stdout;
+  };
+  const expectValues = async (value: string, ...source: string[]) => {
+    const lines = (await run("export", "orders", ...source)).trim().split("\n");
+    const values = lines.map((line) => JSON.parse(line).value);
+    assert.deepEqual(values, Array(keys.length).fill(value), source.join(" "));
+  };
+  const writeAll = (value: string) => Promise.all(keys.map((key) => db.bucket("orders").put(key, value)));
+  /** Waits until the list shows a cut that is still to come, and returns it. */
+  const nextTime = async (...folder: string[]): Promise<string> => {
+    const cutMs = nextCutMs(Date.now() + 100);
+    const lastTime = async () => {
+      await thinkTime();
+      const { stdout } = await murmur(["backup", ...folder, "--list", "--json", "--config", cluster.file]);
+      return JSON.parse(stdout).periods?.at(-1)?.to;
+    };
+    return eventually(lastTime, (time) => Date.parse(time) >= cutMs);
+  };
+  const upgrade = async (node: TestNode) => {
+    await cluster.drain(node.id);
+    node.launch = undefined;
+    await cluster.start(node.id);
+  };
+  const archiveOf = async ({ url }: TestNode) =>
+    ((await (await fetch(`${url}/v1/cluster`)).json()) as ClusterStatus).archive;
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
+  const config = loadClusterFile(cluster.file);
+  assert.ok(!Array.isArray(config));
+  const hasCopied = ({ id }: TestNode) =>
+    existsSync(join(dirname(cluster.file), "archive", config.cluster, id, "backups"));
+
+  for (const node of nodes) node.launch = { processFile: fileOf(release, "node-process.js"), config };
+  await cluster.start();
+  await writeAll("backed up");
+  const oldCli = join(packageOf(release), "dist", "src", "cli", "main.js");
+  await promisify(execFile)(process.execPath, [oldCli, "backup", backups, "--config", cluster.file]);
+  await writeAll("archived");
+  const oldTime = await nextTime(backups);
+  await expectValues("backed up", ...fromBackup);
+  await expectValues("archived", ...fromBackup, "--as-of", oldTime);
+
+  const [first, second, last] = nodes as [TestNode, TestNode, TestNode];
+  await upgrade(first);
+  await upgrade(second);
+  await writeAll("mixed");
+  const mixedTime = await nextTime(backups);
+  for (const node of [first, second])
+    await eventually(async () => /0\.7\.0.* n3$/.test((await archiveOf(node))?.ownBackups?.problem ?? ""));
+  assert.deepEqual(nodes.filter(hasCopied), []);
+  await run("bucket", "rewind", "orders", ...fromBackup, "--as-of", oldTime, "--yes");
+  await expectValues("archived");
+
+  await upgrade(last);
+  await eventually(() => nodes.every(hasCopied));
+  await writeAll("upgraded");
+  const newTime = await nextTime();
+  await expectValues("upgraded", "--as-of", newTime);
+  await expectValues("upgraded", ...fromBackup, "--as-of", newTime);
+  await expectValues("mixed", ...fromBackup, "--as-of", mixedTime);
+
+  await Promise.all(nodes.map(({ id }) => cluster.kill(id)));
+  for (const { folder } of nodes) rmSync(folder, { recursive: true });
+  await run("restore", backups, "--as-of", oldTime);
+  await cluster.start();
+  await expectValues("archived");
+});
