@@ -11,7 +11,7 @@ import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
-import { type Ran, murmur as run, temporaryFolder } from "./harness.js";
+import { type Ran, murmur as run, start, temporaryFolder } from "./harness.js";
 
 const HOUR_MS = 3_600_000;
 const inHours = (hours: number) => new Date(HOUR_MS * (Math.floor(Date.now() / HOUR_MS) + hours)).toISOString();
@@ -91,7 +91,7 @@ test("each type is put back, in place and into a new bucket, and the printed com
     // A busy machine may move an expiry.
     if (!original?.join().includes("expiresAt")) assert.equal(report.update, 4, bucket);
 
-    await murmur(`${undo.replace("murmur ", "")} --yes --no-undo`);
+    await murmur(`${undo.replace("murmur ", "")} --yes`);
     assert.deepEqual(await exported(bucket), damaged);
   }
 });
@@ -124,6 +124,54 @@ test("nothing is written without a way back and a yes, and then only what differ
   );
   assert.equal(await contextOfEqual(), context);
   assert.match((await murmur(again)).stderr, /3 equal\nnothing was changed/);
+});
+
+test("the dry run shows the member of a document that differs, also as JSON", async () => {
+  const order = {
+    id: "7f9c24e8-3b12-4fef-91e0-8c1d2a6b5e43",
+    customer: "ada@example.com",
+    status: "paid",
+    total: 4711,
+  };
+  await write("documents", 0, 1, [{ contentType: "application/json", value: order }]);
+  const [folder] = await backUp("documents");
+  await write("documents", 0, 1, [{ contentType: "application/json", value: { ...order, total: 0 } }]);
+
+  const rewind = `bucket rewind documents --from-backup ${folder} --dry-run`;
+  assert.equal((await murmur(rewind)).stdout, "update k0: total: 0 -> 4711\n");
+  const [line = ""] = (await murmur(`${rewind} --json`)).stdout.split("\n");
+  const differences = [{ path: ["total"], present: "0", past: "4711" }];
+  assert.deepEqual(JSON.parse(line), { change: "update", bucket: "documents", key: "k0", differences });
+});
+
+test("a bucket that somebody writes after the comparison is not called rewound", async () => {
+  await write("busy", 0, 2, [text("good")]);
+  const [folder] = await backUp("busy");
+  await write("busy", 0, 1, [text("bad")]);
+
+  const words = ["bucket", "rewind", "busy", "--from-backup", folder, "--no-undo"];
+  const { process: child, ended } = start(words, { MURMUR_CONFIG: cluster.file });
+  let asked = "";
+  child.stderr?.on("data", (chunk) => (asked += chunk));
+  await eventually(() => asked.includes("[y/N]"));
+  await write("busy", 2, 3, [text("late")]);
+  child.stdin?.end("y\n");
+  const { code, stderr } = await ended;
+  assert.match(stderr, /k2: it was written during the rewind.*except for 1 record/s);
+  assert.equal(code, 1);
+});
+
+test("an undo that cannot be read is not promised", async () => {
+  await write("single", 0, 12, [text("good")]);
+  const [folder, at] = await backUp("unreadable");
+  await write("single", 0, 12, [text("bad")]);
+  const damaged = await exported("single");
+  const [, later] = await backUp("unreadable");
+  rmSync(join(folder, later, "n2.db"));
+
+  const rewind = `bucket rewind single --from-backup ${folder} --at ${at} --yes`;
+  for (const force of ["", " --force"]) await refused(rewind + force, /the undo would fail.*does not cover/);
+  assert.deepEqual(await exported("single"), damaged);
 });
 
 test("a wrong name, type, prefix or backup is refused", async () => {
@@ -164,8 +212,9 @@ test("a dropped bucket comes back with its settings, also if it is too large to 
   assert.match((await murmur("find orders byTag red")).stdout, /k1/);
 });
 
-test("a record that the cluster refuses is named, and the others are rewound", async () => {
+test("a record that the cluster refuses is named, the others are rewound, and no undo promises it", async () => {
   await murmur("bucket create redis --type redis");
+  const [, empty] = await backUp("large");
   const socket = connect(Number(new URL(cluster.url("n1")).port), "127.0.0.1");
   for (const [key, field] of [
     ["large", "a"],
@@ -178,6 +227,7 @@ test("a record that the cluster refuses is named, and the others are rewound", a
   }
   socket.destroy();
   const [folder] = await backUp("large");
+  await refused(`bucket rewind redis --from-backup ${folder} --at ${empty} --yes`, /the undo could not write large/);
   await murmur("bucket clear redis --yes");
 
   await refused(`bucket rewind redis --from-backup ${folder} --yes`, /large: too-large.*except for 1 record/s);
@@ -214,7 +264,7 @@ test("after Ctrl-C among the writes, the printed command ends the rewind, and co
   child.kill("SIGINT");
   assert.notEqual((await closed)[0], 0);
 
-  const [, again] = /after an interruption: murmur (.*)/.exec(stderr) ?? [];
+  const [, again] = /after an interruption: (?:npx )?murmur (.*)/.exec(stderr) ?? [];
   const { update } = JSON.parse(await enter(`${again} --yes --json`));
   assert.ok(update > 0 && update < counters, `${update} counters were left`);
   assert.equal(await enter("export stock"), good);
@@ -222,31 +272,28 @@ test("after Ctrl-C among the writes, the printed command ends the rewind, and co
 
 test("the walkthrough of the manual runs with a token for one bucket, and its undo works", async (context) => {
   const folder = temporaryFolder();
-  const backups = join(folder, "backups");
   const tokens = { operator: ["admin"], pricing: ["read:prices", "write:prices"] };
   const shop = await startCluster({ nodes: 1, tokens, archive: { folder: join(folder, "archive"), keep: "1d" } });
   context.after(() => shop.stop());
-  const enter = async (line: string, token = shop.tokens.pricing) => {
+  const enter = async (line: string) => {
     const { code, stdout, stderr } = await run(line.split(" "), "y\n", {
       MURMUR_CONFIG: shop.file,
-      MURMUR_TOKEN: token as string,
+      MURMUR_TOKEN: shop.tokens.pricing as string,
     });
     assert.equal(code, 0, stderr);
     return stdout + stderr;
   };
   const prices = async () => (await enter("export prices")).match(/^\{.*/gm);
-  await enter(`backup ${backups}`, shop.tokens.operator);
   for (const price of ["tea 4", "cake 6", "soup 9"]) await enter(`put prices ${price}`);
   const good = await prices();
   const writtenMs = Date.now();
   const cutMs = await eventually(
-    () => restorablePeriods(backups).at(-1)?.toMs ?? 0,
+    () => restorablePeriods(undefined, { config: shop.file }).at(-1)?.toMs ?? 0,
     (toMs) => toMs > writtenMs,
   );
 
   const page = readFileSync(new URL("../../../docs/backup.md", import.meta.url), "utf8");
   const section = (/^## Restore one bucket$.*?^##/ms.exec(page)?.[0] ?? "")
-    .replaceAll("/backup/shop", backups)
     .replaceAll("2026-12-20T14:02:07Z", instantText(cutMs + 7000))
     .replaceAll("2026-12-20T14:02:00Z", instantText(cutMs));
   let output = "";
@@ -260,7 +307,7 @@ test("the walkthrough of the manual runs with a token for one bucket, and its un
   assert.equal(shown.length, 2);
   for (const line of shown.join("\n").split("\n")) assert.ok(output.includes(line), `${line}\nis not in\n${output}`);
   assert.deepEqual(await prices(), good);
-  await enter(`${undo} --no-undo`);
+  await enter(undo);
   assert.deepEqual(await prices(), damaged);
 });
 

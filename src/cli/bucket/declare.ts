@@ -1,7 +1,7 @@
 /**
  * Declares `murmur bucket create`, `list`, `set`, `clear`, `drop` and `rewind`.
  */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { ARCHIVE, AS_OF, declare, type OnExit, withClusterOptions } from "../options.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, such as p95, 10ms or never"] as const;
@@ -60,15 +60,29 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
 }
 
 function addRewind(bucket: Command, onExit: OnExit): void {
-  const rewind = declare(bucket, "rewind", "put a bucket back as it was, after a question; also after a drop", [
-    "murmur bucket rewind orders --from-backup /backup/shop --as-of 2026-12-20T14:02Z --dry-run",
-    "murmur bucket rewind orders --from-backup /backup/shop --into old-orders",
-  ])
+  const rewind = declare(
+    bucket,
+    "rewind",
+    "put a bucket or table back as it was, after a question; also after a drop",
+    [
+      "murmur bucket rewind orders --as-of 2026-12-20T14:02Z --dry-run",
+      "murmur bucket rewind orders --as-of 2026-12-20T14:02Z --until 2026-12-20T14:05Z",
+      "murmur bucket rewind orders --from-backup /backup/shop --into old-orders",
+    ],
+  )
     .argument("<name>")
-    .requiredOption("--from-backup <dir>", "a folder of murmur backup, with the backups of all hosts")
+    .option("--from-backup <dir>", "a folder of murmur backup, with the backups of all hosts; --as-of needs none")
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
     .addOption(AS_OF())
+    .option("--until <time>", "undo only the changes between --as-of and this time, and leave what was written since")
+    .addOption(
+      new Option("--revert <from/until>", "as the undo prints it: take back only the rewind of this period").conflicts(
+        "until",
+      ),
+    )
+    .option("--resume", "with --until or --revert: also finish the records that an interrupted run has half corrected")
     .addOption(ARCHIVE())
+    .option("--force", "take what is there, although the backup or the archive has a gap")
     .option("--into <bucket>", "write into this bucket, which is created if it is missing")
     .option("--prefix <text>", "only the keys that begin with this text")
     .option("--dry-run", "print and count the differences, and change nothing")

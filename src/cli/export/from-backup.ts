@@ -32,7 +32,7 @@ import { asBuffer, MalformedBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { nearestName } from "../../util/text.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { failure, usage } from "../exit.js";
+import { CommandFailure, EXIT, failure, usage } from "../exit.js";
 import { counted, say, shown } from "../output/terminal.js";
 import { type AsOfOptions, instantText } from "../stores/as-of.js";
 import { withRemedy } from "../stores/backup.js";
@@ -59,6 +59,9 @@ const PAGE_MS = 200;
 const KEYS_NAMED_MAX = 5;
 
 /** With `--as-of`, the nodes' own backups are used beside those in the folder `given`, or without one. */
+/** The backup knows nothing of the bucket that is asked for. */
+export class NoSuchBucket extends CommandFailure {}
+
 export async function backupSource(
   name: string,
   given: string | undefined,
@@ -127,7 +130,7 @@ export class BackupSource implements ExportSource {
     const times = timesOf(coverage);
     this.cluster = (backups.at(-1) as Backup).cluster;
     this.backup = times.join(" and ");
-    if (point === undefined) say(`reading the backup ${this.backup}`);
+    if (point === undefined && !options.isQuiet) say(`reading the backup ${this.backup}`);
     if (times.length > 1) say("a key that was changed or deleted between these times may have its earlier value");
     this.bucket =
       bucketInBackup(
@@ -208,7 +211,7 @@ export class BackupSource implements ExportSource {
     this.point?.close();
   }
 
-  private definitionOf(table: string): Definition | undefined {
+  definitionOf(table: string): Definition | undefined {
     const { coverage } = this;
     const buckets = new Map([...(coverage.state?.buckets ?? [])].map(([name, { settings }]) => [name, settings]));
     const name = catalogOf(buckets);
@@ -288,6 +291,6 @@ export class BackupSource implements ExportSource {
     );
     const other = this.point ? "--as-of chooses another time" : "--at chooses another backup";
     const remedy = nearest === undefined || nearest === this.name ? other : `did you mean ${nearest}?`;
-    throw failure(`the backup has no bucket ${this.name}; ${remedy}`);
+    throw new NoSuchBucket(EXIT.failure, `the backup has no bucket ${this.name}; ${remedy}`);
   }
 }

@@ -4,18 +4,17 @@
 import { jsonAt, membersOf } from "../../util/exact-json.js";
 import type { OpBody, Put, Write } from "../export/exported.js";
 
-type Content = Write["content"];
+export type Content = Write["content"];
 export type Correction = Content | "delete";
 
 /** A write may move an expiry by its delay and by the clocks' error, which must not count as a difference. */
 const EXPIRY_TOLERANCE_MS = 2000;
 const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
+const EMPTY_SET = '{"add":[]}';
 
 /** The writes in the order in which they must be made. There are none if the contents are equal. */
 export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
-  const wanted = past.filter((content) => "op" in content || expiryOf(content) > Date.now());
-  const hasAll = (some: readonly Content[], others: readonly Content[]) =>
-    others.every((other) => some.some((each) => isSame(each, other)));
+  const wanted = unexpired(past);
   if (hasAll(present, wanted) && hasAll(wanted, present)) return [];
 
   const [to] = wanted;
@@ -25,7 +24,38 @@ export function correctionsOf(type: string, present: readonly Content[], past: r
   return edits(to.op, (present[0] as OpBody | undefined)?.op).map((op) => ({ op }));
 }
 
-function isSame(a: Content, b: Content): boolean {
+/** Contents are read at different moments, so those that have expired by now do not count. */
+export function areEqual(a: readonly Content[], b: readonly Content[]): boolean {
+  return hasAll(a, unexpired(b)) && hasAll(b, unexpired(a));
+}
+
+/** Whether `present` is what the first writes of the corrections from `damaged` to `past` leave behind. */
+export function isHalfCorrected(
+  type: string,
+  present: readonly Content[],
+  damaged: readonly Content[],
+  past: readonly Content[],
+): boolean {
+  const [removal, addition] = correctionsOf(type, damaged, past);
+  if (addition === undefined || type === "counter") return false;
+  if (type === "siblings") return present.length > 0 && areEqual(present, unexpired(past).slice(0, present.length));
+
+  // The damaged set or map must differ from the present one by exactly the removal.
+  const from = (damaged[0] as OpBody).op;
+  const to = (present[0] as OpBody | undefined)?.op;
+  const edits = type === "set" ? setEdits(to ?? EMPTY_SET, from) : mapEdits(to ?? "{}", from);
+  return edits.length === 1 && edits[0] === (removal as OpBody).op;
+}
+
+function unexpired(contents: readonly Content[]): Content[] {
+  return contents.filter((content) => "op" in content || expiryOf(content) > Date.now());
+}
+
+function hasAll(some: readonly Content[], others: readonly Content[]): boolean {
+  return others.every((other) => some.some((each) => isSame(each, other)));
+}
+
+export function isSame(a: Content, b: Content): boolean {
   if ("op" in a || "op" in b) return (a as OpBody).op === (b as OpBody).op;
   const hasSameExpiry = Math.abs(expiryOf(a) - expiryOf(b)) <= EXPIRY_TOLERANCE_MS;
   return hasSameExpiry && a.contentType === b.contentType && a.value.equals(b.value);
@@ -35,14 +65,20 @@ function expiryOf({ expiresAt }: Put): number {
   return expiresAt === undefined ? Number.MAX_SAFE_INTEGER : Date.parse(expiresAt);
 }
 
-/** The difference of two counts may be more than one increment can add. The next attempt then adds the rest. */
+/** The difference of two counts may be more than one increment can add. */
 function counterEdits(to: string, from = '{"add":0}'): string[] {
-  const amount = BigInt(jsonAt(to, ["add"])) - BigInt(jsonAt(from, ["add"]));
-  return [`{"add":${amount > AMOUNT_MAX ? AMOUNT_MAX : amount < -AMOUNT_MAX ? -AMOUNT_MAX : amount}}`];
+  const edits: string[] = [];
+  let left = BigInt(jsonAt(to, ["add"])) - BigInt(jsonAt(from, ["add"]));
+  do {
+    const amount = left > AMOUNT_MAX ? AMOUNT_MAX : left < -AMOUNT_MAX ? -AMOUNT_MAX : left;
+    edits.push(`{"add":${amount}}`);
+    left -= amount;
+  } while (left !== 0n);
+  return edits;
 }
 
 /** The removal is a write of its own, because both lists together may not fit into a request. */
-function setEdits(to: string, from = '{"add":[]}'): string[] {
+function setEdits(to: string, from = EMPTY_SET): string[] {
   const wanted = new Set<string>(JSON.parse(to).add);
   const present = new Set<string>(JSON.parse(from).add);
   const surplus = [...present].filter((element) => !wanted.has(element));

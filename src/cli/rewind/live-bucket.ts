@@ -8,72 +8,123 @@ import { KEY64 } from "../../client/batch.js";
 import { wholeBucketLevel } from "../bucket/clear.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import type { Cluster } from "../connection/cluster.js";
-import type { Write } from "../export/exported.js";
 import { type Address, BucketReader } from "../export/from-cluster.js";
 import { needsIdempotencyKey } from "../import/batches.js";
-import { type Item, itemOf, type Sender } from "../import/sender.js";
-import { type Correction, correctionsOf } from "./corrections.js";
+import { type Item, itemOf, Sender } from "../import/sender.js";
+import { areEqual, type Content, type Correction, correctionsOf, isHalfCorrected } from "./corrections.js";
+import type { RewindOptions } from "./options.js";
 import type { PastRecord } from "./walk.js";
 
 export interface Comparison extends PastRecord {
-  readonly present: readonly Write["content"][];
+  readonly present: readonly Content[];
   /** Undefined if there is no value, which an agreed write takes as its condition. */
   readonly context?: string | undefined;
   readonly corrections: readonly Correction[];
+  /** With `--until`: the record has neither its past nor its damaged content, and must not be written. */
+  readonly isChangedSince?: boolean;
+}
+
+/** A record that has not got its past content. Without a reason, it was left because of another's write. */
+interface Uncorrected {
+  readonly address: Address;
+  readonly reason: string | undefined;
 }
 
 const ATTEMPTS_MAX = 3;
-const STILL_DIFFERENT = "it differs again after each write: stop the bucket's writers, and check this machine's clock";
+const STILL_DIFFERENT =
+  "it differs again after its correction: stop the bucket's writers, and check this machine's clock";
 
 export class LiveBucket {
   readonly settings: ClusterStatus["defaults"];
   readonly level: string;
   readonly reader: BucketReader;
+  private sender: Sender | undefined;
 
   constructor(
-    cluster: Cluster,
+    private readonly cluster: Cluster,
     status: ClusterStatus,
     readonly name: string,
-    level: string | undefined,
+    private readonly options: Pick<RewindOptions, "consistency" | "resume">,
   ) {
     this.settings = bucketSettingsIn(status, name);
-    this.level = wholeBucketLevel(status, name, level);
+    this.level = wholeBucketLevel(status, name, options.consistency);
     this.reader = new BucketReader(cluster, name, this.settings, this.level);
   }
 
-  async *compare(records: readonly PastRecord[]): AsyncGenerator<Comparison> {
-    const pasts = new Map(records.map(({ address, past }) => [address, past]));
-    for await (const { address, writes, context } of this.reader.readEach([...pasts.keys()])) {
-      const past = pasts.get(address) as PastRecord["past"];
+  /**
+   * An application too may have removed just what a correction removes first. So a record counts as half corrected only
+   * if a correction `mayHaveBegun`.
+   */
+  async *compare(records: readonly PastRecord[], mayHaveBegun = this.options.resume): AsyncGenerator<Comparison> {
+    const { type } = this.reader;
+    const byAddress = new Map(records.map((record) => [{ ...record.address, bucket: this.name }, record] as const));
+    for await (const { address: read, writes, context } of this.reader.readEach([...byAddress.keys()])) {
+      const { address, past, damaged } = byAddress.get(read) as PastRecord;
       const present = writes.map(({ content }) => content);
-      const corrections = correctionsOf(this.reader.type, present, past);
-      yield { address, past, present, corrections, context: present.length === 0 ? undefined : context };
+      const corrections = correctionsOf(type, present, past);
+      const isChangedSince =
+        damaged !== undefined &&
+        corrections.length > 0 &&
+        !areEqual(present, damaged) &&
+        !(mayHaveBegun && isHalfCorrected(type, present, damaged, past));
+      const seen = present.length === 0 ? undefined : context;
+      yield { address, past, damaged, present, corrections, context: seen, isChangedSince };
     }
   }
 
-  /** Gives the records their past content. Returns those that still differ, each with the reason. */
-  async correct(records: readonly PastRecord[], sender: Sender): Promise<(readonly [Address, string])[]> {
+  /** Gives the records their past content, and returns those that do not have it afterwards. */
+  async correct(records: readonly PastRecord[]): Promise<Uncorrected[]> {
+    // With `--until`, a second attempt could overwrite what somebody else has written after the first.
+    const attempts = records[0]?.damaged === undefined ? ATTEMPTS_MAX : 1;
+    const uncorrected: Uncorrected[] = [];
     const refusals = new Map<Address, string | undefined>();
-    for (let attempt = 0, left = records; ; attempt++) {
-      const differing: Omit<Comparison, "present">[] = [];
-      for await (const { present, ...each } of this.compare(left))
-        if (each.corrections.length > 0) differing.push(each);
-      if (differing.length === 0 || attempt === ATTEMPTS_MAX)
-        return differing.map(({ address }) => [address, refusals.get(address) ?? STILL_DIFFERENT]);
+    for (let attempt = 0, left = records; left.length > 0; attempt++) {
+      const differing: Comparison[] = [];
+      for await (const each of this.compare(left, attempt > 0 || this.options.resume)) {
+        const { address, corrections, isChangedSince } = each;
+        if (corrections.length === 0) continue;
+        if (isChangedSince) uncorrected.push({ address, reason: undefined });
+        else if (attempt === attempts) uncorrected.push({ address, reason: refusals.get(address) ?? STILL_DIFFERENT });
+        else differing.push(this.kept(each));
+      }
 
       // A batch writes a key once, so each further write of a record goes into another batch.
       for (let round = 0, due = differing; due.length > 0; round++) {
-        const reasons = await sender.store(due.map((each) => this.itemOf(each, round)));
+        const reasons = await this.write(due, round);
         for (const [index, { address }] of due.entries()) refusals.set(address, reasons[index]);
         due = due.filter(({ corrections }, index) => reasons[index] === undefined && corrections.length > round + 1);
       }
       left = differing;
     }
+    return uncorrected;
+  }
+
+  close(): void {
+    this.sender?.close();
+  }
+
+  /** What the write needs of a comparison. The present values of a whole batch could take too much memory. */
+  protected kept(comparison: Comparison): Comparison {
+    return { ...comparison, present: [] };
+  }
+
+  /** Sends one correction of each record. Returns for each why it is refused, or undefined. */
+  protected write(records: readonly Comparison[], round: number): Promise<(string | undefined)[]> {
+    this.sender ??= new Sender(this.cluster, this.level, new AbortController().signal);
+    const byItem = new Map(records.map((each) => [this.itemOf(each, round), each]));
+    const stillDue = async (items: readonly Item[]) => {
+      const due = new Set<Address>();
+      const again = items.map((item) => byItem.get(item) as Comparison);
+      for await (const { address, isChangedSince } of this.compare(again, true)) if (!isChangedSince) due.add(address);
+      return items.filter((_, index) => due.has(again[index]?.address as Address));
+    };
+    return this.sender.store([...byItem.keys()], records[0]?.damaged && stillDue);
   }
 
   /** With the context or the version, a request that arrives twice or late removes nothing that was written since. */
-  private itemOf({ address, context, corrections }: Omit<Comparison, "present">, round: number): Item {
-    const { bucket, key = "", key64, sort } = address;
+  private itemOf({ address, context, corrections }: Comparison, round: number): Item {
+    const { name: bucket } = this;
+    const { key = "", key64, sort } = address;
     const content = corrections[round] as Correction;
     const seen = this.settings.writes === "agreed" ? { version: context } : { context };
     if (content === "delete") return { bucket, key, [KEY64]: key64, sort, delete: true, ...seen };

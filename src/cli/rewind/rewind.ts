@@ -4,45 +4,20 @@
  * A first pass only compares. So the question has the numbers, and a damaged backup is refused before the first write.
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { textOf } from "../../util/bytes.js";
-import { checkBucket } from "../arguments.js";
+import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { confirm } from "../bucket/clear.js";
-import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals, usage } from "../exit.js";
-import { type BackupSource, backupSource } from "../export/from-backup.js";
+import { askJson, openCluster } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals } from "../exit.js";
 import { type Address, shareBefore } from "../export/from-cluster.js";
-import { Sender } from "../import/sender.js";
 import { inOneLine } from "../output/one-line.js";
-import {
-  commandLine,
-  counted,
-  grouped,
-  ProgressLine,
-  print,
-  printJson,
-  say,
-  shown,
-  type WordedOptions,
-} from "../output/terminal.js";
-import { cut } from "../output/width.js";
-import { type AsOfOptions, instantText } from "../stores/as-of.js";
-import { type Comparison, LiveBucket } from "./live-bucket.js";
-import { creationOf, runCommands } from "./settings.js";
-import { archivedPresent, freshBackup } from "./undo.js";
-import { backedUpRecords, bytesOfRecord, inBatches, listedRecords, type PastRecord, union } from "./walk.js";
-
-interface RewindOptions extends ClusterOptions, AsOfOptions {
-  readonly fromBackup: string;
-  readonly at?: string;
-  readonly into?: string;
-  readonly prefix?: string;
-  readonly dryRun?: boolean;
-  readonly undo: boolean;
-  readonly yes?: boolean;
-  readonly consistency?: string;
-  readonly tokenFile?: string;
-  readonly ca?: string;
-}
+import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
+import { differencesOf, differencesText } from "./differences.js";
+import type { Comparison, LiveBucket } from "./live-bucket.js";
+import { checkOptions, type RewindOptions, rewindCommand } from "./options.js";
+import { Past } from "./past.js";
+import { bucketTarget, type Target, tableTarget } from "./target.js";
+import { Undo } from "./undo.js";
+import { bytesOfRecord, inBatches, listedRecords, type PastRecord, union } from "./walk.js";
 
 const BATCH_READS = 1000;
 /** The writes of an agreed bucket take long, and all those of a batch must meet one deadline. */
@@ -50,142 +25,225 @@ const BATCH_WRITES = 250;
 /** If the differences take more memory, the second pass walks through the whole bucket again. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 const FAILURES_SHOWN_MAX = 20;
-const VALUE_COLUMNS = 60;
+const WRITTEN_MEANWHILE = "it was written during the rewind: stop the bucket's writers, or spare them with --until";
 
 export async function rewindBucket(name: string, options: RewindOptions): Promise<ExitCode> {
-  for (const bucket of [name, options.into ?? name]) checkBucket(bucket);
-  if (options.prefix === "")
-    throw usage("--prefix is empty, and all keys would be rewound: leave it out if you mean that");
+  checkOptions(name, options);
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
 
-  const source = await backupSource(name, options.fromBackup, { ...options, archive: options.asOf && options.archive });
+  const past = await Past.open(name, options);
   // An exit removes the temporary files of `--as-of`, which the signal itself would leave behind.
   const offSignals = onStopSignals(() => process.exit(EXIT.failure));
   try {
-    if (source.cluster !== status.cluster && options.into === undefined)
-      throw failure(
-        `the backup is of the cluster ${shown(source.cluster)}, not ${shown(status.cluster)}: add --into ${name} if you mean that`,
+    const { source, table } = past;
+    const other = past.otherCluster(status);
+    if (other !== undefined && options.into === undefined)
+      throw failure(`${other}: ${past.isLimited ? "leave out --until, and " : ""}add --into ${name} if you mean that`);
+    if (other === undefined && past.lacksId(status))
+      say(
+        "warning: the backup or the nodes are too old to have a cluster id, so only the clusters' names were compared",
       );
-    await new Rewind(name, options, source, cluster).run(status);
+
+    const target = await (table === undefined
+      ? bucketTarget(cluster, status, options.into ?? name, source, options)
+      : tableTarget(cluster, status, options.into, source, table, options));
+    await new Rewind(name, options, past, target, status).run();
     return EXIT.ok;
   } finally {
     offSignals();
-    source.close();
+    past.close();
   }
 }
 
 class Rewind {
   private readonly counts = { create: 0, update: 0, delete: 0, equal: 0 };
-  private readonly target: string;
+  /** The records that `--until` leaves because they were written since, by the texts of their addresses. */
+  private readonly left = new Map<string, Address>();
+  private readonly failed = new Set<string>();
+  /** The largest present value that the rewind would replace or delete. */
+  private largest = { bytes: 0, place: "" };
 
   constructor(
     private readonly name: string,
     private readonly options: RewindOptions,
-    private readonly source: BackupSource,
-    private readonly cluster: Cluster,
-  ) {
-    this.target = options.into ?? name;
-  }
+    private readonly past: Past,
+    private readonly target: Target,
+    private readonly status: ClusterStatus,
+  ) {}
 
-  async run(status: ClusterStatus): Promise<void> {
-    const { options, source, cluster, target, counts } = this;
-    const pastMs = Math.max(...source.coverage.members.map(({ timeMs }) => timeMs));
-    // The time is spelt out, because a later run may find a newer backup.
-    const same = { ...(source.asOf ? { "as-of": source.asOf } : { at: instantText(pastMs) }), into: options.into };
-    const fresh = freshBackup(options.fromBackup, status, pastMs);
-    const live = new LiveBucket(cluster, status, target, options.consistency);
-    const creation = await creationOf(cluster, live, source, options);
+  async run(): Promise<void> {
+    const { name, options, past, target } = this;
+    const differences = await this.compare();
+    this.saySummary();
+    const isDone = differences?.length === 0 && target.live !== undefined;
+    if (options.dryRun || isDone) return this.end("nothing was changed");
 
-    const differences = await this.compare(creation.length === 0 ? live : undefined);
-    // A prefix without keys does not mean that the bucket was empty.
-    source.sayFindings(options.prefix === undefined ? counts.create + counts.update + counts.equal : 1);
-    const changes = (["create", "update", "delete"] as const).map(
-      (change) => `${grouped(counts[change])} to ${change}`,
-    );
-    say(`${target}: ${changes.join(", ")}, ${grouped(counts.equal)} equal`);
-    if (options.dryRun || (differences?.length === 0 && creation.length === 0))
-      return options.json ? printJson({ ok: true, ...counts }) : say("nothing was changed");
-
-    // Nothing is at risk in a bucket without values, or in a copy that is only completed.
-    const needsUndo = options.undo && counts.update + counts.delete + (target === this.name ? counts.equal : 0) > 0;
-    const isArchived = needsUndo && status.archive !== undefined && source.cluster === status.cluster;
-    if (needsUndo && !isArchived && fresh === undefined) this.demandBackup(same);
-    const question = `Make these changes to the bucket ${target} of the cluster ${shown(status.cluster)}?`;
+    const same = { ...options, ...past.times };
+    const undo = this.needsUndo()
+      ? new Undo(target.name, past, this.status, options, rewindCommand(name, same))
+      : undefined;
+    undo?.requireCandidate();
+    if (undo !== undefined) this.requireWritableValues();
+    const subject = `${past.table === undefined ? "bucket" : "table"} ${target.name}`;
+    const question = `Make these changes to the ${subject} of the cluster ${shown(this.status.cluster)}?`;
     if (!options.yes) await confirm(question, "changed");
 
-    const archived = isArchived ? await archivedPresent(options.fromBackup, target, options.archive) : undefined;
-    const undo = needsUndo ? this.command(target, archived ?? fresh ?? this.demandBackup(same)) : undefined;
-    if (undo !== undefined) say(`to undo the rewind: ${undo}`);
-    say(`after an interruption: ${this.command(this.name, { ...same, "no-undo": true })}`);
+    const undoCommand = await undo?.checkedCommand();
+    if (undoCommand !== undefined) say(`to undo the rewind: ${undoCommand}`);
+    say(`after an interruption: ${rewindCommand(name, { ...same, resume: past.isLimited, undo: false })}`);
 
-    await runCommands(creation);
-    const failed = await this.correct(differences);
-    const report = { ok: failed === 0, ...counts, failed, undo };
-    if (failed > 0)
-      throw new CommandFailure(EXIT.failure, `${target} is rewound except for ${counted(failed, "record")}`, report);
-    if (options.json) printJson(report);
-    else say(`${target} is rewound`);
+    const live = await target.open();
+    await this.correct(live, differences).finally(() => live.close());
+    if (!past.isLimited) await this.lookForWriters(live);
+    this.end(`${target.name} is rewound`, { failed: this.failed.size, undo: undoCommand });
   }
 
   /** Counts the differences, and returns them unless they are too many. */
-  private async compare(live: LiveBucket | undefined): Promise<PastRecord[] | undefined> {
+  private async compare(): Promise<PastRecord[] | undefined> {
+    const { live, name } = this.target;
+    const requireNothing = ({ damaged = [] }: PastRecord) => {
+      if (live === undefined && damaged.length > 0)
+        throw failure(`${name} was dropped after the end of the mistake: name a later end, or leave out --until`);
+    };
+    const records = this.walk(live, (spared) => {
+      requireNothing(spared);
+      this.counts.equal++;
+    });
+
     const kept: PastRecord[] = [];
     let bytes = 0;
-    await withProgress("compared", inBatches(this.walk(live), BATCH_READS), async (batch, line) => {
-      const comparisons =
+    await withProgress("compared", inBatches(records, BATCH_READS), async (batch, line) => {
+      const comparisons: AsyncIterable<Comparison> | Comparison[] =
         live?.compare(batch) ?? batch.map((each) => ({ ...each, present: [], corrections: each.past }));
       for await (const comparison of comparisons) {
-        const {
-          address,
-          past,
-          present,
-          corrections: [first],
-        } = comparison;
-        const change = !first ? "equal" : first === "delete" ? first : present.length === 0 ? "create" : "update";
-        this.counts[change]++;
-        if (change === "equal") continue;
-
+        requireNothing(comparison);
+        if (!this.note(comparison, line)) continue;
+        const { address, past, damaged } = comparison;
         bytes += bytesOfRecord(comparison);
-        if (bytes <= KEPT_BYTES_MAX) kept.push({ address, past });
-        if (!this.options.dryRun) continue;
-        line.clear();
-        if (this.options.json) printJson({ change, ...address });
-        else print(`${change} ${addressText(address)}: ${preview(present)} -> ${preview(past)}`);
+        if (bytes <= KEPT_BYTES_MAX) kept.push({ address, past, damaged });
       }
     });
     return bytes <= KEPT_BYTES_MAX ? kept : undefined;
   }
 
-  /** Returns the number of records that still differ. */
-  private async correct(differences: PastRecord[] | undefined): Promise<number> {
-    const { cluster, target, options } = this;
-    const live = new LiveBucket(cluster, await askJson(cluster, "/v1/cluster"), target, options.consistency);
-    const sender = new Sender(cluster, live.level, new AbortController().signal);
-    let failed = 0;
-    await withProgress("rewound", inBatches(differences ?? this.walk(live), BATCH_WRITES), async (batch, line) => {
-      for (const [address, reason] of await live.correct(batch, sender))
-        if (++failed <= FAILURES_SHOWN_MAX) line.interject(`${addressText(address)}: ${inOneLine(reason)}`);
-    }).finally(() => sender.close());
-    return failed;
+  /** Counts a record, and lists it in a dry run. Returns whether it is to be corrected. */
+  private note({ address, past, present, corrections, isChangedSince }: Comparison, line: ProgressLine): boolean {
+    const [first] = corrections;
+    const change = !first ? "equal" : first === "delete" ? first : present.length === 0 ? "create" : "update";
+    if (isChangedSince) this.leave(address, line);
+    else this.counts[change]++;
+    if (change === "equal") return false;
+
+    if (this.options.dryRun) {
+      const verb = isChangedSince ? "leave" : change;
+      const differences = differencesOf(present, past);
+      line.clear();
+      if (this.options.json) printJson({ change: verb, ...address, differences });
+      else print(`${verb} ${addressText(address)}: ${differencesText(differences)}`);
+    }
+    if (isChangedSince) return false;
+
+    const bytes = Math.max(0, ...present.map((content) => ("value" in content ? content.value.length : 0)));
+    if (bytes > this.largest.bytes) this.largest = { bytes, place: addressText(address) };
+    return true;
   }
 
-  private walk(live: LiveBucket | undefined): AsyncIterable<PastRecord> {
-    const backedUp = backedUpRecords(this.source, this.target, this.options.prefix);
-    return live === undefined ? backedUp : union(backedUp, listedRecords(live.reader, this.options.prefix));
+  private saySummary(): void {
+    const { options, past, counts, left } = this;
+    // A prefix without keys does not mean that the bucket was empty.
+    const isWhole = options.prefix === undefined && !past.isLimited;
+    past.source.sayFindings(isWhole ? counts.create + counts.update + counts.equal : 1);
+    const changes = (["create", "update", "delete"] as const).map((each) => `${grouped(counts[each])} to ${each}`);
+    if (past.isLimited) changes.push(`${grouped(left.size)} to leave`);
+    say(
+      `${this.target.name}: ${changes.join(", ")}, ${grouped(counts.equal)} ${past.isLimited ? "not affected" : "equal"}`,
+    );
+    if (!past.isLimited || counts.create + counts.update + counts.delete === 0) return;
+
+    const { asOf, until } = past.times;
+    if (until !== undefined) say(`all writes between ${asOf} and ${until} are undone, the good ones too`);
+    say("a transaction may be split, because each record is corrected or left by itself");
+    say(this.riskOfWriters());
   }
 
-  private demandBackup(same: WordedOptions): never {
-    const backup = commandLine("backup", [this.options.fromBackup], { config: this.options.config });
-    const sentence = "nothing was changed, because no fresh backup could undo the rewind (--no-undo does without)";
-    const remedy = "run the first command on each host, and then the second";
-    throw failure(`${sentence}; ${remedy}:\n${backup}\n${this.command(this.name, same)}`);
+  private riskOfWriters(): string {
+    const moment = "in the moment between the read and the correction of";
+    if (this.past.table !== undefined) return `an attribute that is added ${moment} its item may be lost`;
+    const isAgreed =
+      (this.target.live?.settings.writes ?? (this.past.source.bucket.kind.isAgreed && "agreed")) === "agreed";
+    if (isAgreed) return "writers lose nothing meanwhile, because each correction names the version that it replaces";
+    return `a write ${moment} its record may be lost`;
   }
 
-  private command(bucket: string, own: WordedOptions): string {
-    const { fromBackup, archive, prefix, consistency, config, node, tokenFile, ca } = this.options;
-    const kept = { archive, prefix, consistency, config, node, "token-file": tokenFile, ca };
-    return commandLine("bucket rewind", [bucket], { "from-backup": fromBackup, ...own, ...kept });
+  /** Nothing is at risk in a bucket without values, or in a copy that is only completed. */
+  private needsUndo(): boolean {
+    const { options, counts } = this;
+    if (!options.undo || this.target.live === undefined) return false;
+    const isCopy = (options.into ?? this.name) !== this.name;
+    return this.past.isLimited || counts.update + counts.delete + (isCopy ? 0 : counts.equal) > 0;
+  }
+
+  /** A collection of Redis' clients can grow beyond what one write may have, and the undo writes it at once. */
+  private requireWritableValues(): void {
+    const { bytes, place } = this.largest;
+    const { valueBytesMax = DEFAULT_LIMITS.valueBytesMax } = this.status;
+    if (bytes <= valueBytesMax || this.past.table !== undefined) return;
+    const size = `it has ${grouped(bytes)} bytes, and valueBytesMax is ${grouped(valueBytesMax)}`;
+    const remedy = "raise that limit, or do without an undo with --no-undo";
+    throw failure(`nothing was changed, because the undo could not write ${place} again: ${size}; ${remedy}`);
+  }
+
+  private correct(live: LiveBucket, differences: PastRecord[] | undefined): Promise<void> {
+    return withProgress("rewound", inBatches(differences ?? this.walk(live), BATCH_WRITES), async (batch, line) => {
+      for (const { address, reason } of await live.correct(batch)) {
+        if (reason === undefined) this.leave(address, line);
+        else this.fail(address, reason, line);
+      }
+    });
+  }
+
+  /** A writer may have changed or added any record since the comparison, and only another one can tell. */
+  private lookForWriters(live: LiveBucket): Promise<void> {
+    return withProgress("checked", inBatches(this.walk(live), BATCH_READS), async (batch, line) => {
+      for await (const { address, corrections } of live.compare(batch))
+        if (corrections.length > 0) this.fail(address, WRITTEN_MEANWHILE, line);
+    });
+  }
+
+  private leave(address: Address, line: ProgressLine): void {
+    const place = addressText(address);
+    if (!this.left.has(place) && !this.options.dryRun) line.interject(`${place}: left, because it has changed since`);
+    this.left.set(place, address);
+  }
+
+  private fail(address: Address, reason: string, line: ProgressLine): void {
+    const place = addressText(address);
+    if (this.failed.has(place)) return;
+    if (this.failed.add(place).size <= FAILURES_SHOWN_MAX) line.interject(`${place}: ${inOneLine(reason)}`);
+  }
+
+  private end(sentence: string, outcome: object = {}): void {
+    const { options, past, counts, left, failed } = this;
+    const { changedSettings } = this.target;
+    const exceptions = options.dryRun ? 0 : left.size + failed.size;
+    const report = {
+      ok: exceptions === 0,
+      ...counts,
+      ...outcome,
+      ...(past.isLimited && { left: [...left.values()] }),
+      ...(changedSettings.length > 0 && { changedSettings }),
+    };
+    if (exceptions === 0) return options.json ? printJson(report) : say(sentence);
+    const { name } = this.target;
+    throw new CommandFailure(EXIT.failure, `${name} is rewound except for ${counted(exceptions, "record")}`, report);
+  }
+
+  private walk(live: LiveBucket | undefined, onSpared?: (record: PastRecord) => void): AsyncIterable<PastRecord> {
+    const { past, target, options } = this;
+    if (past.isLimited) return past.mistakes(target.name, onSpared);
+    const records = past.records(target.name);
+    return live === undefined ? records : union(records, listedRecords(live.reader, options.prefix), target.name);
   }
 }
 
@@ -213,13 +271,4 @@ async function withProgress(
 
 function addressText({ key, key64, sort }: Address): string {
   return `${shown(key ?? `base64url:${key64}`)}${sort === undefined ? "" : ` ${shown(sort)}`}`;
-}
-
-function preview(contents: Comparison["present"]): string {
-  const texts = contents.map((content) => {
-    const text = "op" in content ? content.op : (textOf(content.value) ?? counted(content.value.length, "byte"));
-    const expiry = "op" in content || content.expiresAt === undefined ? "" : ` until ${content.expiresAt}`;
-    return cut(inOneLine(text), VALUE_COLUMNS) + expiry;
-  });
-  return contents.length === 0 ? "(none)" : texts.join(" | ");
 }

@@ -1,39 +1,127 @@
 /**
  * The way back from a rewind: the present values must be saved before the first of them is overwritten.
+ *
+ * Names of files and times of backups only suggest an undo. It is promised after the code of the undo itself has opened
+ * and read it, with the very options that are printed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
 import { backupAt, backupsIn, msOfTime } from "../../server/storage/backup-folder.js";
-import { say, type WordedOptions } from "../output/terminal.js";
-import { instantText, restorablePeriods } from "../stores/as-of.js";
+import { CommandFailure, failure } from "../exit.js";
+import { commandLine, say } from "../output/terminal.js";
+import { instantText } from "../stores/as-of.js";
+import { type PastOptions, type RewindOptions, rewindCommand } from "./options.js";
+import { ARCHIVE_WAIT_MS, latestCutMs, Past, POLL_MS } from "./past.js";
 
 const FRESH_MS = 15 * 60_000;
-/** A node counts from the second cut after its backup, and its file takes a moment more. */
-const ARCHIVE_WAIT_MS = 3 * ARCHIVE_STEP_MS;
-const POLL_MS = 1000;
+const NO_UNDO = "(--no-undo does without)";
 
-/** Waits until the archive has the present state of a bucket, and returns the options that choose it. */
-export async function archivedPresent(
-  dir: string,
-  bucket: string,
-  archive?: string,
-): Promise<WordedOptions | undefined> {
-  const latestMs = () => restorablePeriods(dir, { archive, bucket }).at(-1)?.toMs ?? 0;
-  // This machine's clock may be behind those of the nodes.
-  const presentMs = Math.max(Date.now(), latestMs());
-  say("waiting until the archive covers the present");
-  for (const timeoutMs = performance.now() + ARCHIVE_WAIT_MS; performance.now() < timeoutMs; ) {
-    await sleep(POLL_MS);
-    const cutMs = latestMs();
-    if (cutMs > presentMs) return { "as-of": instantText(cutMs) };
+export class Undo {
+  /** What each undo takes over from its rewind. It takes neither `--force` nor the folders of another cluster. */
+  private readonly inherited: RewindOptions;
+  private readonly fresh: PastOptions | undefined;
+
+  constructor(
+    /** The bucket or table that the rewind writes. */
+    private readonly target: string,
+    private readonly past: Past,
+    private readonly status: ClusterStatus,
+    options: RewindOptions,
+    /** The command of the rewind itself. */
+    private readonly again: string,
+  ) {
+    const { fromBackup, archive, at, asOf, until, revert, into, force, resume, ...others } = options;
+    this.inherited = past.otherCluster(status) === undefined ? { ...others, fromBackup, archive } : others;
+    const dir = this.backupFolder;
+    this.fresh = dir === undefined ? undefined : freshBackup(dir, status, past.timeMs);
   }
-  say("warning: the archive does not cover the present, so only a backup can undo the rewind; see murmur status");
-  return undefined;
+
+  /** Refuses before the question if there is nothing to try. */
+  requireCandidate(): void {
+    if (this.status.archive === undefined && this.fresh === undefined && !this.past.times.revert) this.refuse();
+  }
+
+  /** Returns the command that undoes the rewind, or refuses the rewind. */
+  async checkedCommand(): Promise<string> {
+    let reason = "the archive does not cover the present; see murmur status";
+    for await (const undo of this.candidates()) {
+      try {
+        await this.rehearse(undo);
+        return rewindCommand(this.target, undo);
+      } catch (error) {
+        if (!(error instanceof CommandFailure)) throw error;
+        // The further lines suggest other times, or --force, and neither would undo the rewind.
+        reason = error.message.replace(/:?\n.*/s, "");
+      }
+    }
+    this.refuse(reason);
+  }
+
+  /** A backup cannot undo a rewind with `--until`, because it would take back the later writes too. */
+  private get backupFolder(): string | undefined {
+    return this.past.isLimited ? undefined : this.inherited.fromBackup;
+  }
+
+  private async *candidates(): AsyncGenerator<RewindOptions> {
+    const { inherited, fresh } = this;
+    const { asOf, until, revert } = this.past.times;
+    if (revert !== undefined) {
+      const [from, to] = revert.split("/");
+      return yield { ...inherited, asOf: from, until: to };
+    }
+    for await (const cutMs of this.status.archive === undefined ? [] : this.comingCuts())
+      yield { ...inherited, asOf: instantText(cutMs), revert: until && `${asOf}/${until}` };
+    if (fresh === undefined) return;
+
+    if (this.status.archive !== undefined) say("warning: the archive cannot undo the rewind, so only a backup can");
+    // Without `--no-undo`, the undo would ask for yet another backup.
+    yield { ...inherited, ...fresh, undo: false };
+  }
+
+  /** The cuts that the archive reaches within a short time, all of which have the present state. */
+  private async *comingCuts(): AsyncGenerator<number> {
+    const { target, inherited } = this;
+    // This machine's clock may be behind those of the nodes.
+    let lastMs = Math.max(Date.now(), latestCutMs(target, inherited));
+    say("waiting until the archive covers the present");
+    for (const deadlineMs = performance.now() + ARCHIVE_WAIT_MS; performance.now() < deadlineMs; ) {
+      await sleep(POLL_MS);
+      const cutMs = latestCutMs(target, inherited);
+      if (cutMs <= lastMs) continue;
+      lastMs = cutMs;
+      yield cutMs;
+    }
+  }
+
+  private async rehearse(undo: RewindOptions): Promise<void> {
+    const { target } = this;
+    const past = await Past.open(target, undo, true);
+    try {
+      const other = past.otherCluster(this.status);
+      if (other !== undefined) throw failure(other);
+      if (past.table === undefined && this.past.table !== undefined)
+        throw failure(`${target} is the name of a bucket too: name the table's own bucket with --into`);
+      for await (const _record of past.isLimited ? past.mistakes(target) : past.records(target));
+    } finally {
+      past.close();
+    }
+  }
+
+  private refuse(reason?: string): never {
+    const dir = this.backupFolder;
+    const lack = dir === undefined ? "this cluster has no archive that could" : "no fresh backup could";
+    const cause =
+      reason === undefined ? `${lack} undo the rewind ${NO_UNDO}` : `the undo would fail ${NO_UNDO}: ${reason}`;
+    if (dir === undefined) throw failure(`nothing was changed, because ${cause}`);
+
+    const backup = commandLine("backup", [dir], { config: this.inherited.config });
+    const remedy = "run the first command on each host, and then the second";
+    throw failure(`nothing was changed, because ${cause}\n${remedy}:\n${backup}\n${this.again}`);
+  }
 }
 
 /** The options that choose a backup which all running members have made a moment ago, and after the time `pastMs`. */
-export function freshBackup(dir: string, { cluster, nodes }: ClusterStatus, pastMs: number): WordedOptions | undefined {
+function freshBackup(dir: string, { cluster, nodes }: ClusterStatus, pastMs: number): PastOptions | undefined {
   const backups = backupsIn(dir);
   const sinceMs = Math.max(pastMs, Date.now() - FRESH_MS);
   const newest = nodes.filter(({ state }) => state === "up").map(({ node }) => backupAt(backups, node, undefined));

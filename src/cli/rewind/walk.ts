@@ -1,5 +1,5 @@
 /**
- * Walks through a backup and the listing of a live bucket side by side. Both are in the order of rows, so the walk
+ * Walks through backups and the listing of a live bucket side by side. All are in the order of rows, so the walk
  * needs only a page of each in memory.
  */
 import { encodeRow, orderedToken } from "../../core/replica/rows.js";
@@ -14,9 +14,11 @@ import type { ExportSource } from "../export/source.js";
 export interface PastRecord {
   readonly address: Address;
   readonly past: Write["content"][];
+  /** With `--until`, what the mistake has left there. The record is corrected only while it still has this content. */
+  readonly damaged?: Write["content"][] | undefined;
 }
 
-type OrderedRecords = AsyncGenerator<PastRecord & { readonly row: Uint8Array }>;
+export type OrderedRecords = AsyncGenerator<PastRecord & { readonly row: Uint8Array }>;
 
 const BATCH_BYTES = 1024 * 1024;
 /** About the memory of a record besides its texts and values. */
@@ -51,17 +53,34 @@ export async function* listedRecords(reader: BucketReader, prefix?: string): Ord
   }
 }
 
-/** Each address that the backup or the bucket has, once. */
-export async function* union(backedUp: OrderedRecords, listed: OrderedRecords): AsyncGenerator<PastRecord> {
-  let next = await listed.next();
-  for await (const record of backedUp) {
-    for (; !next.done && compareBytes(next.value.row, record.row) <= 0; next = await listed.next()) {
-      if (compareBytes(next.value.row, record.row) < 0) yield next.value;
+/** Each address that any of the walks has, once, with its content in each of them. */
+export async function* sideBySide(
+  walks: readonly OrderedRecords[],
+): AsyncGenerator<{ readonly address: Address; readonly contents: PastRecord["past"][] }> {
+  const heads: (ReturnType<typeof emptyRecord> | undefined)[] = [];
+  for (const walk of walks) heads.push((await walk.next()).value);
+  for (;;) {
+    const first = heads.reduce((a, b) => (a === undefined || (b && compareBytes(b.row, a.row) < 0) ? b : a));
+    if (first === undefined) return;
+
+    const contents: PastRecord["past"][] = [];
+    for (const [index, head] of heads.entries()) {
+      const isHere = head !== undefined && compareBytes(head.row, first.row) === 0;
+      contents.push(isHere ? head.past : []);
+      if (isHere) heads[index] = (await walks[index]?.next())?.value;
     }
-    yield record;
+    yield { address: first.address, contents };
   }
-  if (!next.done) yield next.value;
-  yield* listed;
+}
+
+/** The records of a backup, and those that only the live bucket has. */
+export async function* union(
+  backedUp: OrderedRecords,
+  listed: OrderedRecords,
+  bucket: string,
+): AsyncGenerator<PastRecord> {
+  for await (const { address, contents } of sideBySide([backedUp, listed]))
+    yield { address: { ...address, bucket }, past: contents[0] ?? [] };
 }
 
 export async function* inBatches(
@@ -79,9 +98,10 @@ export async function* inBatches(
   yield batch;
 }
 
-export function bytesOfRecord({ address: { key = "", key64 = "", sort = "" }, past }: PastRecord): number {
-  const parts = [key, key64, sort, ...past.map((content) => ("op" in content ? content.op : content.value))];
-  return parts.reduce((bytes, { length }) => bytes + length, RECORD_BYTES);
+export function bytesOfRecord({ address, past, damaged = [] }: PastRecord): number {
+  const { key = "", key64 = "", sort = "" } = address;
+  const values = [...past, ...damaged].map((content) => ("op" in content ? content.op : content.value));
+  return [key, key64, sort, ...values].reduce((bytes, { length }) => bytes + length, RECORD_BYTES);
 }
 
 function emptyRecord(address: Address): PastRecord & { readonly row: Uint8Array } {

@@ -10,6 +10,8 @@ import { type ArchiveOptions, clusterFolderOf } from "./archive-folder.js";
 
 export interface AsOfOptions extends ArchiveOptions {
   readonly asOf?: string | undefined;
+  /** The command does not go back to this time, but only looks at it, and so does not announce it. */
+  readonly isQuiet?: boolean | undefined;
 }
 
 interface TimeOptions {

@@ -60,7 +60,7 @@ export async function openPointInTime(
   const wanted = cutNamed(options.asOf);
   const reach = reachOf(named, options);
   const atMs = wanted === "latest" ? latestCutMs(reach, options.bucket, options.force === true) : wanted;
-  say(`going back to ${instantText(atMs)}`);
+  if (!options.isQuiet) say(`going back to ${instantText(atMs)}`);
   const time = named?.backups.at(-1)?.time;
   if (wanted === "latest" && time !== undefined && msOfTime(time) > atMs)
     say(`warning: the backup ${time} is later; ${WITHOUT_ARCHIVE}`);

@@ -12,12 +12,25 @@ import { ATTEMPTS_MAX, BACKOFF } from "../sender.js";
 
 export const BATCH_ITEMS_MAX = 25;
 const RESPONSE_MS_MAX = 30_000;
+/** The errors that another attempt would get too. */
+const REFUSALS = [
+  "ValidationException",
+  "ConditionalCheckFailedException",
+  "ResourceInUseException",
+  "LimitExceededException",
+  "UnknownOperationException",
+];
 
-interface WriteResponse {
+interface TableResponse {
   /** The name of DynamoDB's error. */
   readonly error?: string | undefined;
   readonly message?: string;
-  readonly Table?: { readonly KeySchema: readonly { readonly AttributeName: string }[] };
+  readonly Table?: {
+    readonly KeySchema: readonly { readonly AttributeName: string }[];
+    readonly AttributeDefinitions: readonly { readonly AttributeName: string; readonly AttributeType: string }[];
+    readonly GlobalSecondaryIndexes?: readonly { readonly IndexName: string }[];
+  };
+  readonly TimeToLiveDescription?: { readonly AttributeName?: string };
   readonly UnprocessedItems?: Readonly<Record<string, readonly unknown[]>>;
 }
 
@@ -51,29 +64,43 @@ export class TableWriter {
     return [...(await this.store(items.slice(0, middle))), ...(await this.store(items.slice(middle)))];
   }
 
-  private async storeAll(items: readonly Item[]): Promise<string | undefined> {
+  /** Sends a request that does no harm if it arrives twice, until it succeeds or the response has a refusal. */
+  call(operation: string, request: object): Promise<TableResponse> {
+    return this.insist(async (turn) => {
+      const response = await this.ask(operation, { ...request, TableName: this.table }, turn);
+      const { error, message } = response;
+      if (error === undefined || REFUSALS.includes(error)) return response;
+      return new CommandFailure(EXIT.levelNotMet, message ?? error);
+    });
+  }
+
+  private storeAll(items: readonly Item[]): Promise<string | undefined> {
     let left: readonly unknown[] = items.map((item) => ({ PutRequest: { Item: item } }));
+    return this.insist(async (turn) => {
+      const request = { RequestItems: { [this.table]: left } };
+      const { error, message, UnprocessedItems = {} } = await this.ask("BatchWriteItem", request, turn);
+      if (error === "ValidationException") return message ?? error;
+      if (error === undefined) left = Object.values(UnprocessedItems).flat();
+      if (left.length === 0) return undefined;
+      return new CommandFailure(EXIT.levelNotMet, message ?? "the cluster has left items unprocessed");
+    });
+  }
+
+  /** Repeats `send` at one node after the other, while it returns a failure or gets no response. */
+  private async insist<Result>(send: (turn: number) => Promise<Result | CommandFailure>): Promise<Result> {
     const batch = this.batches++;
     for (let attempt = 1; ; attempt++) {
-      let failure: CommandFailure;
-      try {
-        const request = { RequestItems: { [this.table]: left } };
-        const { error, message, UnprocessedItems = {} } = await this.ask("BatchWriteItem", request, batch + attempt);
-        if (error === "ValidationException") return message ?? error;
-        if (error === undefined) left = Object.values(UnprocessedItems).flat();
-        if (left.length === 0) return undefined;
-        failure = new CommandFailure(EXIT.levelNotMet, message ?? "the cluster has left items unprocessed");
-      } catch (error) {
-        if (!(error instanceof Unanswered)) throw error;
-        failure = error;
-      }
-      if (attempt === ATTEMPTS_MAX) throw failure;
+      const result = await send(batch + attempt).catch((error) =>
+        error instanceof Unanswered ? error : Promise.reject(error),
+      );
+      if (!(result instanceof CommandFailure)) return result;
+      if (attempt === ATTEMPTS_MAX) throw result;
       await sleep(equalJitterMs(attempt - 1, BACKOFF, Math.random()));
     }
   }
 
   /** Throws the errors that end the import. */
-  private async ask(operation: string, request: object, turn: number): Promise<WriteResponse> {
+  private async ask(operation: string, request: object, turn: number): Promise<TableResponse> {
     const response = await (this.routes[turn % this.routes.length] as Cluster).ask({
       method: "POST",
       path: "/",
@@ -87,7 +114,7 @@ export class TableWriter {
         `${response.url} does not serve DynamoDB's API (status ${response.status}); upgrade that node`,
       );
     }
-    const received = jsonOf(response) as WriteResponse & { readonly __type?: string };
+    const received = jsonOf(response) as TableResponse & { readonly __type?: string };
     const error = received.__type?.split("#").at(-1);
     const detail = received.message ?? "";
     if (error === "UnrecognizedClientException") throw failureOf({ code: "unauthorized", detail });
