@@ -12,8 +12,13 @@ import { PLAIN, TARGETS, type Target } from "./targets.js";
 export class FieldTable {
   readonly names: readonly string[];
   private readonly target: Target;
-  /** The columns in which this run has found anything, a text, and JSON that is neither a text nor null. */
-  private readonly found = { any: new Set<string>(), text: new Set<string>(), json: new Set<string>() };
+  /** The columns in which this run has found anything, a text, a boolean, and other JSON than null. */
+  private readonly found = {
+    any: new Set<string>(),
+    text: new Set<string>(),
+    boolean: new Set<string>(),
+    json: new Set<string>(),
+  };
   private formulas = 0;
   private byteValues = 0;
 
@@ -46,7 +51,9 @@ export class FieldTable {
       if (json !== undefined) this.found.any.add(name);
       if (json === undefined || json === "null") return this.target.nullCell;
       const isText = json.startsWith('"');
-      this.found[isText ? "text" : "json"].add(name);
+      const isBoolean = json === "true" || json === "false";
+      this.found[isText ? "text" : isBoolean ? "boolean" : "json"].add(name);
+      if (isBoolean && this.target.hasDigitBooleans) return json === "true" ? "1" : "0";
       if (name === "_value" && isBytes(write.content)) return this.bytesCell(JSON.parse(json));
       if (isText) return this.textCell(JSON.parse(json));
       return /^[{[]/.test(json) ? this.textCell(compact(json)) : json;
@@ -69,8 +76,12 @@ export class FieldTable {
   /** A table has no types, so only the options of an import can bring them back. */
   private importNotices(from: string): string[] {
     const { names, found } = this;
-    const typed = names.filter((name) => found.json.has(name) && !found.text.has(name));
-    const mixed = names.filter((name) => found.json.has(name) && found.text.has(name));
+    const notOnlyTexts = names.filter((name) => found.json.has(name) || found.boolean.has(name));
+    const typed = notOnlyTexts.filter((name) => !found.text.has(name));
+    const mixed = notOnlyTexts.filter((name) => found.text.has(name));
+    const withDigits = typed.filter(
+      (name) => this.target.hasDigitBooleans && found.boolean.has(name) && found.json.has(name),
+    );
     const fields = names.filter((name) => name !== "_key" && name !== "_sort");
 
     const words = ["--from", from];
@@ -79,10 +90,14 @@ export class FieldTable {
     if (found.any.has("_sort")) words.push("--sort", "_sort");
     if (fields.includes("_value")) words.push("--value", "_value");
     else if (fields.some((name) => name.includes(".") && !this.all?.has(name))) words.push("--nest");
-    if (typed.length > 0) words.push("--types", typed.map((name) => `${name}:json`).join());
+    if (typed.length > 0)
+      words.push("--types", typed.map((name) => `${name}:${found.json.has(name) ? "json" : "boolean"}`).join());
     return [
       inOneLine(`an import reads this table with ${words.map((word) => shellWord(word)).join(" ")}`),
       ...mixed.map((name) => `the column ${shown(name)} has texts and other values, which all come back as texts`),
+      ...withDigits.map(
+        (name) => `the column ${shown(name)} has booleans among other values, so they come back as 1 and 0`,
+      ),
     ];
   }
 

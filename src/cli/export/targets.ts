@@ -10,6 +10,8 @@ export interface Target {
   /** Without the mark, Excel on Windows does not read the file as UTF-8. */
   readonly byteOrderMark?: string;
   readonly nullCell: string;
+  /** Whether booleans are written as 1 and 0. */
+  readonly hasDigitBooleans?: boolean;
   guarded?(text: string): string;
   cellOf(text: string): string;
 }
@@ -40,6 +42,8 @@ const MYSQL: Target = {
   delimiter: "\t",
   hasHeader: false,
   nullCell: "\\N",
+  // BOOLEAN is a TINYINT there, in which LOAD DATA LOCAL would store the word true as 0.
+  hasDigitBooleans: true,
   cellOf: (text) => text.replace(/[\\\0\t\n\r]/g, (sign) => `\\${LETTERS[sign] ?? sign}`),
 };
 
