@@ -72,6 +72,90 @@ test("dumps come in with their escapes, their nulls and their first row", async 
   assert.deepEqual(typed.notes, [1.234, null]);
 });
 
+const JSON_ROWS = [
+  { id: 1, note: 'one\ntwo "C:\\new"', tags: ["a", "b"], active: true },
+  { id: 2, note: "é\t\u0001", tags: [], active: null },
+];
+const JSON_LINES = JSON_ROWS.map((row) => JSON.stringify(row));
+const doubled = (line: string): string => line.replaceAll("\\", "\\\\");
+
+test("with --from, a row of JSON is unescaped and then read, whatever the file's name and header", async () => {
+  const writers: Record<string, (line: string) => string> = {
+    postgres: doubled,
+    mariadb: doubled,
+    "postgres-csv": (line) => `"${line.replaceAll('"', '""')}"`,
+    "mysql-csv": (line) => `"${doubled(line).replaceAll('"', '\\"')}"`,
+  };
+  for (const [from, write] of Object.entries(writers)) {
+    for (const [name, header] of Object.entries({ "rows.json": "", "rows.csv": "row_to_json\n", rows: "" })) {
+      const bucket = `b${buckets++}`;
+      writeFileSync(join(folder, name), `${header}${JSON_LINES.map(write).join("\n")}\n`);
+      const { code, stderr } = await run([
+        "import",
+        join(folder, name),
+        "--bucket",
+        bucket,
+        "--key",
+        "id",
+        "--from",
+        from,
+      ]);
+      assert.deepEqual([code, Object.values(await valuesOf(bucket))], [0, JSON_ROWS], stderr);
+      assert.doesNotMatch(stderr, /\n./);
+    }
+  }
+  // The only column of a table may have texts that look like JSON.
+  assert.deepEqual((await load('id\n{"a":1}\n', "--from", "postgres")).values, [{ id: '{"a":1}' }]);
+});
+
+test("JSON with escapes but without --from, and the reverse, are named", async () => {
+  const paths = '{"id":1,"note":"C:\\\\\\\\new\\\\n"}\n';
+  assert.match((await load(paths)).stderr, /:1: all backslashes come in pairs; .* --from postgres/);
+  assert.doesNotMatch((await load(`${paths}${JSON_LINES[1]}\n`)).stderr, /\n./);
+
+  const { code, values, stderr } = await load(`${JSON_LINES[0]}\n\\N\n[{"id":3}]\n`, "--from", "postgres");
+  assert.deepEqual([code, values], [1, []]);
+  assert.match(stderr, /:1: .*JSON without the escapes of postgres.*\n.*:2: expected a JSON object\n.*:3: .*a list/);
+  assert.match((await load(paths, "--from", "postgres", "--nest")).stderr, /--nest is for CSV/);
+});
+
+test("an escape that the named writer never makes gets a notice", async () => {
+  const foreign: [from: string, text: string][] = [
+    ["postgres", "1\tC:\\Users\\nina\n"],
+    ["postgres", "1\tC:\\New\n"],
+    ["postgres", "1\tC:\\2026\n"],
+    ["mysql", "1\tC:\\bin\n"],
+    ["mysql-csv", '"1","C:\\new\\temp"\n'],
+    ["cqlsh", "1,C:\\xyz\n"],
+  ];
+  for (const [from, text] of foreign) {
+    const { stderr } = await load(text, "--from", from, ...NAMES);
+    assert.match(stderr, /:1: \S+ never writes a backslash before ".", .*without --from, and with --header-line 0/);
+    assert.deepEqual((await load(text, "--header-line", "0", ...NAMES)).notes, [/C:[^"\n]*/.exec(text)?.[0]]);
+  }
+  assert.match((await load('{"id":1,"note":"\\u00e9"}\n', "--from", "postgres")).stderr, /:1: postgres never writes/);
+  // COPY reads the octal escapes of one of these dumps, but does not write them.
+  for (const [from, text] of DUMPS.filter(([, text]) => !text.includes("\\303")))
+    assert.doesNotMatch((await load(text, "--from", from, ...NAMES)).stderr, /never writes/);
+});
+
+test("booleans are read and written as each database spells them", async () => {
+  const auto = (text: string, from: string) => load(text, "--from", from, ...NAMES, "--types", "auto");
+  assert.deepEqual((await auto("1\tt\n2\tf\n3\t\\N\n", "postgres")).notes, [true, false, null]);
+  assert.deepEqual((await auto("1,t\n2,f\n", "postgres-csv")).notes, [true, false]);
+  assert.deepEqual((await auto("1,m\n2,f\n", "postgres-csv")).notes, ["m", "f"]);
+  assert.deepEqual((await auto("1\tt\n2\tf\n", "mysql")).notes, ["t", "f"]);
+  const digits = await auto("1\t1\n2\t0\n", "mysql");
+  assert.deepEqual(digits.notes, [1, 0]);
+  assert.match(digits.stderr, /the column note has only 0 and 1; --types note:boolean/);
+
+  await node.db.bucket("flags").put("a", { paid: true, any: true });
+  await node.db.bucket("flags").put("b", { paid: false, any: 5 });
+  const { stdout, stderr } = await run(["export", "flags", "--to", "mysql"]);
+  assert.deepEqual(stdout.trim().split("\n").sort(), ["a\t1\t1", "b\t0\t5"]);
+  assert.match(stderr, /--types paid:boolean,any:json\n.*any has booleans among other values/);
+});
+
 test("an escape may lie across the end of a window of the reader", async () => {
   for (const start of ["", "x"]) {
     async function* chunks(): AsyncGenerator<Buffer> {
@@ -88,6 +172,7 @@ test("a file that is not the named dump is refused, and so is a row that lacks c
   const refusals: [string, string[], RegExp][] = [
     ['1,"a"\n', NAMES, /expected tabs; .*--from postgres-csv/],
     ["1\ta\n", [], /no header, name all columns with --columns/],
+    ['"id"\t"note"\n', [], /the names of the columns are in quotes.*--from postgres-csv/],
     ["1\ta\tb\n", NAMES, /2 names, but .* 3 columns/],
     ["--\n-- PostgreSQL database dump\n", NAMES, /a dump in SQL/],
   ];
@@ -204,10 +289,14 @@ test("wherever a spreadsheet splits a guarded text, it finds no formula, and the
 test("each form comes back through an import unchanged", SLOW, async () => {
   const json = fc.oneof(
     fc.integer().map((count) => count / 1000),
-    fc.boolean(),
     fc.array(text),
   );
-  const value = fc.record({ "@a": fc.option(text), json: fc.option(json), z: fc.option(text) });
+  const value = fc.record({
+    "@a": fc.option(text),
+    json: fc.option(json),
+    flag: fc.option(fc.boolean()),
+    z: fc.option(text),
+  });
   const entries = fc.array(fc.tuple(text.filter(Boolean), value), { minLength: 1, maxLength: 30, size: "max" });
   const property = fc.asyncProperty(entries, async (records) => {
     const bucket = `b${buckets++}`;

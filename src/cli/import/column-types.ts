@@ -9,6 +9,7 @@ import { nearestName } from "../../util/text.js";
 import { usage } from "../exit.js";
 import { InvalidRecord } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
+import type { Dialect } from "./dialects.js";
 import { type DecimalMark, integerIn, isBeyondDouble, looksLikeId, type Reading, readingsOf } from "./numbers.js";
 
 const TYPES = ["number", "int", "boolean", "json", "text"] as const;
@@ -20,6 +21,8 @@ export interface TypeOptions {
   readonly isAuto: boolean;
   readonly named: ReadonlyMap<string, ColumnType>;
   readonly decimal: DecimalMark | undefined;
+  /** How the writer of the file spells booleans, if not as words. */
+  readonly booleans?: Dialect["booleans"];
 }
 
 export function parseTypes(types: string | undefined, decimal: string | undefined): TypeOptions | undefined {
@@ -60,6 +63,7 @@ interface Cell {
 }
 
 const BOOLEAN = /^(true|false)$/i;
+const FLAGS = { letters: /^[tf]$/, digits: /^[01]$/ };
 const AMOUNT = /^-?(\p{Sc}\s?-?\d[\d.,]*|\d[\d.,\s]*[\p{Sc}%])$/u;
 /** What databases write for a missing value. */
 export const USUAL_NULLS: readonly string[] = ["NULL", "\\N"];
@@ -79,6 +83,8 @@ export class Column {
   /** The cells such as $4.50 or 20%, which are no numbers although the user may take them for such. */
   private amounts = 0;
   private booleans = 0;
+  /** The cells that are the writer's own spelling of a boolean. */
+  private flags = 0;
   private hasIds = false;
   /** The marks of the numbers that have only one reading. */
   private readonly marks = new Set<string>();
@@ -98,6 +104,7 @@ export class Column {
     if (USUAL_NULLS.includes(text)) this.unreadNulls.add(text);
     this.filled++;
     if (BOOLEAN.test(text)) this.booleans++;
+    if (this.options.booleans !== undefined && FLAGS[this.options.booleans].test(cell)) this.flags++;
     if (AMOUNT.test(text)) this.amounts++;
     const [reading, other] = readingsOf(text, this.options.decimal);
     const isId = looksLikeId(text);
@@ -121,7 +128,12 @@ export class Column {
     const named = this.options.named.get(this.name);
     if (named !== undefined || !this.options.isAuto || this.filled === 0) return named ?? "text";
     if (this.numbers === this.filled) return "number";
-    return this.booleans === this.filled ? "boolean" : "text";
+    return this.booleans === this.filled || this.flags === this.filled ? "boolean" : "text";
+  }
+
+  /** Whether the column was taken for numbers, although its writer would spell booleans just so. */
+  get mayBeBoolean(): boolean {
+    return !this.isNamed && this.type === "number" && this.flags === this.filled;
   }
 
   /** Whether at least half of the cells are numbers or amounts, and none is an id. */

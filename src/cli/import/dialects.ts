@@ -17,6 +17,10 @@ export interface Dialect {
   readonly isEdited?: boolean;
   /** The cells that are null, unless they are in quotes. */
   readonly nulls: readonly string[];
+  /** What the program writes behind a backslash, besides the null `\N` and a delimiter other than the tab. */
+  readonly writtenEscapes?: RegExp;
+  /** Whether the program writes booleans as `t` and `f`, or as `1` and `0`. */
+  readonly booleans?: "letters" | "digits";
   /** The text that a cell stands for. The quotes around the cell are already gone. */
   textOf(cell: string): string;
 }
@@ -50,19 +54,22 @@ function cqlshText(cell: string): string {
 
 const CSV: Dialect = { delimiter: ",", hasQuotes: true, hasEscapes: false, nulls: [""], textOf: (cell) => cell };
 const TABS = { delimiter: "\t", hasQuotes: false, hasEscapes: true, nulls: [ESCAPED_NULL] };
-const MYSQL: Dialect = { ...TABS, hasBareReturns: true, textOf: mysqlText };
-const MYSQL_CSV: Dialect = { ...CSV, hasEscapes: true, nulls: [ESCAPED_NULL], textOf: mysqlText };
+const MYSQL_CELLS = { hasEscapes: true, nulls: [ESCAPED_NULL], booleans: "digits", textOf: mysqlText } as const;
+/** INTO OUTFILE escapes a tab or a line break itself. The letters are those of the client's batches and of our export. */
+const MYSQL: Dialect = { ...TABS, ...MYSQL_CELLS, hasBareReturns: true, writtenEscapes: /^[\\0\t\n\rnrt]/ };
+const MYSQL_CSV: Dialect = { ...CSV, ...MYSQL_CELLS, writtenEscapes: /^[\\0\t\n\r"]/ };
+const CQLSH: Dialect = { ...CSV, hasEscapes: true, writtenEscapes: /^([\\\n\r"nrt]|x..)/, textOf: cqlshText };
 
 export const DIALECTS: Readonly<Record<string, Dialect>> = {
-  postgres: { ...TABS, textOf: postgresText },
-  "postgres-csv": CSV,
+  postgres: { ...TABS, writtenEscapes: /^[\\bfnrtv]/, booleans: "letters", textOf: postgresText },
+  "postgres-csv": { ...CSV, booleans: "letters" },
   mysql: MYSQL,
   "mysql-csv": MYSQL_CSV,
   mariadb: MYSQL,
   "mariadb-csv": MYSQL_CSV,
-  cqlsh: { ...CSV, hasEscapes: true, textOf: cqlshText },
+  cqlsh: CQLSH,
   // Since Python 3.10 the writer of CSV escapes once more what cqlsh has escaped (CASSANDRA-21131).
-  "cqlsh-doubled": { ...CSV, hasEscapes: true, textOf: (cell) => cqlshText(cqlshText(cell)) },
+  "cqlsh-doubled": { ...CQLSH, textOf: (cell) => cqlshText(cqlshText(cell)) },
   database: { ...CSV, hasHeader: true },
   spreadsheet: { ...CSV, hasHeader: true, isEdited: true, textOf: withoutGuards },
 };

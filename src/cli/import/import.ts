@@ -244,8 +244,13 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     throw usage(`--ttl: the bucket is of type ${reading.type}, and counters, sets and maps do not expire`);
   const { indexes = [], ttlMs } = bucketSettingsIn(status, options.bucket);
   const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
-  const { rowJson, notices, suspicions } = await surveyColumns(source, reading, { ...options, types, indexes, reopen });
-  const { form, unit, records: read } = recordsOf(source, { ...reading, rowJson, suspicions });
+  const { rowJson, notices, suspicions, backslashes } = await surveyColumns(source, reading, {
+    ...options,
+    types,
+    indexes,
+    reopen,
+  });
+  const { form, unit, records: read } = recordsOf(source, { ...reading, rowJson, suspicions, backslashes });
   const hasTtl = ttlMs !== undefined;
   const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, rowJson }).records);
   const keepsExpiry = hasTtl && options.ttl === undefined;
@@ -278,7 +283,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     return await runImport({ plan, forecast, records, identity, statePath, found, cluster, level, options });
   } finally {
     measuring.abort();
-    for (const notice of suspicions?.notices() ?? []) say(notice);
+    for (const notice of [...(suspicions?.notices() ?? []), ...backslashes.notices()]) say(notice);
   }
 }
 

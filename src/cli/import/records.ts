@@ -4,8 +4,9 @@
  * bad line does not end an import.
  */
 
-import { compact, jsonAt, membersOf } from "../../util/exact-json.js";
-import { JSON_TYPE, TEXT_TYPE } from "../../util/json-value.js";
+import { isUtf8 } from "node:buffer";
+import { compact, jsonAt, membersOf, tryParseJson } from "../../util/exact-json.js";
+import { isObject, JSON_TYPE, TEXT_TYPE } from "../../util/json-value.js";
 import { parseSentJson, sentInteger } from "../../util/sent-json.js";
 import { nearestName } from "../../util/text.js";
 import { keyTrouble } from "../arguments.js";
@@ -20,13 +21,15 @@ import {
   writesOfLine,
 } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
+import type { Backslashes } from "./backslashes.js";
 import { csvRows, type Row } from "./csv.js";
 import { dialectOf, isDump } from "./dialects.js";
 import { jsonFormOf, jsonTexts } from "./json.js";
 import type { RowJson } from "./row-json.js";
 import type { Source } from "./source.js";
 import type { Suspicions } from "./suspicions.js";
-import { delimiterName, type Table, type TableOptions, tableOf } from "./table.js";
+import { delimiterName, jsonColumnOf, type Table, type TableOptions, tableOf } from "./table.js";
+import { DYNAMODB_HINT } from "./unreadable.js";
 
 export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLine"> {
   /** The fields that make up the key, joined by `separator`. There are none if the file is an export. */
@@ -47,6 +50,7 @@ export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLin
   readonly from?: string | undefined;
   /** Sees each row of a CSV file. */
   readonly suspicions?: Suspicions | undefined;
+  readonly backslashes?: Backslashes | undefined;
 }
 
 export type ImportRecord = {
@@ -66,7 +70,9 @@ export interface Records {
 }
 
 export function recordsOf(source: Source, options: RecordOptions): Records {
-  const found = isJson(source, options.from) ? jsonRecords(source, options) : csvRecords(source, options);
+  const found =
+    dumpedJsonRecords(source, options) ??
+    (isJson(source, options.from) ? jsonRecords(source, options) : csvRecords(source, options));
   return /^utf/i.test(source.encoding) ? found : { ...found, records: fullyDecoded(found.records, source) };
 }
 
@@ -84,11 +90,18 @@ export function isJson({ name, head }: Source, from?: string): boolean {
   return /\.(nd|geo)?jsonl?$/.test(file) || (from === undefined && /^\s*[{[]/.test(head.toString("latin1")));
 }
 
-export function csvTable(source: Source, options: RecordOptions): Table {
-  const { key, sort, value, columns, headerLine } = options;
+function tableOptions({ key, sort, value, columns, headerLine, from, nulls }: RecordOptions): TableOptions {
   const needed = [...key, ...[sort, value].filter((name) => name !== undefined)];
-  const table = tableOf(source, { needed, columns, headerLine, dialect: dialectOf(options.from, options.nulls) });
-  if (table.isExport && (sort ?? value) !== undefined) throw usage(NOT_FOR_EXPORTS);
+  return { needed, columns, headerLine, dialect: dialectOf(from, nulls) };
+}
+
+export function jsonColumnIn(source: Source, options: RecordOptions): Table | undefined {
+  return jsonColumnOf(source, tableOptions(options));
+}
+
+export function csvTable(source: Source, options: RecordOptions): Table {
+  const table = tableOf(source, tableOptions(options));
+  if (table.isExport && (options.sort ?? options.value) !== undefined) throw usage(NOT_FOR_EXPORTS);
   return table;
 }
 
@@ -121,7 +134,9 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
   const { columns } = table;
   const namesOf = columnNames(table);
   const missingCell = table.dialect?.nulls.includes("") ? null : "";
+  const withoutEscapes = `without --from${table.headerLine === 0 ? ", and with --header-line 0" : ""}`;
   for await (const row of dataRows(source.chunks, table)) {
+    options.backslashes?.seeRow(row, table, withoutEscapes);
     options.suspicions?.see(row);
     options.suspicions?.refuseEscapes();
 
@@ -167,6 +182,33 @@ function widthTrouble({ fields }: Row, { columns: { length: width }, dialect }: 
   return `expected ${width} fields, found ${fields.length}`;
 }
 
+/** The records of a dump whose rows are JSON objects, or undefined if the file is no such dump. */
+function dumpedJsonRecords(source: Source, options: RecordOptions): Records | undefined {
+  const table = jsonColumnIn(source, options);
+  if (table === undefined) return undefined;
+  const header = table.headerLine === 0 ? "" : `, header in line ${table.headerLine}`;
+  const form = `${options.from} with a JSON object in each row${header}, ${source.encoding}`;
+  return { form, unit: "line", records: dumpedJsonWrites(source, table, options) };
+}
+
+async function* dumpedJsonWrites(source: Source, table: Table, options: RecordOptions): AsyncGenerator<ImportRecord> {
+  for await (const row of dataRows(source.chunks, table)) {
+    options.backslashes?.seeRow(row, table, "without --from");
+    const { line: place, raw } = row;
+    const text = (row.cells[0] ?? "null").trim();
+    const record = row.trouble ?? parseRecord(text);
+    if (Array.isArray(record)) {
+      yield { place, raw, trouble: "expected a JSON object, found a list; dump one object in each row" };
+    } else if (typeof record !== "string") {
+      yield* recordsFrom(place, raw, options, () => writesOf({ record, text }, options));
+    } else {
+      const isPlain = isUtf8(raw) && isObject(tryParseJson(raw.toString()));
+      const plain = `this line is JSON without the escapes of ${options.from}; import the file without --from`;
+      yield { place, raw, trouble: isPlain ? plain : record };
+    }
+  }
+}
+
 function jsonRecords(source: Source, options: RecordOptions): Records {
   if (options.columns !== undefined || options.headerLine !== undefined) {
     throw usage(`--columns and --header-line are for CSV, and ${source.name} is JSON`);
@@ -178,6 +220,8 @@ function jsonRecords(source: Source, options: RecordOptions): Records {
     let columns: readonly string[] | undefined;
     for await (const { place, raw, trouble } of texts) {
       const text = raw.toString();
+      // No database has written an export, which needs no key, or an object that has several lines.
+      if (form === "lines" && options.key.length > 0) options.backslashes?.seeJson(text, place);
       const value = trouble ?? (raw.equals(Buffer.from(text)) ? parseRecord(text) : NOT_UTF8);
       if (typeof value === "string") yield { place, raw, trouble: value };
       else if (!Array.isArray(value))
@@ -243,15 +287,18 @@ function writesOf({ record, text }: ParsedRecord, options: RecordOptions): reado
   const { key, sort, value } = options;
   const namesFields = key.join() !== "key" && key.length > 0;
   const exported = namesFields || (sort ?? value) !== undefined ? undefined : writesOfLine(record, text);
+  if (exported !== undefined && options.from !== undefined) throw usage("an export of murmur needs no --from");
   if (exported !== undefined) return exported;
   if (key.length > 0) return [writeOf({ record, text: /[\r\n]/.test(text) ? compact(text) : text }, options)];
+  if (isDynamoItem(record)) throw usage(DYNAMODB_HINT);
   const fields = Object.keys(record).map(shown).join(", ");
-  throw usage(`--key: name the field that is the key; this record has ${fields}${listHint(record)}`);
+  const hint = wrapperHint("--key", "_id", record._id) || listHint(record);
+  throw usage(`--key: name the field that is the key; this record has ${fields}${hint}`);
 }
 
 function writeOf(parsed: ParsedRecord, options: RecordOptions, stored: ParsedRecord = parsed): Write {
-  const key = options.key.map((name) => keyPart(parsed, name)).join(options.separator);
-  const sort = options.sort === undefined ? undefined : keyPart(parsed, options.sort);
+  const key = options.key.map((name) => keyPart(parsed, name, "--key")).join(options.separator);
+  const sort = options.sort === undefined ? undefined : keyPart(parsed, options.sort, "--sort");
   return { key, sort, content: contentOf(stored, options) };
 }
 
@@ -278,12 +325,13 @@ function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: R
 export const CHANGED: ReadonlySet<string> = new Set(["counter", "set", "map"]);
 
 /** One part of a key, which is a text or a number. */
-function keyPart(parsed: ParsedRecord, name: string): string {
+function keyPart(parsed: ParsedRecord, name: string, option: string): string {
   const { value, json } = fieldOf(parsed, name);
   if (typeof value === "string") return value;
   if (typeof value !== "number") {
+    if (isDynamoItem(parsed.record)) throw new InvalidRecord(`no text or number at ${name}; ${DYNAMODB_HINT}`);
     const nearest = value === undefined ? nearestName(name, Object.keys(parsed.record)) : undefined;
-    const inside = value === undefined ? listHint(parsed.record, name) : "";
+    const inside = value === undefined ? listHint(parsed.record, name) : wrapperHint(option, name, value);
     const hint = inside === "" && nearest !== undefined ? `; did you mean ${shown(nearest)}?` : inside;
     throw new InvalidRecord(`no text or number at ${name}${hint}`);
   }
@@ -295,6 +343,24 @@ function keyPart(parsed: ParsedRecord, name: string): string {
   throw new InvalidRecord(
     `${name} is a number that would become ${digits}; write it as text in quotes to keep its digits`,
   );
+}
+
+/** Whether this is a line of DynamoDB's export, in which each attribute is wrapped in its type. */
+function isDynamoItem({ Item, Keys }: Record<string, unknown>): boolean {
+  const attributes = Item ?? Keys;
+  return (
+    isObject(attributes) &&
+    Object.values(attributes).some((each) => isObject(each) && (each.S ?? each.N ?? each.B) !== undefined)
+  );
+}
+
+/** Gives advice if a value is wrapped in its type, as mongoexport writes `{"$oid":…}` or `{"$date":{"$numberLong":…}}`. */
+function wrapperHint(option: string, name: string, value: unknown): string {
+  const [member, another] = isObject(value) ? Object.entries(value) : [];
+  if (member === undefined || another !== undefined) return "";
+  const [path, inner] = [`${name}.${member[0]}`, member[1]];
+  if (typeof inner !== "string" && typeof inner !== "number") return wrapperHint(option, path, inner);
+  return `; ${option} ${shellWord(path)} reads the value inside its wrapper`;
 }
 
 /**

@@ -14,6 +14,7 @@ import { usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { inOneLine } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
+import { folderRefusal, refuseUnreadable } from "./unreadable.js";
 
 export type Chunks = AsyncIterable<Buffer>;
 
@@ -41,13 +42,12 @@ const BYTE_ORDER_MARKS: readonly (readonly [encoding: string, mark: Buffer])[] =
   ["UTF-16BE", Buffer.from([0xfe, 0xff])],
 ];
 const GZIP = Buffer.from([0x1f, 0x8b]);
-const ZIP = Buffer.from("PK\u0003\u0004");
 
 export function checkFile(file: string): { readonly size: number; readonly mtimeMs: number } {
   if (file === STDIN) return { size: 0, mtimeMs: 0 };
   const found = statSync(file, { throwIfNoEntry: false });
   if (found === undefined) throw usage(`${file}: there is no such file`);
-  if (found.isDirectory()) throw usage(`${file} is a folder, not a file`);
+  if (found.isDirectory()) throw folderRefusal(file);
   return found;
 }
 
@@ -64,20 +64,25 @@ export async function* headLines({ head }: Source): AsyncGenerator<Buffer> {
     : start.subarray(0, Math.max(start.lastIndexOf("\n"), start.lastIndexOf("\r")) + 1);
 }
 
-/** Opens a file or stdin. `encoding` is that of `--encoding`; a byte order mark in the file takes precedence. */
-export async function openSource(file: string, encoding: string | undefined): Promise<Source> {
+/**
+ * Opens a file or stdin for a command of the CLI. `encoding` is that of `--encoding`; a byte order mark in the file
+ * takes precedence.
+ */
+export async function openSource(file: string, encoding: string | undefined, command = "import"): Promise<Source> {
   if (encoding !== undefined) checkEncoding(encoding);
   const name = file === STDIN ? "stdin" : file;
   if (file === STDIN && invocation().stdin.isTTY) say("reading records from the terminal; end them with Ctrl-D");
   const stream = file === STDIN ? invocation().stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
   const raw = await peeked(chunksOf(stream));
-  if (startsWith(raw.head, ZIP)) {
-    throw usage(`${name} is a ZIP file or an Excel workbook: unpack it, or save the sheet as CSV`);
-  }
   const isGzipped = startsWith(raw.head, GZIP);
   const plain = isGzipped ? await peeked(gunzipped(name, raw.chunks)) : raw;
+  const input = { name, path: file === STDIN ? undefined : file, isGzipped, command };
+  refuseUnreadable(plain.head, input);
+
   const { encoding: found, mark } = encodingOf(name, plain.head, encoding);
   const text = await peeked(decoded(plain.chunks, found, mark));
+  // SQL in UTF-16, or behind a byte order mark, shows only now.
+  refuseUnreadable(text.head, input);
   return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text };
 }
 

@@ -5,9 +5,10 @@
 import { parseFields } from "../../core/config/index-definition.js";
 import { usage } from "../exit.js";
 import { shellWord, shown } from "../output/terminal.js";
+import { Backslashes } from "./backslashes.js";
 import { Column, checkNamed, quotedCell, type TypeOptions, USUAL_NULLS } from "./column-types.js";
 import { ESCAPED_NULL, isDump } from "./dialects.js";
-import { columnNames, csvTable, dataRows, isJson, type RecordOptions } from "./records.js";
+import { columnNames, csvTable, dataRows, isJson, jsonColumnIn, type RecordOptions } from "./records.js";
 import { nestedPath, type RowJson, rowJsonOf } from "./row-json.js";
 import { headLines, type Source } from "./source.js";
 import { Suspicions } from "./suspicions.js";
@@ -31,18 +32,25 @@ export interface Survey {
   readonly notices: readonly string[];
   /** Has seen the rows of the survey, and should see the others. */
   readonly suspicions?: Suspicions;
+  /** Should see all records. */
+  readonly backslashes: Backslashes;
 }
 
+const TABLE_OPTIONS = ["from", "types", "null", "skip", "nest"] as const;
 const ALL_TEXT: TypeOptions = { isAuto: false, named: new Map(), decimal: undefined };
 
 export async function surveyColumns(source: Source, options: RecordOptions, asked: SurveyOptions): Promise<Survey> {
   const { types, from, nest = false, indexes, reopen } = asked;
-  const given = (["from", "types", "null", "skip", "nest"] as const).find((name) => asked[name] !== undefined);
-  const table = isJson(source, options.from) ? undefined : csvTable(source, options);
+  const given = TABLE_OPTIONS.find((name) => asked[name] !== undefined);
+  const jsonColumn = jsonColumnIn(source, options);
+  const backslashes = new Backslashes(source.name, from);
+  const table = jsonColumn !== undefined || isJson(source, from) ? undefined : csvTable(source, options);
   if (table === undefined || table.isExport) {
-    if (given === undefined) return { rowJson: undefined, notices: [] };
+    const unfit = TABLE_OPTIONS.find((name) => asked[name] !== undefined && !(jsonColumn && name === "from"));
+    if (unfit === undefined) return { rowJson: undefined, notices: [], backslashes };
+    if (unfit === "from" && table === undefined) throw usage(notDumpedJson(source.name));
     throw usage(
-      `--${given} is for CSV, and ${source.name} is ${table ? "an export" : "JSON"}, whose values stay as they are`,
+      `--${unfit} is for CSV, and ${source.name} is ${table ? "an export" : "JSON"}, whose values stay as they are`,
     );
   }
   if (types !== undefined && options.type === "set") throw usage("--types: the elements of a set are always texts");
@@ -59,7 +67,8 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   // A dialect finds its nulls while it reads, because quotes and escapes decide.
   const nulls = from === undefined ? (asked.null ?? []) : [];
   const decimal = types?.decimal ?? (isDump(table.dialect) ? "." : undefined);
-  const columns = names.map((name) => new Column(name, { ...(types ?? ALL_TEXT), decimal }, nulls));
+  const booleans = table.dialect?.booleans;
+  const columns = names.map((name) => new Column(name, { ...(types ?? ALL_TEXT), decimal, booleans }, nulls));
   const suspicions = new Suspicions(source.name, table, options);
   const needsAllRows = types !== undefined || nulls.includes(ESCAPED_NULL);
   const chunks = needsAllRows && reopen !== undefined ? (await reopen()).chunks : headLines(source);
@@ -95,7 +104,14 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
       );
     notices.push(...texts.flatMap((column) => indexNotice(column, nest, indexes) ?? []));
   }
-  return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices, suspicions };
+  return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices, suspicions, backslashes };
+}
+
+function notDumpedJson(file: string): string {
+  return (
+    `${file} is named as JSON, and --from reads its escapes only if each row is one object, without --columns; ` +
+    "if no database has escaped the file, leave out --from"
+  );
 }
 
 function namesOf(columns: readonly Column[]): string {
@@ -117,7 +133,13 @@ function autoNotices(typed: readonly Column[], texts: readonly Column[]): string
       ? `the column ${shown(name)} stays text, because line ${cell.line} has ${quotedCell(cell.text)}`
       : [],
   );
-  return [`types: ${chosen || "all columns are text"}`, ...nearMisses];
+  const flags = typed.filter(({ mayBeBoolean }) => mayBeBoolean);
+  const asBooleans = shellWord(flags.map(({ name }) => `${name}:boolean`).join());
+  return [
+    `types: ${chosen || "all columns are text"}`,
+    ...nearMisses,
+    ...(flags.length > 0 ? [`${namesOf(flags)} only 0 and 1; --types ${asBooleans} stores false and true`] : []),
+  ];
 }
 
 /** What the user should know about a column of texts that an index has, if anything. */

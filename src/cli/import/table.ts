@@ -5,6 +5,7 @@
  * The header is the row with the names that the command needs, such as that of the key. If a file is unclear, it is
  * refused, and the message names the option that makes it clear.
  */
+import { tryParseJson } from "../../util/exact-json.js";
 import { nearestName } from "../../util/text.js";
 import { usage } from "../exit.js";
 import { isExportHeader } from "../export/exported.js";
@@ -46,6 +47,31 @@ export function tableOf(source: Source, options: TableOptions): Table {
   return dialect !== undefined && isDump(dialect) ? dumpTable(source, dialect, options) : editedTable(source, options);
 }
 
+/** The beginning of an object or a list of objects, in the quotes and with the escapes of any dialect. */
+const JSON_START = /^"?(\s|\\n|\[)*\{.*\S/s;
+
+/** The table of a dump whose only column has a JSON object in each row, or undefined if the file is no such dump. */
+export function jsonColumnOf({ head }: Source, options: TableOptions): Table | undefined {
+  const { dialect, needed, columns, headerLine } = options;
+  if (dialect === undefined || !isDump(dialect) || columns !== undefined) return undefined;
+  const format = { delimiter: dialect.delimiter, dialect };
+  const [first, second] = firstRows(head, format, ROWS_MAX).filter(({ cells }) => cells.some((cell) => cell !== null));
+  if (first?.fields.length !== 1) return undefined;
+  const name = (first.fields[0] as string).trim();
+  if (needed.includes(name)) return undefined;
+
+  // A header names the column or repeats its expression, such as row_to_json.
+  const isName = first.trouble === undefined && /^[^[{]/.test(name) && tryParseJson(name) === undefined;
+  if (!JSON_START.test(String((isName ? second : first)?.raw ?? ""))) return undefined;
+  return {
+    ...format,
+    headerLine: headerLine ?? (isName ? first.line : 0),
+    columns: ["json"],
+    isExport: false,
+    notices: [],
+  };
+}
+
 /** A dump has no titles, and its first row has all columns. */
 function dumpTable({ name, head }: Source, given: Dialect, options: TableOptions): Table {
   const { columns, headerLine, needed } = options;
@@ -80,10 +106,16 @@ function dumpTable({ name, head }: Source, given: Dialect, options: TableOptions
 }
 
 function unfitDump(name: string, first: Row, { hasQuotes }: Dialect, options: TableOptions): Error {
-  if (/^(--|\/\*|PGDMP)/.test(first.raw.toString()))
+  if (/^(--|\/\*)/.test(first.raw.toString()))
     return usage(`${name} looks like a dump in SQL; --from reads one table, as COPY … TO or INTO OUTFILE writes it`);
   if (!hasQuotes && first.fields.length === 1)
     return usage(`${name}:${first.line}: expected tabs; for CSV there are --from postgres-csv and --from mysql-csv`);
+  if (!hasQuotes && options.needed.some((each) => first.fields.includes(`"${each}"`))) {
+    return usage(
+      `${name}:${first.line}: the names of the columns are in quotes, which this --from takes for part of a text; ` +
+        "--from postgres-csv and --from mysql-csv take them off",
+    );
+  }
   const error = missing(name, first, options);
   return options.columns
     ? error
