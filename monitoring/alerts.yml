@@ -162,7 +162,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The archive of {{ $labels.instance }} is new or had a gap, and is of no use until the next backup'
-          description: 'Run `murmur backup` on its host: docs/point-in-time.md.'
+          description: '`murmur status` says why the node does not back itself up: docs/point-in-time.md.'
 
       - alert: MurmurBucketMisconfigured
         expr: murmur_misconfigured_buckets > 0

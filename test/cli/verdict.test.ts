@@ -33,11 +33,22 @@ const seeing = (n2: object) => {
   const seen = { state: "up" as const, rebuilding: 0, clockOffsetMs: 0 };
   return { nodes: IDS.map((node) => ({ node, ...seen, ...(node === "n2" && n2) })) };
 };
+const archived = (archive: Partial<NodeReport["archive"]>) =>
+  verdict({ n1: { cluster: "shop" }, n2: { archive: { lagMs: 0, needsBackup: false, ...archive } } });
 const hints = { hints: [{ node: "n2", hints: 600 }] };
 
 test("each trouble has a level, a sentence that names the node, and a command", () => {
   const cases: readonly (readonly [Verdict, Verdict["level"], RegExp, string?])[] = [
     [verdict({ n1: ending(22, 61) }), "ok", /^All is well: all 4 nodes are up and ready\.$/],
+    [archived({ failure: "its folder is missing" }), "warning", /n2 is not written.* mount its/, "mkdir -p shop/n2"],
+    [archived({ needsBackup: true }), "warning", /n2 is new or had a gap/, "murmur backup DIR"],
+    [
+      archived({ needsBackup: true, ownBackups: { bytes: 0 } }),
+      "warning",
+      /n2 .* makes itself/,
+      "murmur backup --list",
+    ],
+    [archived({ ownBackups: { bytes: 1, problem: "no room" } }), "warning", /n2 .*\(no room\)/, "murmur backup --list"],
     [verdict({ n2: "silent" }), "ok", /as far as n1 knows, but n2 could not be asked/],
     ...Object.entries(GROWTH_CAUSES).map(([cause, because]) => {
       const growing = verdict({ n3: { deadRecordGrowth: { records: 2500, forMs: 86_400_000, cause, because } } });

@@ -22,6 +22,8 @@ export interface FolderOptions {
   /** Whether the store has never had an archive. This decides only if the data folder has no note of the last one. */
   readonly mayCreate: boolean;
   readonly diskReserveBytes: number;
+  /** Whether the node has been told not to back itself up. The series that it has made before then keep no files. */
+  readonly ignoresOwnBackups?: boolean;
 }
 
 /** A request without a header writes no file. */
@@ -124,16 +126,20 @@ export class ArchiveFolder {
   }
 
   private prune(sinceMs: number, currentRun: string): void {
-    const { nodeFolder, dataDir } = this.options;
+    const { nodeFolder, dataDir, ignoresOwnBackups } = this.options;
     const runs = runsIn(nodeFolder);
-    const own = new OwnBackups(nodeFolder, basename(nodeFolder));
-    own.prune(sinceMs, runs);
+    const own = ignoresOwnBackups ? undefined : new OwnBackups(nodeFolder, basename(nodeFolder));
+    own?.prune(sinceMs, runs);
 
     const noted = neededSince(backupNotesIn(dataDir), sinceMs).flatMap(({ mark }) => mark ?? []);
-    const marks = [...noted, ...own.marksNeededSince(sinceMs)];
+    const marks = [...noted, ...(own?.marksNeededSince(sinceMs) ?? [])];
     // The notes may have been lost, and a backup that this node knows nothing of may need any file.
     if (marks.length === 0) return;
+
+    // After a start with empty data folders, the earlier cluster's files may be all that is left of it.
+    const spared = own?.runsOfOtherClusters(currentRun);
     for (const [run, files] of runs) {
+      if (spared?.has(run)) continue;
       if (run !== currentRun && files.every(({ endMs }) => endMs < sinceMs)) {
         rmSync(join(nodeFolder, run), { recursive: true, force: true });
         continue;

@@ -99,6 +99,7 @@ export class Recorder {
       dataDir,
       mayCreate: markIn(storage, storage.identity()) === undefined,
       diskReserveBytes: config.limits.diskReserveBytes,
+      ignoresOwnBackups: !archive.hasOwnBackups,
     });
     this.writtenUntilMs = clock.wallMs();
     this.prunedMs = clock.nowMs();

@@ -127,6 +127,14 @@ export class OwnBackups {
     });
   }
 
+  /** The runs on which the series build that are not known to be of the same cluster as the `present` run. */
+  runsOfOtherClusters(present: string): Set<string> {
+    const runsOf = ({ backups }: OwnSeries) => backups.flatMap(({ mark }) => mark?.run ?? []);
+    const clusterId = this.series.findLast((series) => runsOf(series).includes(present))?.clusterId;
+    const runs = this.series.filter((series) => series.clusterId !== clusterId).flatMap(runsOf);
+    return new Set(runs.filter((run) => run !== present));
+  }
+
   /** Deletes each series whose place a later one takes for all times since `sinceMs`. */
   prune(sinceMs: number, runs: Runs): void {
     const replaced = this.series.filter((earlier, index) =>

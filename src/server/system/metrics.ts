@@ -313,7 +313,9 @@ const TOMBSTONES: Metrics = {
     "murmur_reap_waiting",
   ),
   murmur_tombstone_lag_seconds: gauge("How long the tombstones of the last round of votes had been due."),
-  murmur_backup_age_seconds: gauge("The time since this node's last backup, or since its start if it has none."),
+  murmur_backup_age_seconds: gauge(
+    "The time since `murmur backup` last copied this node; without that, since its own backup or its start.",
+  ),
   murmur_archive_lag_seconds: gauge("The age of the last file of this node's archive. Up to 10 is normal."),
   murmur_archive_needs_backup: gauge("1 if this node has no backup since its archive began or had a gap, else 0."),
   murmur_shelved_records: gauge("Records on this node's shelf, which nobody has deleted and no request can read."),

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadConfig } from "../../../src/cli/connection/cluster.js";
 import { instantText, restorablePeriods } from "../../../src/cli/stores/as-of.js";
-import { firstState } from "../../../src/core/cluster-log/founding.js";
+import { clusterIdOf, firstState } from "../../../src/core/cluster-log/founding.js";
 import { putStateRecord } from "../../../src/core/cluster-log/records.js";
 import { type ArchiveConfig, nextCutMs } from "../../../src/core/config/archive.js";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
@@ -19,9 +19,11 @@ import { firstTopology } from "../../../src/core/ring/topology.js";
 import { noteBackup } from "../../../src/server/archive/backup-notes.js";
 import { markIn, pathOf, runsIn } from "../../../src/server/archive/files.js";
 import { ArchiveFolder } from "../../../src/server/archive/folder.js";
+import { backUp, type CopyOrder } from "../../../src/server/archive/own-copy.js";
 import { Recorder } from "../../../src/server/archive/recorder.js";
+import { seriesIn } from "../../../src/server/archive/series.js";
 import { lastFileBeforeStop } from "../../../src/server/archive/stop-note.js";
-import { NewBackup } from "../../../src/server/storage/backup-folder.js";
+import { backedUpFile, NewBackup } from "../../../src/server/storage/backup-folder.js";
 import { copyChanges, withBackup } from "../../../src/server/storage/backup-rows.js";
 import { identityOf } from "../../../src/server/storage/files.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
@@ -31,7 +33,7 @@ import { tokenOf } from "../../../src/util/hash.js";
 import { murmur, type Ran, temporaryFolder } from "../../cli/harness.js";
 
 const ignore = () => {};
-const QUIET = { meter: { count: ignore, gauge: ignore, time: ignore }, log: { info: ignore, warn: ignore } };
+export const QUIET = { meter: { count: ignore, gauge: ignore, time: ignore }, log: { info: ignore, warn: ignore } };
 
 /** The tests count time in seconds from the start, which is a cut. */
 export const timeAt = (seconds: number): string => instantText(SIM_EPOCH_MS + 1000 * seconds);
@@ -116,6 +118,25 @@ export class ArchivedNode {
     });
   }
 
+  get order(): CopyOrder {
+    const { config, archive, clusterId, clock } = this.cluster;
+    const { id: node, dataDir, folder: nodeFolder } = this;
+    const place = { dataDir, nodeFolder, root: archive.folder, keepMs: archive.keepMs, diskReserveBytes: 0 };
+    return { ...place, cluster: "shop", clusterId, node, file: backedUpFile(config), nowMs: clock.wallMs() };
+  }
+
+  /** Makes the copy that a real node would make in a process of its own. */
+  async backUpItself(): Promise<void> {
+    await this.commit();
+    await backUp(this.order);
+    this.recorder?.inspect();
+  }
+
+  /** The folders of the node's own series. */
+  series(): string[] {
+    return seriesIn(this.folder, assert.fail).map(({ dir }) => dir);
+  }
+
   files(): string[] {
     return [...runsIn(this.folder).values()].flat().map((file) => pathOf(this.folder, file));
   }
@@ -130,6 +151,9 @@ export class ArchivedCluster {
   readonly archive: ArchiveConfig;
   readonly nodes: readonly [ArchivedNode, ArchivedNode, ArchivedNode];
   layout: Layout;
+  clusterId = "";
+  /** The words that name the folder of `murmur backup`, if the cluster uses one. */
+  private source = ["--from-backup", this.dir];
   private stamps = 0;
 
   constructor(keep: string) {
@@ -150,13 +174,31 @@ export class ArchivedCluster {
 
   /** Backs up new stores at second 0, and runs to second 20, which is the first that can be restored. */
   async start(): Promise<void> {
-    const topology = firstTopology(this.layout);
-    const buckets = new Map(["", "users"].map((name) => [name, { settings: this.config.defaults, placement: 0 }]));
-    const state = firstState(topology, buckets, new Map(), { by: "n1", atMs: 0 }, "n1");
-    for (const node of this.nodes) node.start();
-    await this.commit(putStateRecord({ state, bornStep: 1 }), readiness(0xff));
+    await this.found();
     this.backUp();
     await this.runTo(20);
+  }
+
+  /** The same, but the nodes back themselves up, and the commands get no folder of backups. */
+  async startWithOwnBackups(): Promise<void> {
+    this.source = ["--config", this.file];
+    await this.found();
+    await this.backUpThemselves();
+    await this.runTo(20);
+  }
+
+  async backUpThemselves(): Promise<void> {
+    for (const node of this.running) await node.backUpItself();
+  }
+
+  /** Starts the nodes as a new cluster, whose id follows from the present time. */
+  async found(): Promise<void> {
+    const topology = firstTopology(this.layout);
+    const buckets = new Map(["", "users"].map((name) => [name, { settings: this.config.defaults, placement: 0 }]));
+    const state = firstState(topology, buckets, new Map(), { by: "n1", atMs: this.clock.nowMs() }, "n1");
+    this.clusterId = clusterIdOf(state);
+    for (const node of this.nodes) node.start();
+    await this.commit(putStateRecord({ state, bornStep: 1 }), readiness(0xff));
   }
 
   async stop(): Promise<void> {
@@ -200,17 +242,24 @@ export class ArchivedCluster {
   /** The restorable periods in seconds: `20-40 70-80`. */
   periods(): string {
     const secondOf = (atMs: number) => (atMs - SIM_EPOCH_MS) / 1000;
-    return restorablePeriods(this.dir)
+    return restorablePeriods(this.source.includes(this.dir) ? this.dir : undefined, { config: this.file })
       .map(({ fromMs, toMs }) => `${secondOf(fromMs)}-${secondOf(toMs)}`)
       .join(" ");
   }
 
-  export(seconds: number, ...words: string[]): Promise<Ran> {
-    return murmur(["export", "users", "--from-backup", this.dir, "--as-of", timeAt(seconds), ...words]);
+  export(seconds: number | "latest", ...words: string[]): Promise<Ran> {
+    return murmur([
+      "export",
+      "users",
+      ...this.source,
+      "--as-of",
+      seconds === "latest" ? seconds : timeAt(seconds),
+      ...words,
+    ]);
   }
 
   /** The export in short: `a=1 b=2`. */
-  async values(seconds: number, ...words: string[]): Promise<string> {
+  async values(seconds: number | "latest", ...words: string[]): Promise<string> {
     const { code, stdout, stderr } = await this.export(seconds, ...words);
     assert.equal(code, 0, stderr);
     const lines = stdout.split("\n").flatMap((line) => (line === "" ? [] : JSON.parse(line)));

@@ -1,0 +1,253 @@
+/** The backups that nodes make of themselves: when they are due, what they restore, and when they are deleted. */
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { reportBackupAge } from "../../../src/server/archive/backup-notes.js";
+import { backUp, type CopyOrder } from "../../../src/server/archive/own-copy.js";
+import { SelfBackup } from "../../../src/server/archive/self-backup.js";
+import { backupsFolderOf, type OwnBackupsReport } from "../../../src/server/archive/series.js";
+import { backupsIn } from "../../../src/server/storage/backup-folder.js";
+import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
+import { lockDirectory } from "../../../src/server/storage/open.js";
+import { SimClock } from "../../../src/sim/clock.js";
+import { murmur, temporaryFolder } from "../../cli/harness.js";
+import { SLOW } from "../../slow.js";
+import { ArchivedCluster, type ArchivedNode, QUIET, timeAt } from "./archived-cluster.js";
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+async function started(context: TestContext, keep = "7d"): Promise<ArchivedCluster> {
+  const cluster = new ArchivedCluster(keep);
+  context.after(() => cluster.stop());
+  await cluster.startWithOwnBackups();
+  return cluster;
+}
+
+const needsBackup = ({ recorder }: ArchivedNode) => recorder?.status().needsBackup;
+
+/** The schedule of one node, with copies that end when the test says so. */
+class Schedule {
+  readonly clock = new SimClock();
+  readonly dataDir = temporaryFolder();
+  readonly recorder = {
+    ownBackups: { base: undefined, bytes: 0 } as OwnBackupsReport,
+    isFolderWorking: true,
+    inspect() {},
+  };
+  membership: { clusterId: string | undefined; earlierMembers: string[] } | undefined = {
+    clusterId: "id",
+    earlierMembers: [],
+  };
+  copies = 0;
+  cancelled = 0;
+  backup = this.start();
+  private end: (outcome: { error?: string }) => void = () => {};
+
+  private start(): SelfBackup {
+    const { recorder, dataDir } = this;
+    const deps = { ...QUIET, clock: this.clock.nodeClock(), recorder, order: { dataDir } as CopyOrder };
+    // The first tick comes before the fields of this class are complete, so the node is not ready then.
+    return new SelfBackup({ ...deps, membership: () => this.backup && this.membership }, (_, onEnd) => {
+      this.copies++;
+      this.end = onEnd;
+      return () => this.cancelled++;
+    });
+  }
+
+  run(ms: number): number {
+    this.clock.runUntil(this.clock.nowMs() + ms);
+    return this.copies;
+  }
+
+  finish(error?: string): void {
+    if (error === undefined)
+      this.recorder.ownBackups = { base: { atMs: this.clock.wallMs(), run: "", clusterId: "id" }, bytes: 1 };
+    this.end(error === undefined ? {} : { error });
+  }
+
+  crash(): void {
+    this.backup.close();
+    this.recorder.ownBackups = { base: undefined, bytes: 0 };
+    this.backup = this.start();
+  }
+}
+
+test("a copy waits for a ready node, a working folder, and all members' upgrade", () => {
+  const schedule = new Schedule();
+  schedule.membership = undefined;
+  assert.equal(schedule.run(MINUTE_MS), 0);
+  schedule.membership = { clusterId: "id", earlierMembers: ["n3"] };
+  assert.equal(schedule.run(MINUTE_MS), 0);
+  assert.match(schedule.backup.status().problem ?? "", /0\.7\.0 or later, also n3/);
+  schedule.membership.earlierMembers = [];
+  schedule.recorder.isFolderWorking = false;
+  assert.equal(schedule.run(MINUTE_MS), 0);
+  schedule.recorder.isFolderWorking = true;
+  assert.equal(schedule.run(1000), 1);
+  assert.equal(schedule.backup.status().problem, undefined);
+});
+
+test("a node copies once a day, never twice at once, and ends the copy when it stops", SLOW, () => {
+  const schedule = new Schedule();
+  assert.equal(schedule.run(2 * 60 * MINUTE_MS), 1);
+  schedule.finish();
+  assert.equal(schedule.run(DAY_MS - MINUTE_MS), 1);
+  assert.equal(schedule.run(MINUTE_MS + 1000), 2);
+  schedule.backup.close();
+  assert.equal(schedule.cancelled, 1);
+});
+
+test("a node that keeps crashing or failing stops copying, and a calm one copies at once again", () => {
+  const schedule = new Schedule();
+  for (let crashes = 0; crashes < 100; crashes++) {
+    schedule.run(20_000);
+    schedule.crash();
+  }
+  assert.equal(schedule.run(1000), 6);
+  assert.match(schedule.backup.status().problem ?? "", /waits 32 s/);
+
+  assert.equal(schedule.run(32_000), 7);
+  schedule.finish("no room");
+  assert.equal(schedule.run(MINUTE_MS), 7);
+  assert.equal(schedule.backup.status().problem, "no room");
+  assert.equal(schedule.run(10_000), 8);
+  schedule.finish();
+  schedule.run(11 * MINUTE_MS);
+  schedule.crash();
+  assert.equal(schedule.run(1000), 9);
+});
+
+test("own backups restore the times after two crashes, with no folder of backups named", SLOW, async (context) => {
+  const cluster = await started(context);
+  const [n1, n2, n3] = cluster.nodes;
+  await cluster.put("a", "1");
+  for (const node of [n2, n3]) await node.kill().then(() => node.start());
+  await cluster.put("b", "2");
+  assert.deepEqual(cluster.nodes.map(needsBackup), [false, true, true]);
+  for (const node of [n2, n3]) await node.backUpItself();
+  assert.deepEqual(cluster.nodes.map(needsBackup), [false, false, false]);
+  await cluster.runTo(50);
+
+  assert.equal(cluster.periods(), "20-20 40-50");
+  assert.equal(await cluster.values("latest"), "a=1 b=2");
+  assert.deepEqual(
+    backupsIn(n2.series()[0] as string).map(({ nodes }) => nodes.n2?.chain.length),
+    [1, 2],
+  );
+  const { stdout, stderr } = await murmur(["backup", "--list", "n1", "--config", cluster.file]);
+  assert.match(
+    stdout,
+    new RegExp(`own backups.*\nTIME.*\n\\S+ +n1 .*\n\nRESTORABLE FROM +TO\n.*\n${timeAt(40)} +${timeAt(50)}`),
+  );
+  assert.match(stderr, /damage shows only when a time is used/);
+
+  await cluster.stop();
+  rmSync(n1.dataDir, { recursive: true });
+  const restored = await murmur(["restore", "n1", "--as-of", timeAt(50), "--config", cluster.file, "--json"]);
+  assert.deepEqual(
+    JSON.parse(restored.stdout).nodes.map(({ node, rows }: Record<string, unknown>) => [node, rows]),
+    [["n1", 2]],
+  );
+  assert.match((await murmur(["restore", "--config", cluster.file])).stderr, /name the folder of the backups/);
+  const elsewhere = await murmur(["export", "users", "--as-of", timeAt(50), "--archive", cluster.archive.folder]);
+  assert.match(elsewhere.stderr, /2 records exported/);
+});
+
+test("a series goes only when a complete later one of its cluster covers all of keep", SLOW, async (context) => {
+  const cluster = await started(context, "1m");
+  const [n1, n2, n3] = cluster.nodes;
+  await cluster.put("a", "1");
+  await cluster.runTo(70);
+  await cluster.backUpThemselves();
+  await cluster.runTo(150);
+  assert.deepEqual(
+    cluster.nodes.map((node) => node.series().length),
+    [2, 2, 2],
+  );
+  assert.equal(await cluster.values(80), "a=1");
+
+  const [first, second] = n2.series() as [string, string];
+  rmSync(join(second, backupsIn(second)[0]?.time as string, "n2.db"));
+  writeFileSync(join(n3.series()[0] as string, "notes.txt"), "an operator's file");
+  await cluster.runTo(250);
+  assert.deepEqual(
+    cluster.nodes.map((node) => node.series().length),
+    [1, 2, 2],
+  );
+  assert.deepEqual([existsSync(first), needsBackup(n2)], [true, false]);
+  assert.equal(await cluster.values(190), "a=1");
+
+  await cluster.stop();
+  rmSync(cluster.config.data, { recursive: true });
+  await cluster.found();
+  await cluster.backUpThemselves();
+  await cluster.runTo(450);
+  assert.equal(n1.series().length, 2, "the series of the earlier cluster stays");
+  assert.equal(await cluster.values(250), "a=1");
+});
+
+test("a node notices that its base, or a file after it, was deleted", SLOW, async (context) => {
+  const cluster = await started(context);
+  const [n1, n2] = cluster.nodes;
+  const [series] = n1.series() as [string];
+  rmSync(join(series, backupsIn(series)[0]?.time as string, "n1.db"));
+  rmSync(n2.files()[0] as string);
+  await cluster.runTo(70);
+  assert.deepEqual(cluster.nodes.map(needsBackup), [true, true, false]);
+
+  await cluster.backUpThemselves();
+  await cluster.runTo(90);
+  assert.deepEqual(
+    [cluster.nodes.map(needsBackup), n1.series().length, cluster.periods()],
+    [[false, false, false], 2, "90-90"],
+  );
+});
+
+test("a copy needs room and the lock, writes nothing beneath a mount point, and leaves nothing unfinished", async (context) => {
+  const cluster = await started(context);
+  const [node] = cluster.nodes;
+  const [series] = node.series() as [string];
+  const before = readdirSync(series);
+
+  const lock = lockDirectory(backupsFolderOf(node.folder));
+  await assert.rejects(backUp(node.order), { code: "SQLITE_BUSY" });
+  lock.close();
+
+  const mountPoint = temporaryFolder();
+  await assert.rejects(backUp({ ...node.order, nodeFolder: join(mountPoint, "shop", "n1") }), { code: "ENOENT" });
+  assert.deepEqual(readdirSync(mountPoint), []);
+
+  const interrupted = [series, join(backupsFolderOf(node.folder), "2000-01-01T00-00-00Z")];
+  for (const folder of interrupted) mkdirSync(join(folder, "unfinished"), { recursive: true });
+  await node.stop().then(() => node.start());
+  assert.deepEqual([node.series(), readdirSync(series)], [[series], before]);
+});
+
+test("a copy does not begin unless a day of the archive still fits", {
+  skip: process.platform !== "linux",
+}, async (context) => {
+  const cluster = await started(context);
+  const [node] = cluster.nodes;
+  const [file] = node.files() as [string];
+  // A sparse file is as large as the disk, and takes no room.
+  truncateSync(file, fileSystemOf(node.folder)?.bytes);
+  await assert.rejects(backUp(node.order), /its disk has less than .* free/);
+  await backUp({ ...node.order, nowMs: node.order.nowMs + DAY_MS });
+});
+
+test("the age of backups is that of the timer's, if a node has had one", () => {
+  const dataDir = temporaryFolder();
+  const ageHours = () => {
+    let seconds = 0;
+    const gauge = (_: string, value: number) => {
+      seconds = value;
+    };
+    reportBackupAge(dataDir, { ...QUIET.meter, gauge }, () => Date.now() - 3_600_000)();
+    return Math.round(seconds / 3600);
+  };
+  assert.equal(ageHours(), 1);
+  writeFileSync(join(dataDir, "backups.json"), JSON.stringify([{ folder: "", endedMs: Date.now() - 2 * DAY_MS }]));
+  assert.equal(ageHours(), 48);
+});
