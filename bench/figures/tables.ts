@@ -161,14 +161,15 @@ function footprintTable(size: Saved): string {
   return tableOf(["", OURS, CASSANDRA, "ahead"], cells);
 }
 
-/** The README has a figure only where one store is ahead in every round. */
+/** The README has the ratio of each load that it names, and the range of the rounds if neither store led in all. */
 export function headlinePeers(peers: Saved): string {
   const clauses = Object.entries(HEADLINE_LOADS).map(([name, load]) => {
     if (!counts(peers, name, THIS_BUILD.name, CASSANDRA)) return `not known for ${load}`;
     const ratio = peers.rows.find(({ row }) => row === name)?.[`of ${CASSANDRA}`];
     if (typeof ratio !== "object") throw new Unfit(`peers: ${name} has no ratio to ${CASSANDRA}`);
-    if (ratio.least <= 1 && ratio.most >= 1) return `about the same for ${load}`;
-    return `${ratio.most < 1 ? "only " : ""}${roughly(ratio.median)} times Cassandra's for ${load}`;
+    const isClose = ratio.least <= 1 && ratio.most >= 1;
+    const range = isClose ? ` (${roughly(ratio.least)} to ${roughly(ratio.most)} in single rounds)` : "";
+    return `${ratio.most < 1 ? "only " : ""}${roughly(ratio.median)} times Cassandra's for ${load}${range}`;
   });
   const setting = "[Beside Cassandra](docs/speed.md#beside-cassandra), at `QUORUM` and without fsync";
   return `${setting}, MurmurDB's throughput is ${new Intl.ListFormat("en").format(clauses)}.${worstLossText(peers)}\n`;

@@ -75,7 +75,10 @@ test("the table beside the last release has the CPU time of lone requests, and l
 test("the README tells wins, ties and losses, and no figure that does not count", () => {
   const ratios = { "read-quorum/16": [1.64], "write-quorum/16": [0.9, 1.3], "write-quorum/1": [0.66] };
   const rows = Object.entries(ratios).map(([row, each]) => ({ row, "of Cassandra": spreadOf(each) }));
-  assert.match(headlinePeers({ ...result, rows }), /is 1\.6 times .* reads, about the same .*, and only 0\.66 times/);
+  assert.match(
+    headlinePeers({ ...result, rows }),
+    /is 1\.6 times .* reads, 1\.1 times .* writes \(0\.9 to 1\.3 .*, and only 0\.66 times/,
+  );
   const leftOut = [{ row: "read-quorum/16", store: "Cassandra", reason: REASONS.cold }];
   assert.match(headlinePeers({ ...result, rows, leftOut }), /is not known for concurrent reads/);
   assert.doesNotMatch(headlinePeers({ ...result, rows }), /It is behind/);
