@@ -1,6 +1,7 @@
 /**
  * `npm test` runs every *.test.ts, or with --long every *.long.ts. The first long file that fails ends the run, unless
  * --keep-going is given. Their nodes and commands start from bundles, unless --unbundled is given.
+ * With --shard=2/3, only the second of three even shares of the long tests runs (times.ts).
  * The short tests that slow.ts marks run with --all, in files that words select, and in CI.
  *
  * The list is made from the sources, so that compiled files of deleted tests do not run. A test that hangs is ended
@@ -14,6 +15,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { namesBelow } from "./names-below.js";
 import type { FileTime } from "./run-files.js";
+import { filesOfShard, recordTimes, shardNamed } from "./times.js";
 import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
 /**
@@ -53,6 +55,7 @@ const DETERMINISTIC = [
 const DETERMINISTIC_PRIORITY = 5;
 /** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
 const IN_IDLE_TIME = "sim/simulation.long.ts";
+const IDLE_TIME_FACTOR = 8;
 /**
  * The binary of another Node.js, if one is named, for that test and for the short tests whose names begin so. They only
  * compute, and Node.js 24 needs two thirds of the time of 20 for that. For tests with real nodes it needs more.
@@ -98,14 +101,19 @@ const keepsGoing = process.argv.includes("--keep-going");
 const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));
 
 const suffix = isLong ? ".long.ts" : ".test.ts";
-const sources = namesBelow(join(root, "test"))
-  .filter((name) => name.endsWith(suffix) && (only.length === 0 || only.some((word) => name.includes(word))))
-  .sort();
+const sources = ofShard(
+  namesBelow(join(root, "test"))
+    .filter((name) => name.endsWith(suffix) && (only.length === 0 || only.some((word) => name.includes(word))))
+    .sort(),
+);
 const missing = sources.map(compiled).find((file) => !existsSync(file));
 if (sources.length === 0 || missing !== undefined) {
   process.stderr.write(`no compiled test ${missing ?? `for ${only.join(" ")}`}: run npm run build\n`);
   process.exit(1);
 }
+const recordsTimes = process.env.MURMUR_RECORD_TIMES === "1";
+// Some tests start a run of their own, whose times are not the usual ones.
+delete process.env.MURMUR_RECORD_TIMES;
 const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
 let isInterrupted = false;
@@ -116,6 +124,21 @@ if (isLong && !process.argv.includes("--unbundled")) await useBundles();
 const ending = new AbortController();
 process.exitCode = isLong ? await runLong() : await runShort();
 ending.abort();
+
+function ofShard(names: string[]): string[] {
+  const word = process.argv.find((each) => each.startsWith("--shard"));
+  if (word === undefined) return names;
+  const shard = shardNamed(word.slice("--shard=".length));
+  if (shard === undefined || !isLong) {
+    process.stderr.write(`${word}: write a share of the long tests as --long --shard=2/3\n`);
+    process.exit(2);
+  }
+  const stages = stagesOf(names);
+  // The simulation waits for idle time during the whole run, so only a small part of its time is work.
+  const atOnce = (name: string) =>
+    name === IN_IDLE_TIME ? IDLE_TIME_FACTOR : (stages.find((stage) => stage.names.includes(name))?.atOnce ?? 1);
+  return filesOfShard(names, shard, atOnce);
+}
 
 function compiled(source: string): string {
   return join(root, "dist", "test", source.replace(/\.ts$/, ".js"));
@@ -157,7 +180,7 @@ async function runShort(): Promise<number> {
   ]);
   process.stdout.write(other?.output ?? "");
   const lines = readFileSync(timesFile, "utf8").split("\n").slice(0, -1);
-  showSlowest(
+  reportTimes(
     "slowest, by CPU time",
     lines.map((line) => JSON.parse(line) as FileTime),
   );
@@ -168,7 +191,8 @@ function onlyComputes(name: string): boolean {
   return COMPUTING.some((start) => name.startsWith(start));
 }
 
-function showSlowest(title: string, times: readonly FileTime[]): void {
+function reportTimes(title: string, times: readonly FileTime[]): void {
+  if (recordsTimes) recordTimes(times);
   const slowest = times.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
   const list = slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(", ");
   process.stderr.write(`${title}: ${list}\n`);
@@ -203,7 +227,7 @@ async function runLong(): Promise<number> {
     process.stderr.write(`the ${title} took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   }
   if (keepsGoing || failed.length === 0) await inIdleTime;
-  showSlowest("slowest", times);
+  reportTimes("slowest", times);
   // The end of a long output is what one reads, and often all that is kept.
   for (const failure of failures) process.stdout.write(`${failure.slice(0, FAILURE_LENGTH_MAX)}\n`);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);

@@ -1,4 +1,4 @@
-# The README's test command on each system. .ci/run has all that takes longer, and needs Linux.
+# The README's test command on each system, and on Linux all of .ci/run, divided among three machines.
 name: test
 
 on:
@@ -29,3 +29,23 @@ jobs:
       # build.mjs corrects a lock file that was saved without it, as update bots do. Commit that correction.
       - run: git diff --exit-code -- package-lock.json
       - run: npm test
+
+  all:
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3]
+    runs-on: ubuntu-latest
+    # The tests need Debian's packages, and root for network namespaces and small disks.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+          # The tests of upgrades build earlier releases from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash .ci/run --shard ${{ matrix.shard }}/3
