@@ -9,7 +9,7 @@
  * Anybody may sign in under any name: a real application checks a password, and sets its cookies as `secure`.
  * If the cluster needs a token, it is taken from MURMUR_TOKEN.
  */
-import { randomUUID } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import express from 'express'
 import helmet from 'helmet'
 import { MurmurClient, MurmurError } from 'murmurdb/client'
@@ -25,7 +25,7 @@ await db.ready()
 await db.createBucket('app-logins', { writes: 'agreed', ttl: LOGIN_MS })
 await db.createBucket('app-profiles')
 await db.createBucket('app-posts', { type: 'row' })
-await db.createBucket('app-likes', { type: 'counter' })
+await db.createBucket('app-fans', { type: 'set' })
 const logins = db.bucket('app-logins')
 
 /** A login says who the visitor is. It is read outside the session, so that a sign-out counts everywhere at once. */
@@ -67,7 +67,7 @@ app.post('/login', async (request, response) => {
   if (typeof user !== 'string' || !NAME.test(user))
     return response.status(400).json({ error: 'user takes 1 to 64 letters, digits, _ and -' })
   const id = randomUUID()
-  await logins.create(id, { user })
+  await logins.put(id, { user })
   response.cookie('login', id, COOKIE).sendStatus(204)
 })
 
@@ -92,23 +92,27 @@ app.get('/users/:user', async (request, response) => {
   response.json(value)
 })
 
+// A form sends the time at which it was opened as `at`. If it is sent twice, both posts have one id, and are one.
 app.post('/posts', async (request, response) => {
-  const text = request.body?.text
+  const { text, at = Date.now() } = request.body ?? {}
   if (typeof text !== 'string') return response.status(400).json({ error: 'a post needs a text' })
-  const id = `${Date.now()}-${randomUUID()}`
+  if (!Number.isInteger(at) || at < 1e12 || at >= 1e13)
+    return response.status(400).json({ error: 'at takes milliseconds since 1970' })
+  const id = `${at}-${createHash('sha256').update(`${request.login.user}/${text}`).digest('base64url')}`
   await request.db.bucket('app-posts').put(request.login.user, { text }, { ...ONCE, sort: id })
   response.status(201).json({ id })
 })
 
+// The set of a post's fans has each user once. For very many, see the followers in docs/data-modelling.md.
 app.post('/posts/:post/likes', async (request, response) => {
-  await request.db.bucket('app-likes').add(request.params.post, 1, ONCE)
+  await request.db.bucket('app-fans').addTo(request.params.post, request.login.user, ONCE)
   response.sendStatus(204)
 })
 
 app.get('/users/:user/posts', async (request, response) => {
   const { cells } = await request.db.bucket('app-posts').range(request.params.user, { reverse: true, limit: 50 })
-  const likes = await request.db.bucket('app-likes').getMany(cells.map(({ sort }) => sort))
-  response.json(cells.map(({ sort, value }, index) => ({ id: sort, text: value.text, likes: likes[index].plain })))
+  const fans = await request.db.bucket('app-fans').getMany(cells.map(({ sort }) => sort))
+  response.json(cells.map(({ sort, value }, index) => ({ id: sort, text: value.text, likes: fans[index].plain.length })))
 })
 
 app.use((error, _request, response, next) => {

@@ -70,15 +70,19 @@ async function visit(browser: Browser, user: string, round: number): Promise<voi
     Promise.all([browser.succeed("GET", `/users/${user}`), browser.succeed<unknown[]>("GET", `/users/${user}/posts`)]);
   const text = `post ${round}`;
   await browser.succeed("POST", "/login", { user });
+  // The post and the like are double clicks.
+  const post = { text, at: Date.now() };
   const [{ id }] = await Promise.all([
-    browser.succeed<{ id: string }>("POST", "/posts", { text }),
+    browser.succeed<{ id: string }>("POST", "/posts", post),
+    browser.succeed("POST", "/posts", post),
     browser.succeed("PUT", "/profile", { round }),
     page(),
   ]);
   await Promise.all([1, 2].map(() => browser.succeed("POST", `/posts/${id}/likes`)));
 
   const [profile, posts] = await page();
-  assert.deepEqual([profile, posts[0]], [{ round }, { id, text, likes: 2 }]);
+  assert.deepEqual([profile, posts[0]], [{ round }, { id, text, likes: 1 }]);
+  assert.notEqual((posts[1] as typeof post | undefined)?.text, text);
   await browser.succeed("DELETE", "/login");
 }
 
@@ -112,7 +116,7 @@ test("no request fails or misses its user's writes, through a rolling restart an
     await Promise.all(loads);
   }
   assert.deepEqual(failures, []);
-  context.diagnostic(`${visits} visits of 10 requests`);
+  context.diagnostic(`${visits} visits of 11 requests`);
 });
 
 test("a node's 410 or 401 reaches the visitor as 500, and SIGTERM ends the application", async () => {
