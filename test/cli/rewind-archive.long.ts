@@ -135,7 +135,10 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
     const contents = (value: string) => [{ contentType: "text/plain", value: Buffer.from(value) }];
     const uncorrected = await live.correct([{ address, past: contents("good"), damaged: contents("bad") }]);
     live.close();
-    assert.deepEqual(uncorrected, [{ address, reason: undefined }]);
+    assert.deepEqual(
+      uncorrected.map(({ record, reason }) => [record.address, reason]),
+      [[address, undefined]],
+    );
     assert.match((await murmur("get raced k")).stdout, /later/);
   });
 
@@ -196,6 +199,8 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
     const damaged = await items("Limited");
     const { code, stdout, stderr } = await attempt(`bucket rewind Limited ${period} --yes --json`);
     assert.equal(code, 1, stderr);
+    assert.match(stderr, /^ada 2: left/m);
+    assert.deepEqual(JSON.parse(stdout).left, [{ table: "Limited", key: { id: { S: "ada" }, at: { N: "2" } } }]);
     assert.deepEqual(await items("Limited"), goodItems.with(1, JSON.stringify(itemOf(2, 55))));
     await murmur(`${JSON.parse(stdout).undo.replace("murmur ", "")} --yes`);
     assert.deepEqual(await items("Limited"), damaged);

@@ -1,8 +1,13 @@
 /** What a rewind makes of single records: which parts it shows, and which states are its own unfinished work. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
+import { Cluster } from "../../src/cli/connection/cluster.js";
+import type { Address } from "../../src/cli/export/from-cluster.js";
 import { type Content, correctionsOf, isHalfCorrected } from "../../src/cli/rewind/corrections.js";
 import { differencesOf, differencesText } from "../../src/cli/rewind/differences.js";
+import { LiveBucket } from "../../src/cli/rewind/live-bucket.js";
+import { FakeNode, reply } from "./harness.js";
 
 const put = (value: string | Buffer, contentType = "text/plain", expiresAt?: string): Content => ({
   value: Buffer.from(value),
@@ -71,4 +76,41 @@ test("a count that one increment cannot correct gets several", () => {
     ...op({ add: most }),
     ...op({ add: 5 }),
   ]);
+});
+
+test("a correction that has timed out is sent again only while the record is still damaged", async (context) => {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  for (const key of ["quiet", "busy"])
+    node.keys.set(`users/${key}`, { value: Buffer.from("bad"), contentType: "text/plain" });
+  node.instead = ({ path, body }, response) => {
+    const reads: Address[] = path === "/v1/batch" ? JSON.parse(String(body)).reads : [];
+    const values = reads.map(({ key }) => node.keys.get(`users/${key}`)?.value.toString("base64"));
+    const results = values.map((value) => ({ status: 200, value, contentType: "text/plain" }));
+    return reads.length > 0 && reply(response, 200, { results });
+  };
+  const tried = new Set<string>();
+  node.onBatchItem = ({ key }) => {
+    if (tried.has(key)) return undefined;
+    tried.add(key);
+    if (key === "busy") node.keys.set("users/busy", { value: Buffer.from("later"), contentType: "text/plain" });
+    return { status: 504, code: "timeout" };
+  };
+
+  const status = { buckets: [], defaults: { type: "register" } } as unknown as ClusterStatus;
+  const live = new LiveBucket(new Cluster([node.url], 60_000), status, "users", { consistency: "QUORUM" });
+  const records = ["quiet", "busy"].map((key) => ({
+    address: { bucket: "users", key },
+    past: [put("good")],
+    damaged: [put("bad")],
+  }));
+  const uncorrected = await live.correct(records).finally(() => live.close());
+  assert.deepEqual(
+    [...node.keys.values()].map(({ value }) => String(value)),
+    ["good", "later"],
+  );
+  assert.deepEqual(
+    uncorrected.map(({ record, reason }) => [record.address.key, reason]),
+    [["busy", undefined]],
+  );
 });

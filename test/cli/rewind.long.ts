@@ -8,6 +8,8 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
+import { ownKey } from "../../src/core/replica/rows.js";
+import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
@@ -172,6 +174,19 @@ test("an undo that cannot be read is not promised", async () => {
   const rewind = `bucket rewind single --from-backup ${folder} --at ${at} --yes`;
   for (const force of ["", " --force"]) await refused(rewind + force, /the undo would fail.*does not cover/);
   assert.deepEqual(await exported("single"), damaged);
+});
+
+test("of a backup from before the cluster log, the command says that it has no id", async () => {
+  await write("ancient", 0, 1, [text("good")]);
+  const [folder, at] = await backUp("ancient");
+  const rewind = `bucket rewind ancient --from-backup ${folder} --dry-run`;
+  assert.doesNotMatch((await murmur(rewind)).stderr, /cluster id/);
+  for (const node of ["n1", "n2"]) {
+    const file = new (loadSqlite())(join(folder, at, `${node}.db`));
+    file.prepare("DELETE FROM rows WHERE key = ?").run(ownKey("cluster-state"));
+    file.close();
+  }
+  assert.match((await murmur(rewind)).stderr, /too old to have a cluster id/);
 });
 
 test("a wrong name, type, prefix or backup is refused", async () => {

@@ -26,7 +26,7 @@ export interface Comparison extends PastRecord {
 
 /** A record that has not got its past content. Without a reason, it was left because of another's write. */
 interface Uncorrected {
-  readonly address: Address;
+  readonly record: Comparison;
   readonly reason: string | undefined;
 }
 
@@ -83,8 +83,9 @@ export class LiveBucket {
       for await (const each of this.compare(left, attempt > 0 || this.options.resume)) {
         const { address, corrections, isChangedSince } = each;
         if (corrections.length === 0) continue;
-        if (isChangedSince) uncorrected.push({ address, reason: undefined });
-        else if (attempt === attempts) uncorrected.push({ address, reason: refusals.get(address) ?? STILL_DIFFERENT });
+        if (isChangedSince) uncorrected.push({ record: each, reason: undefined });
+        else if (attempt === attempts)
+          uncorrected.push({ record: each, reason: refusals.get(address) ?? STILL_DIFFERENT });
         else differing.push(this.kept(each));
       }
 

@@ -72,8 +72,8 @@ export class LiveTable extends LiveBucket {
   }
 
   /** That API has no versions, so the write's condition is that each known attribute is still as it was read. */
-  private async writeItem({ present, past }: Comparison): Promise<string | undefined> {
-    const [now, then] = [itemIn(present), itemIn(past)];
+  private async writeItem(record: Comparison): Promise<string | undefined> {
+    const [now, then] = [itemIn(record.present), itemIn(record.past)];
     const keyNames = keyOf(this.past).map(({ name }) => name);
     const names = new Set([...keyNames, ...Object.keys(now ?? {}), ...Object.keys(then ?? {})]);
     const expectations = [...names].slice(0, EXPRESSION_BYTES_MAX).map((name) => {
@@ -81,9 +81,8 @@ export class LiveTable extends LiveBucket {
       return [name, Value === undefined ? { Exists: false } : { Value }];
     });
     const Expected = Object.fromEntries(expectations);
-    const Key = Object.fromEntries(keyNames.map((name) => [name, own(now, name)]));
     const { error, message } = await (then === undefined
-      ? this.writer.call("DeleteItem", { Key, Expected })
+      ? this.writer.call("DeleteItem", { Key: itemKeyOf(this.past, record), Expected })
       : this.writer.call("PutItem", { Item: then, Expected }));
     return error && (message ?? error);
   }
@@ -112,6 +111,12 @@ export async function createTable(
       say(`warning: ${name} lacks a setting of that time, because ${operation} fails: ${message}`);
   }
   if (hasFeed) await setBucket(name, { config: options.config, node: options.node, feed: "on" } as object);
+}
+
+/** The key of the record's item. Its stored key is encoded for ordering, which makes numbers and bytes unreadable. */
+export function itemKeyOf(table: Definition, { present, past, damaged = [] }: Comparison): Item {
+  const item = itemIn([...past, ...present, ...damaged]);
+  return Object.fromEntries(keyOf(table).map(({ name }) => [name, own(item, name) ?? {}]));
 }
 
 function itemIn([content]: readonly Content[]): Item | undefined {

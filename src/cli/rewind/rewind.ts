@@ -13,6 +13,7 @@ import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
 import { differencesOf, differencesText } from "./differences.js";
 import type { Comparison, LiveBucket } from "./live-bucket.js";
+import { itemKeyOf } from "./live-table.js";
 import { checkOptions, type RewindOptions, rewindCommand } from "./options.js";
 import { Past } from "./past.js";
 import { bucketTarget, type Target, tableTarget } from "./target.js";
@@ -59,7 +60,7 @@ export async function rewindBucket(name: string, options: RewindOptions): Promis
 class Rewind {
   private readonly counts = { create: 0, update: 0, delete: 0, equal: 0 };
   /** The records that `--until` leaves because they were written since, by the texts of their addresses. */
-  private readonly left = new Map<string, Address>();
+  private readonly left = new Map<string, object>();
   private readonly failed = new Set<string>();
   /** The largest present value that the rewind would replace or delete. */
   private largest = { bytes: 0, place: "" };
@@ -128,24 +129,26 @@ class Rewind {
   }
 
   /** Counts a record, and lists it in a dry run. Returns whether it is to be corrected. */
-  private note({ address, past, present, corrections, isChangedSince }: Comparison, line: ProgressLine): boolean {
+  private note(record: Comparison, line: ProgressLine): boolean {
+    const { past, present, corrections, isChangedSince } = record;
     const [first] = corrections;
     const change = !first ? "equal" : first === "delete" ? first : present.length === 0 ? "create" : "update";
-    if (isChangedSince) this.leave(address, line);
+    if (isChangedSince) this.leave(record, line);
     else this.counts[change]++;
     if (change === "equal") return false;
 
     if (this.options.dryRun) {
       const verb = isChangedSince ? "leave" : change;
       const differences = differencesOf(present, past);
+      const { text, json } = this.placeOf(record);
       line.clear();
-      if (this.options.json) printJson({ change: verb, ...address, differences });
-      else print(`${verb} ${addressText(address)}: ${differencesText(differences)}`);
+      if (this.options.json) printJson({ change: verb, ...json, differences });
+      else print(`${verb} ${text}: ${differencesText(differences)}`);
     }
     if (isChangedSince) return false;
 
     const bytes = Math.max(0, ...present.map((content) => ("value" in content ? content.value.length : 0)));
-    if (bytes > this.largest.bytes) this.largest = { bytes, place: addressText(address) };
+    if (bytes > this.largest.bytes) this.largest = { bytes, place: this.placeOf(record).text };
     return true;
   }
 
@@ -196,9 +199,9 @@ class Rewind {
 
   private correct(live: LiveBucket, differences: PastRecord[] | undefined): Promise<void> {
     return withProgress("rewound", inBatches(differences ?? this.walk(live), BATCH_WRITES), async (batch, line) => {
-      for (const { address, reason } of await live.correct(batch)) {
-        if (reason === undefined) this.leave(address, line);
-        else this.fail(address, reason, line);
+      for (const { record, reason } of await live.correct(batch)) {
+        if (reason === undefined) this.leave(record, line);
+        else this.fail(record, reason, line);
       }
     });
   }
@@ -206,19 +209,28 @@ class Rewind {
   /** A writer may have changed or added any record since the comparison, and only another one can tell. */
   private lookForWriters(live: LiveBucket): Promise<void> {
     return withProgress("checked", inBatches(this.walk(live), BATCH_READS), async (batch, line) => {
-      for await (const { address, corrections } of live.compare(batch))
-        if (corrections.length > 0) this.fail(address, WRITTEN_MEANWHILE, line);
+      for await (const record of live.compare(batch))
+        if (record.corrections.length > 0) this.fail(record, WRITTEN_MEANWHILE, line);
     });
   }
 
-  private leave(address: Address, line: ProgressLine): void {
-    const place = addressText(address);
-    if (!this.left.has(place) && !this.options.dryRun) line.interject(`${place}: left, because it has changed since`);
-    this.left.set(place, address);
+  /** How a record is named in a line, and in JSON. */
+  private placeOf(record: Comparison): { readonly text: string; readonly json: object } {
+    const { table } = this.past;
+    if (table === undefined) return { text: addressText(record.address), json: record.address };
+    const key = itemKeyOf(table, record);
+    const text = Object.values(key).map(({ S, N, B }) => shown(S ?? N ?? B ?? ""));
+    return { text: text.join(" "), json: { table: this.target.name, key } };
   }
 
-  private fail(address: Address, reason: string, line: ProgressLine): void {
-    const place = addressText(address);
+  private leave(record: Comparison, line: ProgressLine): void {
+    const { text: place, json } = this.placeOf(record);
+    if (!this.left.has(place) && !this.options.dryRun) line.interject(`${place}: left, because it has changed since`);
+    this.left.set(place, json);
+  }
+
+  private fail(record: Comparison, reason: string, line: ProgressLine): void {
+    const place = this.placeOf(record).text;
     if (this.failed.has(place)) return;
     if (this.failed.add(place).size <= FAILURES_SHOWN_MAX) line.interject(`${place}: ${inOneLine(reason)}`);
   }
