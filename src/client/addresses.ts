@@ -6,9 +6,9 @@ import { X509Certificate } from "node:crypto";
 import { mayHaveSecret, withoutSecrets } from "../util/network.js";
 import type { HttpOutcome } from "./connection/messages.js";
 import { badRequest, type ErrorFacts } from "./errors.js";
+import { parsedProblem } from "./foreign-responses.js";
 import { shown } from "./json.js";
 import { warnOnce } from "./option-checks.js";
-import { parsedProblem } from "./retry.js";
 
 /** The origin of each node's URL, without duplicates. */
 export function checkedUrls(nodes: readonly string[]): string[] {

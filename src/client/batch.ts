@@ -164,6 +164,7 @@ export function batchOf(
   const call: Batch["call"] = {
     method: "POST",
     path: () => "/v1/batch",
+    fields: ["results"],
     ...contentOf(settings, items, headers),
     clock: writes.every(mayBeRepeated) && !writes.every(isIdempotent) ? shared.clock : undefined,
     isWrite: writes.length > 0,

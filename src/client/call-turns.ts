@@ -7,9 +7,10 @@
  */
 import { type LatchedKey, Latches } from "../util/latches.js";
 import { idempotencyKeyOf } from "./arguments.js";
+import type { ClientCall } from "./client-call.js";
 import { MurmurError } from "./errors.js";
 import { FunctionScope } from "./function-scope.js";
-import type { CallBounds, ClientCall } from "./operation.js";
+import type { CallBounds } from "./operation.js";
 import { backoffMs, isTransient } from "./retry.js";
 import type { ClientDeps } from "./shared.js";
 import type { TransactionKey } from "./transactions/types.js";

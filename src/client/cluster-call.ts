@@ -5,21 +5,26 @@
 import { asBuffer, utf8 } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { checkedTimeout } from "./arguments.js";
+import type { ClientCall } from "./client-call.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpRequest, ReceivedResponse } from "./connection/messages.js";
 import { lackOfRelease, problemSubjectOf } from "./earlier-releases.js";
 import { MurmurError, promised } from "./errors.js";
-import { begin, type CallBounds, type ClientCall, isPatient } from "./operation.js";
-import { type AttemptFailure, failureOfOldNode, isTransient, parsedProblem } from "./retry.js";
+import { foreignStatusOf, parsedProblem } from "./foreign-responses.js";
+import { begin, type CallBounds, isPatient } from "./operation.js";
+import { type AttemptFailure, failureOfForeignJson, failureOfOldNode, isTransient } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientDeps } from "./shared.js";
 
-export interface JsonCall extends Partial<Pick<ClientCall, "isIdempotent" | "clock" | "replicas" | "waitsUntilMs">> {
+export interface JsonCall
+  extends Partial<Pick<ClientCall, "isIdempotent" | "clock" | "replicas" | "waitsUntilMs" | "awaitsVote">> {
   readonly method: HttpRequest["method"];
   /** Returns the path and query of an attempt, with the timeout for the node. */
   path(timeoutMs: number): string;
   /** Returns the body of an attempt, as JSON. */
   body?(timeoutMs: number, repeatedMs: number | undefined): string;
+  /** A node's response has one of these fields. Any other JSON is a foreign response. */
+  readonly fields?: readonly string[];
   /** Further headers, as names and values in turn. */
   readonly headers?: readonly string[];
   readonly isWrite: boolean;
@@ -64,6 +69,7 @@ export function askAny(shared: ClientDeps, call: JsonCall, bounds: CallBounds): 
       if (status === 400 && isWrite) return writeRefusalOfOldNode(answered, from.url) ?? false;
       const json = status === 200 ? parsedResponse(body) : undefined;
       if (json === undefined) return false;
+      if (call.fields?.some((field) => field in json) === false) return failureOfForeignJson(from.url, isWrite);
       const response = { json, bytes: body.length, from, isUnknown };
       const refusal = call.refusalIn?.(response);
       if (refusal === undefined) resolve(response);
@@ -71,7 +77,7 @@ export function askAny(shared: ClientDeps, call: JsonCall, bounds: CallBounds): 
     };
     const what = { kind: "bulk", isWrite, replicas, mayHedge: false, isIdempotent, clock, waitsUntilMs } as const;
     const deps = call.isForFeed ? { ...shared, ...shared.feedAdmission } : shared;
-    begin(deps, { ...what, request, take, onFailed }, bounds);
+    begin(deps, { ...what, awaitsVote: call.awaitsVote, request, take, onFailed }, bounds);
   });
 }
 
@@ -94,7 +100,13 @@ export function learnNow(shared: ClientDeps, bounds: CallBounds): Promise<Cluste
   const { timeoutMs, signal } = bounds;
   const leftMs = countdown(shared, timeoutMs);
   return shared.learner.learn(async (path) => {
-    const call = { method: "GET", path: () => path, isWrite: false } as const;
+    const call = {
+      method: "GET",
+      path: () => path,
+      isWrite: false,
+      fields: ["nodes", "placements"],
+      awaitsVote: true,
+    } as const;
     return (await askAny(shared, call, { timeoutMs: leftMs(), signal, isPatient: isPatient(bounds) })).json;
   });
 }
@@ -104,10 +116,16 @@ export function learnNow(shared: ClientDeps, bounds: CallBounds): Promise<Cluste
  * as through a proxy that passes keys alone, they stay unknown.
  */
 export async function learnBuckets(shared: ClientDeps, bounds: CallBounds): Promise<void> {
+  const leftMs = countdown(shared, bounds.timeoutMs);
   try {
-    await learnNow(shared, bounds);
+    await learnNow(shared, { timeoutMs: bounds.timeoutMs, signal: bounds.signal, isPatient: false });
   } catch (error) {
-    if (!(error instanceof MurmurError) || error.code === "closed" || isTransient(error)) throw error;
+    if (!(error instanceof MurmurError) || error.code === "closed") throw error;
+    const status = foreignStatusOf(error);
+    const isHidden = !isTransient(error) || (status !== undefined && status < 500 && status !== 429);
+    if (isHidden) return;
+    if (!isPatient(bounds) || error.code === "timeout") throw error;
+    await learnNow(shared, { timeoutMs: leftMs(), signal: bounds.signal, isPatient: true });
   }
 }
 

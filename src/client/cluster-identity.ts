@@ -26,6 +26,11 @@ export function isSameCluster(a: ClusterIdentity, b: ClusterIdentity): boolean {
   return a.name === b.name && (a.id === b.id || a.id === undefined || b.id === undefined);
 }
 
+/** Whether these are certainly two clusters. A node without an id may be of any cluster of its name. */
+export function areOtherClusters(a: ClusterIdentity, b: ClusterIdentity): boolean {
+  return a.name !== b.name || Boolean(a.id && b.id && a.id !== b.id);
+}
+
 export function checkedPin(cluster: string | undefined): ClusterIdentity | undefined {
   if (cluster === undefined) return undefined;
   const [, name, id] = (typeof cluster === "string" && NAME_AND_ID.exec(cluster)) || [];

@@ -39,8 +39,11 @@ export async function ifMet<Result>(written: Promise<Result>, needsVersion: bool
   try {
     return await written;
   } catch (error) {
-    const isUnmet = error instanceof MurmurError && error.code === "precondition-failed";
-    if (isUnmet && (needsVersion || !error.mayHaveApplied)) return undefined;
+    if (isUnmet(error) && (needsVersion || !error.mayHaveApplied)) return undefined;
     throw error;
   }
+}
+
+export function isUnmet(error: unknown): error is MurmurError {
+  return error instanceof MurmurError && error.code === "precondition-failed";
 }

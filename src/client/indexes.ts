@@ -70,7 +70,7 @@ export class ClientIndex<Value> implements Index<Value> {
     const { shared, bucket } = this;
     const query = queryTextOf(options, { after, limit }, levelOf("r", options, shared.levels));
     const path = (attemptMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${attemptMs}ms`;
-    const call = { method: "GET", path, isWrite: false, isSmall: isSmallLimit(limit) } as const;
+    const call = { method: "GET", path, fields: ["items"], isWrite: false, isSmall: isSmallLimit(limit) } as const;
     const { json, bytes, from } = await askAny(shared, call, { timeoutMs, signal }).catch(explained);
     const response = json as Partial<FoundPageResponse>;
     if (!Array.isArray(response.items)) throw badResponse("a page of a query", from.url, false);

@@ -4,11 +4,13 @@
 
 import { utf8 } from "../util/bytes.js";
 import { keyPath } from "../util/network.js";
+import type { ClientCall } from "./client-call.js";
 import { writeRefusalOfOldNode } from "./cluster-call.js";
 import type { HttpRequest, ReceivedResponse } from "./connection/messages.js";
 import type { Address } from "./contexts.js";
-import { begin, type CallBounds, type ClientCall } from "./operation.js";
+import { begin, type CallBounds } from "./operation.js";
 import type { Consistency } from "./options.js";
+import { type AttemptFailure, failureOf } from "./retry.js";
 import type { ClientDeps } from "./shared.js";
 import { levelParameter } from "./values.js";
 
@@ -21,6 +23,8 @@ export interface KeyRequest
   readonly query: string;
   onResponse(response: ReceivedResponse, node: string): void;
 }
+
+const PRECONDITION_FAILED = 412;
 
 /** In a read, this condition leaves the value out. HEAD would also leave out the reason of a failure. */
 export const IF_ABSENT: readonly string[] = ["If-None-Match", "*"];
@@ -50,6 +54,7 @@ export function sendKeyRequest(shared: ClientDeps, request: KeyRequest, bounds: 
       return { method, path: `${path}?${queryText}`, headers, body, keyed };
     },
     take(response, from) {
+      if (response.status === PRECONDITION_FAILED && isWrite) return refusalOfCondition(response, headers, from.url);
       if (!isResult(response)) return writeRefusalOfOldNode(response, from.url) ?? false;
       request.onResponse(response, from.url);
       return true;
@@ -57,6 +62,16 @@ export function sendKeyRequest(shared: ClientDeps, request: KeyRequest, bounds: 
     onFailed: request.onFailed,
   };
   begin(shared, call, bounds);
+}
+
+/**
+ * No version comes back, and no fencing token falls. So after such a refusal, no other attempt can be applied either.
+ * One that was applied before would have been recognized by its idempotency key.
+ */
+function refusalOfCondition(response: ReceivedResponse, headers: readonly string[], node: string): AttemptFailure {
+  const failure = failureOf(response, true, node);
+  const isForVersion = failure.code === "precondition-failed" && headers.includes("If-Match");
+  return { ...failure, isFinal: isForVersion || failure.code === "fenced" };
 }
 
 /** Whether the response is a result: a value, several, none, or a successful write. */

@@ -47,7 +47,7 @@ async function askForKeys(shared: ClientDeps, bucket: string, options: KeysOptio
   checkTexts({ after, prefix });
   const query = queryOf({ limit, after, prefix: prefix || undefined, r: levelOf("r", options, shared.levels) });
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
-  const call = { method: "GET", path, isWrite: false, hasNewParameter: Boolean(prefix) } as const;
+  const call = { method: "GET", path, fields: ["keys"], isWrite: false, hasNewParameter: Boolean(prefix) } as const;
   const { json, bytes, from } = await askAny(shared, call, options);
   const { keys, keys64, next } = json as Partial<KeyPageResponse>;
   if (!Array.isArray(keys)) throw badResponse("a page of keys", from.url, false);
@@ -358,7 +358,8 @@ function askForCells(
   const replicas = shared.knownNodes.replicasOf(bucket, key);
   const hasNewParameter = Boolean(prefix || page.reverse || page.count || page.clear);
   const isSmall = !isWrite && isSmallLimit(page.limit);
-  return askAny(shared, { method, path, isWrite, replicas, hasNewParameter, isSmall }, options);
+  const fields = ["cells", "count", "deleted", "cleared"];
+  return askAny(shared, { method, path, fields, isWrite, replicas, hasNewParameter, isSmall }, options);
 }
 
 export function isSmallLimit(limit: number | undefined): boolean {

@@ -2,10 +2,12 @@
  * Keeps a client with its own cluster. An address is no identity: ports are forwarded, and addresses are used again.
  *
  * Each request names the cluster, and a node of another one refuses it. An address that was learned, or that has refused,
- * gets callers' requests only after it has answered as a member. The given addresses decide which cluster is meant.
+ * gets callers' requests only after it has answered as a member. The given addresses decide which cluster is meant:
+ * by their votes until a majority of them has named one (cluster-vote.ts), and afterwards by where they have moved.
  */
 import { parsedResponse } from "./cluster-call.js";
-import { type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
+import { areOtherClusters, type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
+import { ClusterVote } from "./cluster-vote.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import { badResponse, type ErrorFacts, errorOf } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
@@ -15,9 +17,14 @@ import { failureOf } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientWorld } from "./world.js";
 
+/** After the first response, a vote waits this long for the addresses that are silent. */
+const VOTE_MS = 500;
+
 /** What the checks of one address have shown. */
 class Findings {
   wasMember = false;
+  /** It has got requests before the client knew its cluster, and has not told its own yet. */
+  wasUnguarded = false;
   /** The cluster of the last response; undefined if the last check got none. */
   identity: ClusterIdentity | undefined;
   problem: ErrorFacts | undefined;
@@ -31,8 +38,17 @@ class Findings {
 }
 
 export class OwnCluster {
-  /** Called when the client has left its cluster for another one. */
+  /** Called when the client has left its cluster for another one, or may have read from another one. */
   onSwitch: (() => void) | undefined;
+  /** Whether writes have to wait for a vote: none has had a result yet, or the last result is a tie. */
+  needsVote: boolean;
+  /** Ends the vote under way with the responses so far. */
+  endVote: (() => void) | undefined;
+  private readonly votes: ClusterVote;
+  private voting: Promise<ErrorFacts | undefined> | undefined;
+  private hasVoted = false;
+  private isConfirmed: boolean;
+  private tie: ErrorFacts | undefined;
   private identity: ClusterIdentity | undefined;
   private readonly findings = new WeakMap<Endpoint, Findings>();
   private reviewing: Promise<void> | undefined;
@@ -44,8 +60,12 @@ export class OwnCluster {
     private readonly limits: ClientLimits,
     private readonly world: ClientWorld,
     private readonly pin: ClusterIdentity | undefined,
+    addressCount: number,
   ) {
     this.identity = pin;
+    this.votes = new ClusterVote(addressCount, pin?.name);
+    this.isConfirmed = addressCount === 1 || pin?.id !== undefined;
+    this.needsVote = !this.isConfirmed;
   }
 
   get isKnown(): boolean {
@@ -54,8 +74,10 @@ export class OwnCluster {
 
   headersFor(endpoint: Endpoint): readonly string[] {
     const { identity } = this;
+    const findings = this.findingsOf(endpoint);
+    findings.wasUnguarded ||= identity === undefined;
     if (identity === undefined) return [];
-    const expect = this.findingsOf(endpoint).needsExpect ? ["Expect", `cluster=${identity.name}`] : [];
+    const expect = findings.needsExpect ? ["Expect", `cluster=${identity.name}`] : [];
     return ["Murmur-Cluster", identityText(identity), ...expect];
   }
 
@@ -71,6 +93,59 @@ export class OwnCluster {
     }
     // With the tag, the responses to checks leave the buckets out.
     if (facts.bucketsTag !== undefined) this.checkPath = `/v1/cluster?known=${encodeURIComponent(facts.bucketsTag)}`;
+  }
+
+  /** Asks all given addresses for their cluster, in the background. Resolves with the problem if there is a tie. */
+  vote(): Promise<ErrorFacts | undefined> {
+    this.voting ??= new Promise((resolve) => {
+      const { given } = this.nodes;
+      const isAway = (endpoint: Endpoint) => this.findingsOf(endpoint).problem?.code === "connection";
+      let cancelWait: (() => void) | undefined;
+      const end = () => {
+        if (this.endVote !== end) return;
+        cancelWait?.();
+        this.endVote = undefined;
+        this.voting = undefined;
+        this.hasVoted = true;
+        this.countVotes();
+        this.needsVote = this.tie !== undefined || (!this.isKnown && given.every(isAway));
+        resolve(this.tie);
+      };
+      const ask = async (endpoint: Endpoint) => {
+        await this.check(endpoint);
+        if (this.isConfirmed) end();
+        if (this.endVote !== end || isAway(endpoint)) return;
+        // If this process was paused, the other responses may wait in their sockets.
+        cancelWait ??= this.world.afterIdle(VOTE_MS, () => this.world.soon(end));
+      };
+      this.endVote = end;
+      void Promise.all(given.map(ask)).then(end);
+    });
+    return this.voting;
+  }
+
+  /** Goes with the majority of the votes so far. A response that comes late may correct an earlier result. */
+  private countVotes(): void {
+    if (this.isConfirmed || this.nodes.isDestroyed) return;
+    const { winner, isConfirmed, tie } = this.votes.count();
+    if (!isConfirmed && !this.hasVoted) return;
+    this.isConfirmed = isConfirmed;
+    this.tie = tie;
+    this.needsVote = !isConfirmed && (this.needsVote || tie !== undefined);
+
+    const { identity } = this;
+    if (identity !== undefined) {
+      if (winner === undefined || !areOtherClusters(identity, winner)) return;
+      warnOnce(this.mismatch("the majority of the given addresses", winner), () => "; the client changes to it");
+      this.switchTo(winner);
+    } else if (winner !== undefined || tie !== undefined) {
+      this.identity = winner;
+      for (const endpoint of this.nodes.given) {
+        const findings = this.findingsOf(endpoint);
+        if (winner === undefined || findings.underWay !== undefined) endpoint.distrust();
+        else this.judge(endpoint, findings);
+      }
+    }
   }
 
   onRefused(endpoint: Endpoint): void {
@@ -103,6 +178,7 @@ export class OwnCluster {
     const checks = [this.review(), ...this.nodes.nodes.map((endpoint) => this.check(endpoint))];
     await isAnyTrue(checks.map((check) => check.then(hasMember)));
     if (hasMember()) return undefined;
+    if (this.tie !== undefined) return this.tie;
 
     // A node that is away may come back as a member, so its problem counts before that of a stranger.
     const problemsOf = (endpoints: readonly Endpoint[]) =>
@@ -121,6 +197,7 @@ export class OwnCluster {
    * at the same moment, a hedged read would find no quick replica.
    */
   async reviewInTurn(): Promise<void> {
+    if (!this.isKnown) return;
     const { given } = this.nodes;
     const isMember = await this.check(given[this.turn++ % given.length] as Endpoint);
     if (!isMember) await this.review();
@@ -147,25 +224,36 @@ export class OwnCluster {
     if (next === undefined) return;
     const isCertain = 2 * moved.length > deciding.length && !this.mayBeWiped(next);
     if (!isCertain && (await hasMember(nodes.filter((endpoint) => !given.includes(endpoint))))) return;
-    if (this.nodes.isDestroyed) return;
+    if (this.nodes.isDestroyed || given !== this.nodes.given) return;
 
     const remedy = "; the client forgets the former cluster and follows, unless its option `cluster` pins one";
     warnOnce(this.mismatch("a given address now", next), () => remedy);
+    this.votes.clear();
+    this.switchTo(next);
+    await hasMember(this.nodes.given);
+  }
+
+  private switchTo(next: ClusterIdentity): void {
     this.identity = next;
     this.checkPath = "/v1/cluster";
     this.nodes.forget();
     this.onSwitch?.();
-    await hasMember(this.nodes.given);
   }
 
   /** Whether the address answers as a member now. */
   private check(endpoint: Endpoint): Promise<boolean> {
-    if (this.nodes.isDestroyed || !this.isKnown) return Promise.resolve(false);
+    if (this.nodes.isDestroyed) return Promise.resolve(false);
     const findings = this.findingsOf(endpoint);
     findings.underWay ??= this.ask(endpoint, findings).then(() => {
       const { probeMs, probeMsMax } = this.limits;
       findings.underWay = undefined;
       findings.dueMs = this.world.nowMs() + Math.min(probeMsMax, probeMs * 2 ** findings.checks++);
+      const isGiven = this.nodes.given.includes(endpoint);
+      if (findings.identity !== undefined && (isGiven || endpoint.isTrusted)) this.adoptId(findings.identity);
+      if (isGiven) {
+        this.votes.cast(endpoint.url, findings.identity, this.identity);
+        this.countVotes();
+      }
       return this.judge(endpoint, findings);
     });
     return findings.underWay;
@@ -188,12 +276,10 @@ export class OwnCluster {
   private judge(endpoint: Endpoint, findings: Findings): boolean {
     const { identity: found } = findings;
     if (found === undefined || this.identity === undefined) return false;
-    const isGiven = this.nodes.given.includes(endpoint);
-    if (isGiven || endpoint.isTrusted) this.adoptId(found);
 
     if (isSameCluster(this.identity, found)) {
       const isOld = found.id === undefined;
-      Object.assign(findings, { wasMember: true, needsExpect: isOld && !findings.hasRefused });
+      Object.assign(findings, { wasMember: true, wasUnguarded: false, needsExpect: isOld && !findings.hasRefused });
       if (found.id !== "") findings.checks = 0;
       endpoint.isTrusted = true;
       return true;
@@ -201,11 +287,15 @@ export class OwnCluster {
 
     endpoint.distrust();
     findings.hasRefused = false;
-    const isOther = found.name !== this.identity.name || Boolean(found.id && this.identity.id);
+    const isOther = areOtherClusters(found, this.identity);
     const detail = isOther ? this.mismatch(endpoint.url, found) : `${endpoint.url} is not known as a member yet`;
     findings.problem = { code: isOther ? "other-cluster" : "unavailable", detail, node: endpoint.url };
-    if (isOther && isGiven && (this.pin !== undefined || !findings.wasMember))
-      warnOnce(detail, () => "; it gets no requests");
+    if (!isOther || !this.nodes.given.includes(endpoint)) return false;
+
+    if (this.pin !== undefined || !findings.wasMember) warnOnce(detail, () => "; it gets no requests");
+    // Before the vote, reads and subscriptions may have gone to this address.
+    if (findings.wasUnguarded) this.onSwitch?.();
+    findings.wasUnguarded = false;
     return false;
   }
 

@@ -2,9 +2,10 @@
  * `db.ready()`: waits until the cluster serves this client.
  */
 import { checkFields } from "./arguments.js";
+import { BULK_CALL, type ClientCall } from "./client-call.js";
 import { countdown, learnNow, parsedResponse } from "./cluster-call.js";
 import { badRequest, MurmurError, promised } from "./errors.js";
-import { BULK_CALL, begin, type CallBounds, type ClientCall } from "./operation.js";
+import { begin, type CallBounds } from "./operation.js";
 import type { ReadyOptions } from "./options.js";
 import { isTransient } from "./retry.js";
 import type { ClientDeps } from "./shared.js";

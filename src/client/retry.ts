@@ -8,14 +8,12 @@
  */
 
 import type { ProblemCode, ProblemSubject } from "../api/problem.js";
-import type { ProblemResponse } from "../api/responses.js";
 import { type Backoff, fullJitterMs } from "../util/backoff.js";
-import { asBuffer } from "../util/bytes.js";
-import { tryParseJson } from "../util/exact-json.js";
 import { fraction, type Random } from "../util/seeded-random.js";
-import type { HttpOutcome, ReceivedResponse } from "./connection/messages.js";
+import { type HttpOutcome, OTHER_CLUSTER } from "./connection/messages.js";
 import { problemSubjectOf } from "./earlier-releases.js";
 import type { ErrorFacts } from "./errors.js";
+import { foreignStatusOf, parsedProblem } from "./foreign-responses.js";
 import type { ClientLimits } from "./limits.js";
 
 interface Failure {
@@ -27,8 +25,10 @@ interface Failure {
   readonly retryAfterMs: number | undefined;
   /** How many replicas the level needs. If set, the replicas have refused, and not the node that called them. */
   readonly required?: number | undefined;
-  /** A proxy has answered in place of its node: see `isGatewayError`. */
-  readonly isOfGateway?: boolean;
+  /** Something else than a node has responded: see foreign-responses.ts. */
+  readonly isForeign?: boolean;
+  /** The refusal holds for all attempts of the call, also for those that are still under way. */
+  readonly isFinal?: boolean;
 }
 
 /**
@@ -59,15 +59,24 @@ const REPEATABLE: ReadonlySet<string> = new Set<FailureCode>([
 export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
   if (wasUnsent || failure.code === "draining") return "free";
   if (failure.mayHaveApplied && !isIdempotent) return "never";
-  if (failure.isOfGateway) return "budget";
+  if (failure.isForeign) return "budget";
   if (failure.code === "unavailable" || failure.code === "behind") return "owners";
   return REFUSED_HERE.has(failure.code) || REPEATABLE.has(failure.code) ? "budget" : "never";
 }
 
+/** The statuses with which a proxy refuses a request for its form, its size or its token. */
+const ABOUT_THE_REQUEST: readonly number[] = [400, 401, 403, 413, 414, 417, 431];
+
 /** Whether the same call may succeed later: the error comes from an outage or an overload, also behind a proxy. */
 export function isTransient({ code }: ErrorFacts): boolean {
   const failure = { code, mayHaveApplied: false, retryAfterMs: undefined };
-  return retryRuleFor(failure, false) !== "never" || /^status-(429|50[234])$/.test(code);
+  const status = foreignStatusOf({ code });
+  return status === undefined ? retryRuleFor(failure, false) !== "never" : !ABOUT_THE_REQUEST.includes(status);
+}
+
+/** Whether a node of the client's cluster has refused the call for a reason that no retry mends. */
+export function isRefusal({ code, status = 0, isForeign }: AttemptFailure): boolean {
+  return status >= 400 && status < 500 && status !== OTHER_CLUSTER && !isForeign && !isTransient({ code, detail: "" });
 }
 
 /** How long other nodes are preferred to the one that answered so. 0 if the request or the replicas were the cause. */
@@ -121,7 +130,8 @@ export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string):
     const detail = `no answer from ${node}: ${reason}`;
     return { code: "connection", detail, mayHaveApplied: isWrite && wasSent, retryAfterMs: undefined, node };
   }
-  return failureOfResponse(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
+  const failure = failureOfResponse(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
+  return outcome.refusesExpect ? { ...failure, isForeign: false, mayHaveApplied: false } : failure;
 }
 
 export function failureOfResponse(
@@ -131,36 +141,25 @@ export function failureOfResponse(
   isWrite: boolean,
   node: string,
 ): AttemptFailure {
-  const { code = `status-${status}`, detail = `${node} answered ${status}`, ...problem } = parsedProblem(body);
+  const problem = parsedProblem(body);
+  const isForeign = problem.code === undefined;
+  const { code = `status-${status}`, detail = `${node} answered ${status}` } = problem;
   const subject = problemSubjectOf({ ...problem, detail });
   return {
     code,
     detail: inWordsOfCallers(detail, subject),
     subject,
-    isOfGateway: isGatewayError({ status, body }),
+    isForeign,
     status,
     level: problem.level,
     required: problem.required,
     received: problem.received,
     alive: problem.alive,
-    mayHaveApplied: isWrite && mayHaveBeenApplied(status, code, problem.mayHaveApplied),
+    mayHaveApplied: isWrite && (isForeign || mayHaveBeenApplied(status, code, problem.mayHaveApplied)),
     retryAfterMs: secondsMs(retryAfter),
     limits: typeof problem.limits === "object" && problem.limits !== null ? problem.limits : undefined,
     node,
   };
-}
-
-export const GATEWAY_STATUSES: readonly number[] = [502, 503, 504];
-
-/**
- * Whether a proxy says that its node did not answer, which counts as a broken connection. With these statuses a node
- * sends a problem, or a report of its health.
- */
-export function isGatewayError({ status, body }: Pick<ReceivedResponse, "status" | "body">): boolean {
-  if (!GATEWAY_STATUSES.includes(status)) return false;
-  const { code, detail, ready, serving } = Object(tryParseJson(asBuffer(body).toString("utf8")));
-  const isProblem = TRUSTED.has(code) || (typeof code === "string" && typeof detail === "string");
-  return !isProblem && (ready ?? serving) === undefined;
 }
 
 /** Nodes name parameters and headers, which callers know as options and methods. */
@@ -182,10 +181,10 @@ export function mayHaveBeenApplied(status: number, code: string | undefined, cla
   return isCertain ? claimed === true : true;
 }
 
-/** The node's problem+json; empty if the body is anything else. */
-export function parsedProblem(body: Uint8Array): Partial<ProblemResponse> {
-  const parsed = tryParseJson(asBuffer(body).toString("utf8")) as Partial<ProblemResponse> | null | undefined;
-  return typeof parsed?.code === "string" ? parsed : {};
+/** The failure behind a success whose JSON is not that of a node. */
+export function failureOfForeignJson(node: string, isWrite: boolean): AttemptFailure {
+  const detail = `${node} answered 200 with JSON that is not a node's`;
+  return { code: "bad-answer", detail, isForeign: true, mayHaveApplied: isWrite, retryAfterMs: undefined, node };
 }
 
 /** The failure at a node whose release is too old for a request. It has done nothing, and another may be upgraded. */

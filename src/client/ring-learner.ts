@@ -125,8 +125,9 @@ export class RingLearner {
   }
 
   private async learnFromAny(endpoints: Iterable<Endpoint>): Promise<boolean> {
-    const { nodes, ownCluster } = this.knownNodes;
-    if (!nodes.some(({ isTrusted }) => isTrusted)) await ownCluster.findMember();
+    const { ownCluster } = this.knownNodes;
+    if (ownCluster.needsVote) await ownCluster.vote();
+    if (!this.knownNodes.nodes.some(({ isTrusted }) => isTrusted)) await ownCluster.findMember();
     for (const endpoint of endpoints) {
       try {
         await this.learn((path) => this.json(endpoint, path));

@@ -17,7 +17,7 @@ describe("refused requests", () => {
   beforeEach(() => {
     for (const node of [first, second]) {
       node.asked.length = 0;
-      node.instead = (_asked, response) => reply(response, 200, {});
+      node.instead = (_asked, response) => reply(response, 200, {}, { "Murmur-Context": "AQ" });
     }
   });
 

@@ -103,7 +103,7 @@ test("a node that is behind or too old ends the command with 4, and the session 
 test("behind a proxy that removes Murmur-Seen, the next read asks all replicas", async (context) => {
   const proxy = await FakeNode.start();
   context.after(() => proxy.stop());
-  proxy.instead = (_, response) => reply(response, 200, { v: 1 });
+  proxy.instead = (_, response) => reply(response, 200, { v: 1 }, { "Murmur-Context": "AQ" });
   const file = newFile();
   for (const expected of ["", ALL_REPLICAS_TEXT]) {
     await run("get plain k", file, proxy.url);

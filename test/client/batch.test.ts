@@ -202,7 +202,6 @@ test("after an error that is not the node's fault, the node still gets requests"
     [413, "too-large"],
     [422, "id-reused"],
     [504, "timeout"],
-    [200, "no problem"],
   ] as const) {
     assert.ok(await asksFirst((_asked, response) => problem(response, status, code)), code);
   }

@@ -190,11 +190,7 @@ test("after a partition, each owner gets a request for cells once, and each node
   db = world.client({ nodes: cluster.urls, limits: { ...limits, retryTokensMax: 0, retryPercent: 0 } });
   const rows = db.bucket("b");
   // Once the client has learned the ring, it sends requests to the first owner.
-  await eventually(async () => {
-    for (const node of cluster.nodes) node.asked.length = 0;
-    for (const value of [1, 2, 3, 4]) await rows.put("k", value).catch(() => {});
-    return cluster.node("n1").asked.length >= 4;
-  });
+  await db.describeBucket("b");
   const refuses: Deed = (_asked, response) => problem(response, 503, "unavailable");
   for (const id of ["n1", "n2"]) cluster.node(id).instead = refuses;
   for (let count = 0; count < 6; count++) {

@@ -85,11 +85,13 @@ test("every error answer becomes an error of the right class, which says whether
     [507, { code: "disk-full", mayHaveApplied: true }, true, "FailedError", "disk-full", true],
     [400, { code: "bad-request" }, true, "BadRequestError", "bad-request", false],
     [413, { code: "too-large" }, true, "BadRequestError", "too-large", false],
-    [404, "<html>", true, "BadRequestError", "status-404", false],
+    [404, "<html>", true, "BadRequestError", "status-404", true],
+    [503, { code: "unavailable", message: "of another server" }, true, "MurmurError", "status-503", true],
+    [404, { code: "not_found", detail: "Not found." }, true, "BadRequestError", "status-404", true],
     [500, { code: "internal", mayHaveApplied: false }, true, "MurmurError", "internal", true],
     [502, "<html>bad gateway", true, "MurmurError", "status-502", true],
     [502, "<html>bad gateway", false, "MurmurError", "status-502", false],
-    [200, { code: "__proto__" }, false, "MurmurError", "__proto__", false],
+    [200, { code: "__proto__", mayHaveApplied: false }, false, "MurmurError", "__proto__", false],
   ];
   for (const [status, told, isWrite, name, code, mayHaveApplied] of table) {
     const body = Buffer.from(typeof told === "string" ? told : JSON.stringify(told));

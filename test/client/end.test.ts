@@ -54,7 +54,10 @@ test("increments that wait to be sent together fail when the client is closed", 
 });
 
 test("a client that is closed while it learns the ring leaves no connection open, and asks no other node", async () => {
-  cluster.answer = () => cluster.lookedAt++;
+  const answer = cluster.answer.bind(cluster);
+  // The nodes take part in the vote, and are silent afterwards.
+  cluster.answer = (path, response) =>
+    response.req.headers.connection === "close" ? answer(path, response) : cluster.lookedAt++;
   const db = world.client({ nodes: cluster.urls });
   await db.bucket("b").get("k");
   await eventually(() => cluster.lookedAt === 1);

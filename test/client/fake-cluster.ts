@@ -48,6 +48,7 @@ export class FakeCluster {
   datacenterOf: (id: string) => string = () => "dc1";
   /** False: the nodes do not answer requests about the cluster. */
   isKnown = true;
+  /** How often the cluster or its ring was fetched. Votes and checks, which have connections of their own, do not count. */
   lookedAt = 0;
   /** What the nodes say of their clock. Nodes of release 0.1.0 say nothing. */
   clockMs: number | undefined;
@@ -85,7 +86,7 @@ export class FakeCluster {
   answer(path: string, response: ServerResponse): void {
     if (path === "/health/ready") return void reply(response, 200, { ready: true });
     if (!this.isKnown) return void reply(response, 404, {});
-    this.lookedAt++;
+    if (response.req.headers.connection !== "close") this.lookedAt++;
     const layout = { version: 1, digest: this.digest };
     const defaults = { type: "register", replication: 3 };
     if (path === "/v1/cluster") {

@@ -190,7 +190,7 @@ function answer({ method, path, body }: Asked, response: ServerResponse): true {
   return reply(
     response,
     200,
-    { value: 1, keys: [], cells: [], deleted: 0, cleared: true, count: 0, next: null },
+    { value: 1, keys: [], cells: [], deleted: 0, cleared: true, count: 0, receivers: 0, next: null },
     headers,
   );
 }

@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { type AddressInfo, createServer } from "node:net";
-import { after, before, type TestContext, test } from "node:test";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { pipeline } from "node:stream";
+import { after, before, type Mock, type TestContext, test } from "node:test";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { KnownNodes } from "../../src/client/nodes.js";
@@ -14,6 +15,7 @@ import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { LONG_MS } from "./fake-cluster.js";
 import { Gateway } from "./gateway.js";
+import { SimWorld } from "./sim-world.js";
 
 let ours: OneNode;
 let twin: OneNode;
@@ -27,10 +29,12 @@ after(() => Promise.all([ours, twin, other].map((node) => node.stop())));
 
 let writes = 0;
 
-function clientOf(context: TestContext, options: MurmurClientOptions) {
-  const db = new MurmurClient({ timeoutMs: LONG_MS, ...options });
+function clientOf(context: TestContext, options: MurmurClientOptions, world = REAL_WORLD) {
+  const db = new MurmurClient({ timeoutMs: LONG_MS, ...options }, world);
   context.after(() => db.close());
-  const { mock } = context.mock.method(process, "emitWarning", () => {});
+  // Several clients of one test share the mock, because a second one would restore the first.
+  if (!("mock" in process.emitWarning)) context.mock.method(process, "emitWarning", () => {});
+  const { mock } = process.emitWarning as Mock<typeof process.emitWarning>;
   /** Writes a new key, and tells which clusters have it. */
   const write = async (): Promise<string> => {
     const key = `k${writes++}`;
@@ -161,6 +165,83 @@ test("one of two given addresses does not take the client away", async (context)
     assert.equal(await write(), "ours");
     return given.paths.length > 3;
   });
+});
+
+/** An address that passes connections on to `target` only after `open`. */
+async function silentAddress(context: TestContext, target: OneNode) {
+  let open = () => {};
+  const isOpen = new Promise<void>((resolve) => {
+    open = resolve;
+  });
+  const server = createServer((socket) => {
+    socket.on("error", () => {});
+    context.after(() => socket.destroy());
+    void isOpen.then(() => pipeline(socket, connect(target.port, "127.0.0.1"), socket, () => {}));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.after(() => server.close());
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, open };
+}
+
+/** For tests in which no address is silent, however slow it is. */
+function votingClientOf(context: TestContext, options: MurmurClientOptions) {
+  return clientOf(context, { onlyGivenNodes: true, ...options }, new SimWorld());
+}
+
+test("a new client writes to the cluster of most of its addresses, in whatever order they are", async (context) => {
+  const second = await Gateway.start(context, ours.url);
+  for (const at of [0, 1, 2]) {
+    for (const stranger of [twin, other]) {
+      const { write } = votingClientOf(context, { nodes: [ours.url, second.url].toSpliced(at, 0, stranger.url) });
+      assert.deepEqual(await Promise.all([write(), write(), write()]), ["ours", "ours", "ours"]);
+    }
+  }
+});
+
+test("a tie is refused with both names, until the option cluster or an address ends it", async (context) => {
+  const moving = await Gateway.start(context, other.url);
+  const nodes = [ours.url, moving.url];
+  const { db, write } = votingClientOf(context, { nodes });
+  const tie = { code: "other-cluster", mayHaveApplied: false, detail: /^(?=.* to test\/\w+)(?=.* to other\/\w+)/ };
+  for (const call of [write, () => db.ready(), () => db.bucket("b").get("k")]) await assert.rejects(call(), tie);
+
+  assert.equal(await votingClientOf(context, { nodes, cluster: "other" }).write(), "other");
+  const second = await Gateway.start(context, ours.url);
+  const pinned = { nodes: [ours.url, second.url, twin.url], cluster: `test/${await idOf(twin)}` };
+  assert.equal(await votingClientOf(context, pinned).write(), "twin");
+  assert.equal(await votingClientOf(context, { ...pinned, cluster: "test" }).write(), "ours");
+  moving.target = ours.url;
+  assert.equal(await write(), "ours");
+});
+
+test("members without an id abstain", async (context) => {
+  for (const clusterId of ["", undefined]) {
+    const gateways = await Promise.all([1, 2].map(() => Gateway.start(context, ours.url)));
+    for (const gateway of gateways) gateway.edit = (facts) => ({ ...facts, clusterId });
+    const nodes = [...gateways.map(({ url }) => url), ours.url];
+    assert.equal(await votingClientOf(context, { nodes }).write(), "ours");
+    assert.equal(await votingClientOf(context, { nodes: [...nodes, other.url] }).write(), "ours");
+  }
+});
+
+test("silent addresses do not stop the first write, and their late votes correct the client", async (context) => {
+  const silent = [await silentAddress(context, ours), await silentAddress(context, ours)];
+  const nodes = [...silent.map(({ url }) => url), twin.url];
+  const { write, warnings } = clientOf(context, { nodes, onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } });
+  assert.equal(await write(), "twin");
+
+  for (const { open } of silent) open();
+  await eventually(() => /the majority of the given addresses belongs to/.test(warnings()));
+  for (let count = 0; count < 5; count++) assert.equal(await write(), "ours");
+});
+
+test("a subscription that was made before the vote leaves the stranger", async (context) => {
+  const second = await Gateway.start(context, ours.url);
+  for (const at of [0, 1, 2]) {
+    const { db } = clientOf(context, { nodes: [ours.url, second.url].toSpliced(at, 0, twin.url) });
+    await db.subscribe(`early-${at}`, () => {});
+    await eventually(async () => (await ours.db.publish(`early-${at}`, "hello")).receivers === 1);
+  }
 });
 
 test("a refresh checks one given address, and not all at once", async (context) => {

@@ -18,12 +18,25 @@ import { LONG_MS } from "./fake-cluster.js";
 const MANUAL = readFileSync(new URL("../../../docs/proxies.md", import.meta.url), "utf8");
 const NGINX_FOLDERS = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`);
 
+const NGINX_WORDS = "-p . -c config -e stderr";
+const NOT_FOUND = 'location @gone { return 404 "404 page not found"; }';
+
+function nginxFileOf(lines: string, port: number): string {
+  return `daemon off; master_process off; pid pid; events {}
+    http { access_log off; ${NGINX_FOLDERS.join(" ")} ${lines.replace("listen 8080", `listen 127.0.0.1:${port}`)} }`;
+}
+
+/** The program of a proxy, which is also the language of its block in the manual. */
+const programOf = (name: string) => name.split(" ")[0] as string;
+
 /** Each proxy's arguments, and the manual's lines as a whole file that needs only loopback and a folder. */
 const PROXIES: Record<string, { words: string; fileOf(lines: string, port: number): string }> = {
-  nginx: {
-    words: "-p . -c config -e stderr",
-    fileOf: (lines, port) => `daemon off; master_process off; pid pid; events {}
-      http { access_log off; ${NGINX_FOLDERS.join(" ")} ${lines.replace("listen 8080", `listen 127.0.0.1:${port}`)} }`,
+  nginx: { words: NGINX_WORDS, fileOf: nginxFileOf },
+  // Traefik does so when it has removed the route of a container that has stopped.
+  "nginx that answers 404 for a dead node": {
+    words: NGINX_WORDS,
+    fileOf: (lines, port) =>
+      nginxFileOf(lines.replace("location / {", `${NOT_FOUND} location / { error_page 502 504 = @gone;`), port),
   },
   haproxy: {
     words: "-db -n 500 -f config",
@@ -37,13 +50,14 @@ const PROXIES: Record<string, { words: string; fileOf(lines: string, port: numbe
 
 async function startProxy(context: TestContext, name: string, node: string, port: number): Promise<string> {
   const { words, fileOf } = PROXIES[name] ?? assert.fail(name);
-  const lines = MANUAL.split("```").find((block) => block.startsWith(`${name}\n`)) ?? assert.fail(name);
+  const program = programOf(name);
+  const lines = MANUAL.split("```").find((block) => block.startsWith(`${program}\n`)) ?? assert.fail(name);
   const cwd = temporaryFolder();
   writeFileSync(
     join(cwd, "config"),
-    fileOf(lines.slice(name.length).replace("127.0.0.1:8101", new URL(node).host), port),
+    fileOf(lines.slice(program.length).replace("127.0.0.1:8101", new URL(node).host), port),
   );
-  const child = spawn(name, words.split(" "), { cwd, env: { PATH: process.env.PATH, HOME: cwd } });
+  const child = spawn(program, words.split(" "), { cwd, env: { PATH: process.env.PATH, HOME: cwd } });
   let said = "";
   child.stderr.on("data", (text) => {
     said += text;
@@ -138,8 +152,8 @@ let cluster: TestCluster | undefined;
 after(() => cluster?.stop());
 
 for (const name of Object.keys(PROXIES)) {
-  const isMissing = process.env.MURMUR_REQUIRE_ALL !== "1" && spawnSync(name, ["-h"]).error !== undefined;
-  const skip = isMissing && `${name} is not installed`;
+  const isMissing = process.env.MURMUR_REQUIRE_ALL !== "1" && spawnSync(programOf(name), ["-h"]).error !== undefined;
+  const skip = isMissing && `${programOf(name)} is not installed`;
   test(`behind ${name}, a killed node fails no repeatable call, and no increment counts twice`, {
     skip,
   }, async (context) => {

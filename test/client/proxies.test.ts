@@ -14,6 +14,10 @@ for (const [status, body] of [
   [502, "<h1>Bad Gateway</h1>"],
   [503, ""],
   [504, '{"message":"timeout"}'],
+  [404, "404 page not found\n"],
+  [400, '{"code":"bad-request","message":"no route"}'],
+  [417, ""],
+  [200, "<h1>Back soon</h1>"],
 ] as const) {
   const asProxy = (_: unknown, response: ServerResponse) => Boolean(response.writeHead(status).end(body));
 
@@ -46,6 +50,9 @@ for (const [status, body] of [
     assert.equal((await sole.get("ada")).value, 1);
   });
 
+  // The command sends `Expect`, and a 417 refuses that header.
+  if (status === 417) continue;
+
   test(`a proxy's ${status} is a broken connection for the command`, async (context) => {
     const [dead, live] = [await FakeNode.start(), await FakeNode.start()];
     context.after(() => Promise.all([dead.stop(), live.stop()]));
@@ -56,6 +63,43 @@ for (const [status, body] of [
     const { stdout } = await murmur(["put", "users", "ada", "y", "--json", ...config]);
     assert.deepEqual(JSON.parse(stdout), { code: "unreachable", status, mayHaveApplied: true });
     assert.equal((await murmur(["get", "users", "ada", ...config])).stdout.trim(), "x");
+  });
+}
+
+for (const status of [401, 403, 413, 429]) {
+  const asProxy = (_: unknown, response: ServerResponse) => Boolean(response.writeHead(status).end("<html>"));
+  const refused = { code: `status-${status}`, status };
+
+  test(`a ${status} of all proxies reaches the caller, and that of one counts against it`, async (context) => {
+    const cluster = await FakeCluster.start(3);
+    const db = new SimWorld().client({ nodes: cluster.urls, onlyGivenNodes: true });
+    context.after(() => db.close().then(() => cluster.stop()));
+    await db.describeBucket("users");
+    const users = db.bucket("users");
+    const counts = () => cluster.nodes.map(({ asked }) => asked.splice(0).length);
+
+    for (const node of cluster.nodes) node.instead = asProxy;
+    await assert.rejects(users.get("ada", { timeoutMs: LONG_MS }), { ...refused, mayHaveApplied: false });
+    assert.deepEqual(counts(), [1, 1, 1]);
+    for (const _ of [1, 2]) await assert.rejects(users.add("ada", 1), { ...refused, mayHaveApplied: true });
+    assert.deepEqual(counts(), [2, 0, 0], "the first replica is not taken to be down");
+
+    for (const id of ["n2", "n3"]) cluster.node(id).instead = () => false;
+    for (const _ of [1, 2, 3]) await users.get("ada");
+    assert.deepEqual(counts(), [1, 3, 0]);
+  });
+
+  test(`a ${status} of all proxies ends a command as such, and that of one is passed over`, async (context) => {
+    const [first, second] = [await FakeNode.start(), await FakeNode.start()];
+    context.after(() => Promise.all([first.stop(), second.stop()]));
+    const config = ["--json", "--config", clusterFile(temporaryFolder(), [first.port, second.port])];
+    const outputOf = async (...words: string[]) => JSON.parse((await murmur([...words, ...config])).stdout);
+
+    first.instead = asProxy;
+    assert.equal((await outputOf("get", "users", "ada")).found, false);
+    assert.deepEqual(await outputOf("put", "users", "ada", "x"), { ...refused, mayHaveApplied: true });
+    second.instead = asProxy;
+    assert.deepEqual(await outputOf("get", "users", "ada"), { ...refused, mayHaveApplied: false });
   });
 }
 

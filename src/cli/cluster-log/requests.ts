@@ -2,7 +2,7 @@
  * Requests that read or change the cluster log.
  */
 import { problemSubjectOf } from "../../client/earlier-releases.js";
-import { parsedProblem } from "../../client/retry.js";
+import { parsedProblem } from "../../client/foreign-responses.js";
 import {
   type ClusterOptions,
   type ClusterRequest,

@@ -12,7 +12,7 @@ import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
 import { lackOfRelease, problemSubjectOf } from "../../client/earlier-releases.js";
-import { isGatewayError } from "../../client/retry.js";
+import { mayBeForCaller } from "../../client/foreign-responses.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,
@@ -27,6 +27,7 @@ import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js"
 import { invocation, perInvocation } from "../invocation.js";
 import { commandLine, say, shown } from "../output/terminal.js";
 import { EXPECTATION_FAILED, ExpectedCluster, OtherCluster } from "./expected-cluster.js";
+import { isForeign, proxyRefusal } from "./foreign.js";
 import { defaultFile, projectAt } from "./project.js";
 import {
   hasCaFile,
@@ -97,9 +98,10 @@ export class Cluster {
     let refusal: ClusterResponse | undefined;
     let otherCluster: OtherCluster | undefined;
     let isUp = false;
+    const refusedByProxy: ClusterResponse[] = [];
     const onUnanswered = (url: string, reason: string, wasSent: boolean, status?: number): void => {
       failures.push(`${url} (${reason})`);
-      if (status !== undefined) this.lost.add(url);
+      if (status !== undefined && !mayBeForCaller(status)) this.lost.add(url);
       if (isRepeatable(request) || !wasSent) return;
       const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
       throw new CommandFailure(EXIT.unreachable, sentence, { code: "unreachable", status, mayHaveApplied: true });
@@ -110,9 +112,18 @@ export class Cluster {
       try {
         const response = await this.send(axios, url, request);
         const received = responseOf(url, response, performance.now() - started);
-        if (isGatewayError(received)) onUnanswered(url, `its proxy answered ${received.status}`, true, received.status);
-        else if (isRefusalOfNode(received)) refusal ??= received;
-        else return received;
+        if (isForeign(request, received)) {
+          if (mayBeForCaller(received.status)) {
+            if (!isRepeatable(request)) throw proxyRefusal(received, true);
+            refusedByProxy.push(received);
+          }
+          onUnanswered(url, `its proxy answered ${received.status}`, true, received.status);
+        } else if (isRefusalOfNode(received)) refusal ??= received;
+        else {
+          // A node has taken the request that these proxies have refused, so they were the cause.
+          for (const refused of refusedByProxy) this.lost.add(refused.url);
+          return received;
+        }
       } catch (error) {
         if (error instanceof OtherCluster) {
           otherCluster ??= error;
@@ -125,6 +136,7 @@ export class Cluster {
     }
     if (refusal !== undefined) return refusal;
     if (otherCluster !== undefined) throw otherCluster;
+    if (refusedByProxy[0] !== undefined) throw proxyRefusal(refusedByProxy[0], request.method !== "GET");
     throw new Unanswered(failures, isUp);
   }
 

@@ -3,8 +3,7 @@
  */
 
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
-import type { ProblemResponse } from "../../api/responses.js";
-import { isGatewayError } from "../../client/retry.js";
+import { mayBeForCaller, parsedProblem } from "../../client/foreign-responses.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -122,10 +121,10 @@ function readRefusal(response: IncomingMessage, lose: (loss: Loss) => void): voi
     if (body.length < REFUSAL_CHARACTERS_MAX) body += text;
   });
   response.on("close", () => {
-    const { code, detail } = (parsed(body) ?? {}) as Partial<ProblemResponse>;
+    const { code, detail } = parsedProblem(Buffer.from(body));
     const { statusCode: status = 0 } = response;
     const reason = code === undefined ? `status ${status} and no events` : `${code}: ${detail}`;
-    lose({ reason, isResponse: !isGatewayError({ status, body: Buffer.from(body) }) });
+    lose({ reason, isResponse: code !== undefined || mayBeForCaller(status) });
   });
 }
 

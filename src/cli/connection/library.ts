@@ -3,6 +3,7 @@
  */
 
 import { MurmurClient, MurmurError } from "../../client/client.js";
+import { foreignStatusOf, mayBeForCaller } from "../../client/foreign-responses.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, failureOf } from "./cluster.js";
 import { EXPECTATION_FAILED } from "./expected-cluster.js";
@@ -39,7 +40,8 @@ export async function withConfirmation<Result>(
 /** The failure that ends the command, from an error of the library. Without a status, no node has answered. */
 export function commandFailureOf({ code, detail, status, mayHaveApplied }: MurmurError): CommandFailure {
   const isUnanswered = status === undefined && (code === "connection" || code === "timeout");
-  if (isUnanswered || /^status-50[234]$/.test(code))
+  const isForeign = foreignStatusOf({ code }) !== undefined;
+  if (isUnanswered || (isForeign && !mayBeForCaller(status)))
     return new CommandFailure(EXIT.unreachable, detail, { code: "unreachable", mayHaveApplied });
   return failureOf({ code, detail, mayHaveApplied });
 }

@@ -16,6 +16,7 @@ import {
   MurmurError,
 } from "../../client/client.js";
 import { EXPIRY_MS_MIN } from "../../client/expiry.js";
+import { foreignStatusOf, mayBeForCaller } from "../../client/foreign-responses.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import type { Cluster } from "../connection/cluster.js";
@@ -58,6 +59,7 @@ const CALL_MS_MAX = 10_000;
  * records.
  */
 const REFUSED = new Set([400, 409, 412, 413, 414, 415, 422, 431]);
+const TOO_LARGE = 413;
 const TRANSIENT = new Set([408, EXPECTATION_FAILED, 429, 500, 502, 503, 504, 507]);
 
 export class Sender {
@@ -86,7 +88,7 @@ export class Sender {
       const failed: [Item, MurmurError][] = [];
       for (const [item, error] of errors) {
         if (isRefusal(error)) refusals.set(item, error.message);
-        else if (error.status === undefined || TRANSIENT.has(error.status)) failed.push([item, error]);
+        else if (mayPassLater(error)) failed.push([item, error]);
         else throw error.code === "bucket-dropped" ? droppedFailure(item.bucket) : commandFailureOf(error);
       }
       const last = failed.at(-1)?.[1];
@@ -146,7 +148,13 @@ export class Sender {
   }
 }
 
+function mayPassLater({ status, code }: MurmurError): boolean {
+  const isAddressDown = foreignStatusOf({ code }) !== undefined && !mayBeForCaller(status);
+  return status === undefined || TRANSIENT.has(status) || isAddressDown;
+}
+
 /** Whether the record itself is refused. Without a status, `bad-request` comes from the library's own checks. */
 function isRefusal({ status = 0, code }: MurmurError): boolean {
+  if (foreignStatusOf({ code }) !== undefined) return status === TOO_LARGE;
   return REFUSED.has(status) || code === "bad-request" || code === "too-many-ids";
 }

@@ -4,15 +4,17 @@
  */
 
 import { checkFields } from "../arguments.js";
+import { BULK_CALL, type ClientCall } from "../client-call.js";
 import { countdown, learnNow, parsedResponse } from "../cluster-call.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import { problemSubjectOf } from "../earlier-releases.js";
 import { badRequest, promised } from "../errors.js";
+import { parsedProblem } from "../foreign-responses.js";
 import { shown } from "../json.js";
 import { queryOf } from "../listing.js";
-import { BULK_CALL, begin, type ClientCall, isPatient } from "../operation.js";
+import { begin, isPatient } from "../operation.js";
 import { missingIn } from "../problem-subjects.js";
-import { type AttemptFailure, failureOfOldNode, parsedProblem } from "../retry.js";
+import { type AttemptFailure, failureOfOldNode } from "../retry.js";
 import type { ClientDeps } from "../shared.js";
 import { pause } from "../waiting.js";
 import type { AdminOptions } from "./types.js";

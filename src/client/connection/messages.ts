@@ -25,7 +25,12 @@ export interface ReceivedResponse extends KeyResult {
   readonly kind: "answer";
   /** A direct response has no headers. */
   readonly headers: IncomingHttpHeaders;
+  /** It is a 417 to a request with `Expect`. Whoever sends that has not passed the request on. */
+  readonly refusesExpect?: boolean;
 }
+
+/** The status with which a node refuses a request that names another cluster. */
+export const OTHER_CLUSTER = 417;
 
 /** Decodes a response that has headers, from HTTP or from a frame. */
 export function ordinaryResponse(status: number, headers: IncomingHttpHeaders, body: Uint8Array): ReceivedResponse {

@@ -30,7 +30,7 @@ export async function askForPage(
     const timeout = Math.min(leftMs, nodeLimits.timeoutMs(timeoutMs));
     return `/v1/buckets/${bucket}/changes?${query}&wait=${wait}ms&timeout=${timeout}ms`;
   };
-  const call = { method: "GET", path, isWrite: false, isForFeed: true, waitsUntilMs } as const;
+  const call = { method: "GET", path, fields: ["changes"], isWrite: false, isForFeed: true, waitsUntilMs } as const;
   // `throughOutages` does the waiting, and tells the reader of each failure.
   const bounds = { timeoutMs: timeoutMs + waitMs, signal, isPatient: false };
   const { json, from } = await askAny(shared, call, bounds).catch((error) => {

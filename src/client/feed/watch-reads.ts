@@ -75,7 +75,14 @@ export class WatchReads {
     const { shared, bucket, key, options } = this;
     const batch = { reads: sorts.map((sort) => ({ bucket, key, sort })), r: "QUORUM", merge, details: true };
     const body = (timeoutMs: number) => JSON.stringify({ ...batch, timeoutMs });
-    const call = { method: "POST", path: () => "/v1/batch", body, isWrite: false, isForFeed: true } as const;
+    const call = {
+      method: "POST",
+      path: () => "/v1/batch",
+      body,
+      fields: ["results"],
+      isWrite: false,
+      isForFeed: true,
+    } as const;
     const response = await askAny(shared, call, options).catch((error) => {
       const areTooMany = sorts.length > shared.nodeLimits.batchItems || (sorts.length > 1 && error?.status === 413);
       if (!areTooMany) throw error;

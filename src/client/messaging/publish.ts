@@ -3,9 +3,10 @@
  */
 import { asBuffer, utf8 } from "../../util/bytes.js";
 import { checkKey } from "../arguments.js";
+import { BULK_CALL, type ClientCall } from "../client-call.js";
 import { parsedResponse } from "../cluster-call.js";
 import { badRequest, promised } from "../errors.js";
-import { BULK_CALL, begin, type ClientCall } from "../operation.js";
+import { begin } from "../operation.js";
 import { checkOptions } from "../option-checks.js";
 import { type AttemptFailure, failureOfOldNode } from "../retry.js";
 import type { ClientDeps } from "../shared.js";
@@ -37,7 +38,7 @@ export function publish(
     const take: ClientCall["take"] = (response, from) => {
       if (response.status === 404) return tooOld(from.url);
       const json = response.status === 200 ? parsedResponse(response.body) : undefined;
-      if (json === undefined) return false;
+      if (json === undefined || !("receivers" in json)) return false;
       const { receivers, unreached, cutOff } = json as PublishResult & { cutOff: boolean };
       if (cutOff) from.backOff(deps.world.nowMs(), CUT_OFF_REST_MS);
       resolve({ receivers, unreached });

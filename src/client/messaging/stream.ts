@@ -3,12 +3,14 @@
  */
 
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { NO_BYTES } from "../../util/bytes.js";
 import { EventParser } from "../../util/event-parser.js";
-import { type Endpoint, OTHER_CLUSTER } from "../connection/endpoint.js";
-import type { HttpOutcome } from "../connection/messages.js";
-import { ordinaryResponse } from "../connection/messages.js";
+import type { Endpoint } from "../connection/endpoint.js";
+import type { HttpOutcome, ReceivedResponse } from "../connection/messages.js";
+import { OTHER_CLUSTER, ordinaryResponse } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
-import { failureOf, failureOfResponse } from "../retry.js";
+import { isForeignError } from "../foreign-responses.js";
+import { failureOf } from "../retry.js";
 import type { ClientDeps } from "../shared.js";
 import { tooOld } from "./publish.js";
 
@@ -64,8 +66,9 @@ export class Stream {
       cancel();
       if (this.isOver) return;
       if (outcome.kind === "answer" && outcome.status === 200) return done();
-      const error = errorOf(failureOf(outcome, false, endpoint.url));
-      const isRefused = outcome.kind === "answer" && (outcome.status === 400 || outcome.status === 403);
+      const failure = failureOf(outcome, false, endpoint.url);
+      const error = errorOf(failure);
+      const isRefused = !failure.isForeign && (failure.status === 400 || failure.status === 403);
       // After any other failure nobody knows which channels the stream has.
       if (isRefused || error.code === "overloaded") done(error);
       else this.end(error);
@@ -88,18 +91,24 @@ export class Stream {
 
   private onResponse(response: IncomingMessage): void {
     const { statusCode: status = 0 } = response;
-    const { url } = this.endpoint;
     response.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
-    if (status === 404) return this.end(errorOf(tooOld(url)));
-    // A proxy that refuses `Expect` sends no body.
-    if (status === OTHER_CLUSTER) this.deps.knownNodes.ownCluster.onRefused(this.endpoint);
-    if (status !== 200) {
-      response.once("data", (body) => {
-        this.endpoint.recordEnding(ordinaryResponse(status, response.headers, body));
-        this.end(errorOf(failureOfResponse(status, undefined, body, false, url)));
-      });
-    } else response.setEncoding("utf8").on("data", (text: string) => this.onText(text));
-    response.on("end", () => this.onBroken(`the stream has ended, with the status ${status}`));
+    if (status === 200) response.setEncoding("utf8").on("data", (text: string) => this.onText(text));
+    else response.once("data", (body) => this.onNoStream(ordinaryResponse(status, response.headers, body)));
+    response.on("end", () => {
+      if (this.id === undefined) this.onNoStream(ordinaryResponse(status, response.headers, NO_BYTES));
+      else this.onBroken("the stream has ended");
+    });
+  }
+
+  private onNoStream(response: ReceivedResponse): void {
+    if (this.isOver) return;
+    const { endpoint } = this;
+    // A proxy that refuses `Expect` sends no problem.
+    if (response.status === OTHER_CLUSTER) this.deps.knownNodes.ownCluster.onRefused(endpoint);
+    else if (response.status < 300) endpoint.markDown();
+    else endpoint.recordEnding(response);
+    const lacksRoute = response.status === 404 && !isForeignError(response);
+    this.end(errorOf(lacksRoute ? tooOld(endpoint.url) : failureOf(response, false, endpoint.url)));
   }
 
   private onText(text: string): void {

@@ -1,9 +1,11 @@
 /**
  * The subscriptions of a client. All share one stream. When it ends, they move to another node, and are told of the gap.
  */
+import { TIMER_MS_MAX } from "../../util/text.js";
 import { checkedTimeout, checkKey } from "../arguments.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutError } from "../errors.js";
+import { saysHealthy } from "../foreign-responses.js";
 import { checkOptions } from "../option-checks.js";
 import { backoffMs } from "../retry.js";
 import type { ClientDeps } from "../shared.js";
@@ -207,8 +209,14 @@ export class Subscriptions {
   }
 
   private async awaitMember(): Promise<void> {
+    // The checks run in the background, and there is no stream. So only this timer keeps the process alive.
+    const cancel = this.deps.world.after(TIMER_MS_MAX, () => {});
+    this.cancelWait?.();
+    this.cancelWait = cancel;
     const problem = await this.deps.knownNodes.ownCluster.findMember();
-    if (this.wanted.size === 0 || this.stream !== undefined) return;
+    if (this.cancelWait !== cancel) return;
+    cancel();
+    this.cancelWait = undefined;
     if (problem === undefined) this.advance();
     else this.onEnd(errorOf(problem));
   }
@@ -243,7 +251,7 @@ export class Subscriptions {
   private async moveToServing(): Promise<void> {
     const { stream, deps } = this;
     const other = deps.knownNodes.choose([], stream === undefined ? [] : [stream.endpoint]);
-    const isServing = (await other?.fetch("/health/serving", deps.timeoutMs).catch(() => {})) !== undefined;
+    const isServing = saysHealthy(await other?.fetch("/health/serving", deps.timeoutMs).catch(() => undefined));
     if (!isServing || stream !== this.stream || other === stream?.endpoint) return;
     this.leave();
     this.open(other);

@@ -4,9 +4,10 @@
 
 import { utf8 } from "../../util/bytes.js";
 import type { CallTurn } from "../call-turns.js";
+import { BULK_CALL, type ClientCall } from "../client-call.js";
 import { promised } from "../errors.js";
 import { withSentTtls } from "../expiry.js";
-import { BULK_CALL, begin, type CallBounds, type ClientCall } from "../operation.js";
+import { begin, type CallBounds } from "../operation.js";
 import type { ClientDeps } from "../shared.js";
 import type { SentItems } from "./items.js";
 
