@@ -106,6 +106,8 @@ test("with --from, a row of JSON is unescaped and then read, whatever the file's
   }
   // The only column of a table may have texts that look like JSON.
   assert.deepEqual((await load('id\n{"a":1}\n', "--from", "postgres")).values, [{ id: '{"a":1}' }]);
+  assert.deepEqual((await load('note;id\n"{""a"":1}";1\n', "--from", "postgres-csv")).notes, ['{"a":1}']);
+  assert.deepEqual((await load('{"id":1}\n \n{"id":2}\n', "--from", "postgres")).code, 0);
 });
 
 test("JSON with escapes but without --from, and the reverse, are named", async () => {
@@ -173,6 +175,7 @@ test("a file that is not the named dump is refused, and so is a row that lacks c
     ['1,"a"\n', NAMES, /expected tabs; .*--from postgres-csv/],
     ["1\ta\n", [], /no header, name all columns with --columns/],
     ['"id"\t"note"\n', [], /the names of the columns are in quotes.*--from postgres-csv/],
+    ['{"id":1}\n', NAMES, /is JSON, .*leave out --columns/],
     ["1\ta\tb\n", NAMES, /2 names, but .* 3 columns/],
     ["--\n-- PostgreSQL database dump\n", NAMES, /a dump in SQL/],
   ];

@@ -196,6 +196,8 @@ async function* dumpedJsonWrites(source: Source, table: Table, options: RecordOp
     options.backslashes?.seeRow(row, table, "without --from");
     const { line: place, raw } = row;
     const text = (row.cells[0] ?? "null").trim();
+    if (text === "" && row.trouble === undefined) continue;
+
     const record = row.trouble ?? parseRecord(text);
     if (Array.isArray(record)) {
       yield { place, raw, trouble: "expected a JSON object, found a list; dump one object in each row" };

@@ -48,7 +48,7 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   if (table === undefined || table.isExport) {
     const unfit = TABLE_OPTIONS.find((name) => asked[name] !== undefined && !(jsonColumn && name === "from"));
     if (unfit === undefined) return { rowJson: undefined, notices: [], backslashes };
-    if (unfit === "from" && table === undefined) throw usage(notDumpedJson(source.name));
+    if (unfit === "from" && table === undefined) throw usage(notDumpedJson(source));
     throw usage(
       `--${unfit} is for CSV, and ${source.name} is ${table ? "an export" : "JSON"}, whose values stay as they are`,
     );
@@ -107,9 +107,10 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices, suspicions, backslashes };
 }
 
-function notDumpedJson(file: string): string {
+function notDumpedJson({ name, head }: Source): string {
+  if (head.length === 0) return `${name} is empty`;
   return (
-    `${file} is named as JSON, and --from reads its escapes only if each row is one object, without --columns; ` +
+    `${name} is named as JSON, and --from reads its escapes only if each row is one object, without --columns; ` +
     "if no database has escaped the file, leave out --from"
   );
 }

@@ -48,7 +48,7 @@ export function tableOf(source: Source, options: TableOptions): Table {
 }
 
 /** The beginning of an object or a list of objects, in the quotes and with the escapes of any dialect. */
-const JSON_START = /^"?(\s|\\n|\[)*\{.*\S/s;
+const JSON_START = /^"?(\s|\\n|\[)*\{(\s|\\n)*\\?["}]/;
 
 /** The table of a dump whose only column has a JSON object in each row, or undefined if the file is no such dump. */
 export function jsonColumnOf({ head }: Source, options: TableOptions): Table | undefined {
@@ -58,7 +58,8 @@ export function jsonColumnOf({ head }: Source, options: TableOptions): Table | u
   const [first, second] = firstRows(head, format, ROWS_MAX).filter(({ cells }) => cells.some((cell) => cell !== null));
   if (first?.fields.length !== 1) return undefined;
   const name = (first.fields[0] as string).trim();
-  if (needed.includes(name)) return undefined;
+  const hasOtherDelimiter = /^[^({["]*[,;\t|]/.test(name);
+  if (needed.includes(name) || hasOtherDelimiter) return undefined;
 
   // A header names the column or repeats its expression, such as row_to_json.
   const isName = first.trouble === undefined && /^[^[{]/.test(name) && tryParseJson(name) === undefined;
@@ -108,6 +109,8 @@ function dumpTable({ name, head }: Source, given: Dialect, options: TableOptions
 function unfitDump(name: string, first: Row, { hasQuotes }: Dialect, options: TableOptions): Error {
   if (/^(--|\/\*)/.test(first.raw.toString()))
     return usage(`${name} looks like a dump in SQL; --from reads one table, as COPY … TO or INTO OUTFILE writes it`);
+  if (options.columns !== undefined && first.fields.length === 1 && JSON_START.test(first.raw.toString()))
+    return usage(`--columns: each row of ${name} is JSON, which names its own fields; leave out --columns`);
   if (!hasQuotes && first.fields.length === 1)
     return usage(`${name}:${first.line}: expected tabs; for CSV there are --from postgres-csv and --from mysql-csv`);
   if (!hasQuotes && options.needed.some((each) => first.fields.includes(`"${each}"`))) {

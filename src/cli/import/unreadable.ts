@@ -57,8 +57,12 @@ const BINARY_FORMATS: readonly Format[] = [
 export function refuseUnreadable(head: Buffer, input: Input): void {
   const start = head.toString("latin1", 0, START_BYTES);
   const format = BINARY_FORMATS.find((each) => each.start.test(start));
-  if (format !== undefined) throw usage(`${input.name} is ${format.what}; ${format.remedy(input)}`);
-  if (isSql(start)) throw usage(`${input.name} is a dump in SQL; ${sqlRemedy(start, input)}`);
+  if (format === undefined && !isSql(start)) return;
+
+  const remedy = format?.remedy(input) ?? sqlRemedy(start, input);
+  const hasNoFile = input.path === undefined && /\bFILE\b/.test(remedy);
+  const legend = hasNoFile ? "\nFILE stands for a file with these data." : "";
+  throw usage(`${input.name} is ${format?.what ?? "a dump in SQL"}; ${remedy}${legend}`);
 }
 
 export function folderRefusal(path: string): CommandFailure {
