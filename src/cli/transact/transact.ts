@@ -56,7 +56,7 @@ export async function transact(file: string, options: TransactOptions): Promise<
 
 async function readTransaction(file: string): Promise<Fields> {
   checkFile(file);
-  const { name, chunks } = await openSource(file, "utf-8");
+  const { name, chunks } = await openSource(file, "utf-8", "transact");
   const parts: Buffer[] = [];
   let size = 0;
   for await (const chunk of chunks) {
