@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
 import { MurmurClient } from "../../src/client/client.js";
-import { SeenKeys } from "../../src/client/sessions/seen-keys.js";
+import { needsQuorum, SeenKeys } from "../../src/client/sessions/seen-keys.js";
 import { CALL_START } from "../../src/client/tracing/channels.js";
 import type { TracedCall } from "../../src/client/tracing/types.js";
 import { happens, pick, SeededRandom } from "../../src/util/seeded-random.js";
@@ -174,22 +174,52 @@ test("a session of writes sends its writes and lists at QUORUM, whatever the lev
   assert.throws(() => db.session(["damaged"]), /the token is not valid/);
 });
 
-test("bursts of 80 overlapping saves keep every write, and the cookies within the 8 KB of nginx", async () => {
-  const jar = new Map<string, string>();
-  for (const burst of [1, 2]) {
-    const keys = Array.from({ length: 80 }, (_, index) => `${burst}-${index}`);
-    const sent = [...jar.values()];
-    for (const key of keys) {
-      const session = node.db.session(sent, WRITES);
-      await session.bucket("bursts").put(key, 1);
-      const { name, value } = session.cookie() ?? assert.fail("a save sets a cookie");
-      jar.set(name, value);
-    }
+/** What a request with these cookies knows of a key in the bucket `saves`. */
+function callWith(cookies: Iterable<string>, key: string, nowMs = Date.now()) {
+  const token = node.db.session([...cookies], WRITES).token();
+  return new SeenKeys(token, 1000, () => nowMs).begin({ bucket: "saves", key });
+}
 
-    assert.ok([...jar].map((pair) => pair.join("=")).join("; ").length < 6000);
-    const joined = new SeenKeys(node.db.session([...jar.values()], WRITES).token(), 1000, Date.now);
-    for (const key of keys) assert.notEqual(joined.begin({ bucket: "bursts", key }).seen, "");
+async function cookieAfterPuts(keys: readonly string[], cookies: readonly string[] = []) {
+  const session = node.db.session(cookies, WRITES);
+  await Promise.all(keys.map((key) => session.bucket("saves").put(key, 1)));
+  return session.cookie() ?? assert.fail("a save sets a cookie");
+}
+
+const SAVED_KEYS = Array.from({ length: 320 }, (_, index) => `key-${index}`);
+
+test("any number of overlapping saves leave 1 KB of cookies, and whichever arrives last covers their keys", async () => {
+  const jar = new Map<string, string>();
+  for (const key of SAVED_KEYS) {
+    const { name, value } = await cookieAfterPuts([key]);
+    jar.set(name, value);
+    assert.ok(needsQuorum(callWith([value], key)));
   }
+  assert.ok(SAVED_KEYS.every((key) => needsQuorum(callWith(jar.values(), key))));
+
+  const ofMany = await cookieAfterPuts(SAVED_KEYS.slice(0, 5), [...jar.values()]);
+  assert.ok(SAVED_KEYS.every((key) => needsQuorum(callWith([ofMany.value], key))));
+  jar.set(ofMany.name, ofMany.value);
+  assert.equal(jar.size, 33);
+  assert.ok([...jar].map((pair) => pair.join("=")).join("; ").length <= 1000);
+});
+
+test("the cookie of a save leaves most other keys to one replica, and ends with the session's ttl", async () => {
+  const { value, maxAgeMs } = await cookieAfterPuts(["one"]);
+  assert.ok(SAVED_KEYS.filter((key) => callWith([value], key).seen !== "").length < SAVED_KEYS.length / 16);
+  assert.equal(callWith([value], "one", Date.now() + maxAgeMs + 1).seen, "");
+});
+
+test("a cookie of release 0.6.0 still names its write, and does not hide a later one", async () => {
+  const old = "AgAAAAa-R6ueSbTqiKaUrTQTBAABAAZkBZKXHVikH7pSDpAGyp-KJ7s";
+  const seenWith = (cookies: readonly string[]) => {
+    const keys = new SeenKeys("", 3_600_000, () => 1_700_000_000_000, undefined, "writes");
+    for (const cookie of cookies) keys.join(cookie);
+    return keys.begin({ bucket: "saves", key: "old" });
+  };
+  assert.equal(seenWith([old]).seen, "BAABAAZkBZKXHVikH7pSDpAGyg");
+  const { value } = await cookieAfterPuts(["old"]);
+  assert.ok(needsQuorum(seenWith([old, value])) && needsQuorum(seenWith([value, old])));
 });
 
 test("a session warns once where it lowers a level that the bucket declares, even the default one", async (context) => {

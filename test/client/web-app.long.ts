@@ -90,7 +90,7 @@ test("no request fails or misses its user's writes, through a rolling restart an
   const failures: unknown[] = [];
   let visits = 0;
   let isOver = false;
-  // The cookies of the regular overflow, and those of the guest never do.
+  // The cookies of the regular come to cover all keys, and those of the guest only a few.
   const regular = new Browser();
   const loads = Object.entries({ regular: () => regular, guest: () => new Browser() }).map(async ([user, browser]) => {
     for (let round = 0; !isOver; round++) {

@@ -110,15 +110,14 @@ export class SeenKeys {
     return encodeToken(this.contentWithin(KEY_BYTES_BESIDE_ALL_FILTERS_MAX), 1);
   }
 
-  /** A token with only these few keys. */
-  tokenOf(addresses: readonly Address[]): string {
-    const keys = addresses.map(hashOf).map((hash): KeyEntry => [hash, this.stateOf(hash, this.keys.get(hash))]);
-    return encodeToken({ keys: keys.filter(([, { seen }]) => seen !== ""), filters: [] }, 2);
+  /** When a key that is used now will be forgotten. */
+  get untilMs(): number {
+    return Math.ceil(this.wallMs() + this.ttlMs);
   }
 
   /** A short token that stands for any writes at QUORUM until now: all keys have overflowed in it. */
   tokenOfAnyWrites(): string {
-    return encodeToken({ keys: [], filters: [fullFilter(Math.ceil(this.wallMs() + this.ttlMs))] }, 2);
+    return encodeToken({ keys: [], filters: [fullFilter(this.untilMs)] }, 2);
   }
 
   private contentWithin(keyBytesMax: number): TokenContent {
@@ -220,7 +219,7 @@ export function needsQuorum({ seen, isOnQuorum }: SessionCall): boolean {
 }
 
 /** A hash of 53 bits, which a number holds exactly. */
-function hashOf({ bucket, key, sort }: Address): number {
+export function hashOf({ bucket, key, sort }: Address): number {
   const digest = hash128(HASH_SEED, utf8(`${bucket}/${key.length}/${key}${sort ?? ""}`));
   return (wordAt(digest, 0) >>> 11) * 2 ** 32 + wordAt(digest, 4);
 }

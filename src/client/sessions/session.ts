@@ -56,7 +56,7 @@ export class ClientSession implements WritesSession {
     const ttlMs = ttlMsOf(options);
     const byLevels: SessionKind = isQuorum(levels.read) && isQuorum(levels.write) ? "quorum" : "any";
     this.keys = new SeenKeys("", ttlMs, () => shared.world.wallMs(), undefined, this.isOfWrites ? "writes" : byLevels);
-    this.writes = new CookieOfWrites(this.keys, tokens, ttlMs);
+    this.writes = new CookieOfWrites(this.keys, ttlMs);
     for (const token of tokens) this.join(token, this.isOfWrites && Array.isArray(given));
   }
 

@@ -5,6 +5,9 @@
  *     filters         count u8, then for each: until varint | bits
  *     quorum filters  count u8, then for each: until varint | is full u8 | bits, unless it is full
  *     keys            for each, the newest first: hash u53 | until varint | length varint | what was seen
+ *     group token     format u8, which is 3 | until varint | group u8 | checksum u32
+ *
+ * A group token is short for a quorum filter with the bits of all keys in one group. Cookies have such tokens.
  *
  * A key whose `until` is 0 is a marker: its hash is 1 if the keys after it are on a quorum, and otherwise 0. Clients of
  * release 0.5.0 take a marker for an expired key, so they open every token of format 1. Their own tokens have no
@@ -12,7 +15,7 @@
  */
 
 import { parseSeen } from "../../core/crdt/seen.js";
-import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { MalformedBytes, Reader, setBit, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 
 export interface Remembered {
@@ -48,6 +51,9 @@ const FILTER_BYTES = 512;
 /** A false hit in this filter costs only a read at QUORUM, so it can be smaller. */
 const QUORUM_FILTER_BYTES = 128;
 const CHECKSUM_BYTES = 4;
+const GROUP_FORMAT = 3;
+/** Keys fall into so many groups by their hashes. The number divides that of a filter's bits, and is part of format 3. */
+const GROUPS = 32;
 
 export function emptyFilter(isOnQuorum: boolean, untilMs: number): OverflowFilter {
   return { bits: new Uint8Array(isOnQuorum ? QUORUM_FILTER_BYTES : FILTER_BYTES), isOnQuorum, untilMs };
@@ -91,6 +97,19 @@ export function encodeToken({ keys, filters }: TokenContent, formatMin: 1 | 2): 
     writeKey(writer, entry, isOnQuorum);
     isOnQuorum = entry[1].isOnQuorum;
   }
+  return textOf(writer);
+}
+
+export function groupOf(hash: number): number {
+  return hash % GROUPS;
+}
+
+/** The token under which all keys of one group are read at QUORUM. */
+export function encodeGroupToken(group: number, untilMs: number): string {
+  return textOf(new Writer().u8(GROUP_FORMAT).varint(untilMs).u8(group));
+}
+
+function textOf(writer: Writer): string {
   const content = writer.finish();
   return Buffer.concat([content, checksumOf(content)]).toString("base64url");
 }
@@ -113,6 +132,7 @@ export function decodeToken(token: string): TokenContent & { readonly hasLevels:
   if (!bytes.subarray(-CHECKSUM_BYTES).equals(checksumOf(content))) throw new MalformedBytes("it was cut or changed");
   const reader = new Reader(content);
   const format = reader.u8();
+  if (format === GROUP_FORMAT) return { keys: [], filters: [readGroupFilter(reader)], hasLevels: true };
   if (format !== 1 && format !== 2) throw new MalformedBytes("a later release has made it");
   const filters = [...readFilters(reader, false), ...(format === 2 ? readFilters(reader, true) : [])];
 
@@ -138,6 +158,14 @@ function readFilters(reader: Reader, isOnQuorum: boolean): OverflowFilter[] {
     filter.bits.set(reader.raw(filter.bits.length));
     return filter;
   });
+}
+
+function readGroupFilter(reader: Reader): OverflowFilter {
+  const filter = emptyFilter(true, reader.varint());
+  const group = reader.u8();
+  if (group >= GROUPS || reader.remaining > 0) throw new MalformedBytes("its group of keys cannot be read");
+  for (let bit = group; bit < 8 * filter.bits.length; bit += GROUPS) setBit(filter.bits, bit);
+  return filter;
 }
 
 /** A changed bit could otherwise hide a key, and its reads would be stale in silence. */

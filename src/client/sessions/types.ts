@@ -94,9 +94,9 @@ export interface WritesSession extends Session {
 
 /** A cookie for the response to a request that has written. */
 export interface SessionCookie {
-  /** A name that begins with `murmur-`. */
+  /** One of 33 fixed names, which begin with `murmur-`. */
   readonly name: string;
-  /** A token of at most 150 characters. */
+  /** A token of about 20 characters. */
   readonly value: string;
   /** How long the browser should keep the cookie, in milliseconds. */
   readonly maxAgeMs: number;
