@@ -116,6 +116,9 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   private knownIndex: Index | undefined;
   private knownSample: State | undefined;
 
+  /** Is told of all that this state decodes and keeps, also in the lists within it, so that a cache can count it. */
+  onKept: ((decoded: unknown) => void) | undefined;
+
   private readonly listsWithin = new Map<number, PackedState<State, Entry>>();
 
   /**
@@ -128,6 +131,7 @@ export class PackedState<State extends WithContext, Entry extends Named> {
     outer?: PackedState<State, Entry>,
   ) {
     this.bytes = asBuffer(bytes);
+    this.onKept = outer?.onKept;
     this.reader = outer?.reader ?? new MovableReader(bytes);
     this.announced = outer ? { ...outer.announced, count: this.reader.varint() } : packing.readHead(this.reader);
     this.head = this.announced.state;
@@ -179,7 +183,11 @@ export class PackedState<State extends WithContext, Entry extends Named> {
       const inner = this.isLarge(index) ? this.listWithin(index) : undefined;
       return inner ? this.entryWith(this.nameAt(index), inner.packing.entriesOf(inner.sample)) : this.entryAt(index);
     };
-    this.knownSample ??= this.packing.withEntries(this.head, this.sampled.map(sampleAt));
+    if (this.knownSample === undefined) {
+      const entries = this.sampled.map(sampleAt);
+      this.knownSample = this.packing.withEntries(this.head, entries);
+      this.onKept?.(entries);
+    }
     return this.knownSample;
   }
 

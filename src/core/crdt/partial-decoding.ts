@@ -206,16 +206,21 @@ interface ChangedState<State> {
   readonly seen: Context;
 }
 
+type OnKept = (decoded: unknown) => void;
+
 /** A state that is encoded and decoded only when needed. */
 export class StateInBytes<State> {
   private encoded: Uint8Array | undefined;
   private decoded: { readonly state: State } | undefined;
 
-  private constructor(private readonly lattice: Lattice<State>) {}
+  private constructor(
+    private readonly lattice: Lattice<State>,
+    private readonly onKept?: OnKept,
+  ) {}
 
-  /** Wraps an encoded state. Undefined stands for bottom. */
-  static of<State>(lattice: Lattice<State>, bytes: Uint8Array | undefined): StateInBytes<State> {
-    const created = new StateInBytes(lattice);
+  /** Wraps an encoded state. Undefined stands for bottom. `onKept` is told of all that is decoded of it and kept. */
+  static of<State>(lattice: Lattice<State>, bytes: Uint8Array | undefined, onKept?: OnKept): StateInBytes<State> {
+    const created = new StateInBytes(lattice, onKept);
     created.encoded = bytes;
     return created;
   }
@@ -234,9 +239,15 @@ export class StateInBytes<State> {
 
   /** The decoded state. Throws MalformedBytes if the bytes are no state. */
   get state(): State {
-    const { lattice, encoded } = this;
-    this.decoded ??= { state: encoded === undefined ? lattice.bottom : lattice.decode(encoded) };
-    return this.decoded.state;
+    const { lattice, encoded, onKept } = this;
+    if (this.decoded !== undefined) return this.decoded.state;
+    const state = encoded === undefined ? lattice.bottom : lattice.decode(encoded);
+    this.decoded = { state };
+    if (onKept !== undefined) {
+      if (state instanceof PackedState) state.onKept = onKept;
+      onKept(state instanceof PackedState ? state.head : state);
+    }
+    return state;
   }
 
   get lastStamp(): Stamp | undefined {

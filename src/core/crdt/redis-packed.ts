@@ -7,6 +7,7 @@
  * The whole state is decoded only where concurrent writes have given a key several types, or several lives of which
  * some have expired. The next edit ends either condition.
  */
+import { asBuffer } from "../../util/bytes.js";
 import type { Lattice, RedisCollection, View } from "./lattice.js";
 import type { StampedChange } from "./operation.js";
 import { assemble, Rest } from "./packed-assembly.js";
@@ -33,6 +34,7 @@ import {
   type Entry,
   encode,
   type Item,
+  isSum,
   LETTERS,
   noteEntries,
   type RedisState,
@@ -42,7 +44,7 @@ import {
   writeEntry,
   writeHead,
 } from "./redis-state.js";
-import { contentOf, isDecimal, numberIn, type Value, type ValueType } from "./redis-value.js";
+import { contentOf, isDecimal, isScore, numberIn, type Value, type ValueType } from "./redis-value.js";
 import type { Skimmer } from "./skimmer.js";
 import { compareStamps } from "./stamp.js";
 
@@ -84,9 +86,17 @@ function skimLife(skimmer: Skimmer, isFirst: boolean, { base }: RedisState): voi
   skimmer.expect(skimmer.isPlain && compareStamps(skimmer.life, base.stamp) >= 0);
 }
 
-/** Whether the bytes from `from` up to the skimmer are a score of the usual kind, without an exponent. */
-function isScoreAt({ bytes, at }: Skimmer, from: number): boolean {
-  return isDecimal(bytes, from, at, true);
+/** Whether the bytes from `from` up to the skimmer are a score. Only one with an exponent, or infinity, becomes a text. */
+function isScoreAt(skimmer: Skimmer, from: number): boolean {
+  return isDecimal(skimmer.bytes, from, skimmer.at, true) || isScore(textFrom(skimmer, from));
+}
+
+function isSumAt(skimmer: Skimmer, from: number, isOfScore: boolean): boolean {
+  return isDecimal(skimmer.bytes, from, skimmer.at, isOfScore) || (isOfScore && isSum("zset", textFrom(skimmer, from)));
+}
+
+function textFrom({ bytes, at }: Skimmer, from: number): string {
+  return asBuffer(bytes).latin1Slice(from, at);
 }
 
 function skimSums(skimmer: Skimmer, count: number, areScores: boolean): void {
@@ -94,7 +104,7 @@ function skimSums(skimmer: Skimmer, count: number, areScores: boolean): void {
   for (let left = count; left > 0 && skimmer.isPlain; left--) {
     skimmer.stamp();
     const textAt = skimmer.skip(skimmer.varint() - 1);
-    skimmer.expect(skimmer.actor > lastActor && isDecimal(skimmer.bytes, textAt, skimmer.at, areScores));
+    skimmer.expect(skimmer.actor > lastActor && isSumAt(skimmer, textAt, areScores));
     lastActor = skimmer.actor;
   }
 }

@@ -10,6 +10,7 @@
 
 import { asBuffer, bytesToMapKey, equalBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
+import { memorySizeOf } from "../../util/memory-size.js";
 import { KIB, MIB, MINUTE_MS } from "../config/limit.js";
 import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -24,18 +25,24 @@ export interface CacheBounds {
 }
 
 const BOUNDS: CacheBounds = { collectionBytesMin: 4 * KIB, bytesMax: 96 * MIB };
-/** A state counts as this multiple of its bytes, because the index of short elements is up to twice as large as they are. */
+/**
+ * A state counts as this multiple of its bytes, because the index of short elements is up to twice as large as they are.
+ * What it keeps decoded (packed-state.ts) counts on top of that.
+ */
 const MEMORY_FACTOR = 3;
 /** After this time a read goes to the disk again, so that damage to a busy key need not wait for the scrubber. */
 const VERIFY_AFTER_MS = MINUTE_MS;
 
 class CachedState {
   readonly value: StateInBytes<unknown>;
+  /** The estimate of its memory, which grows as parts of it are decoded. */
+  memoryBytes: number;
   private knownDigest: Uint8Array | undefined;
 
-  constructor(lattice: AnyLattice, bytes: Uint8Array) {
+  constructor(lattice: AnyLattice, bytes: Uint8Array, onKept: (decoded: unknown) => void) {
     // A view would keep its whole frame in memory.
-    this.value = StateInBytes.of(lattice, asBuffer(new Uint8Array(bytes)));
+    this.value = StateInBytes.of(lattice, asBuffer(new Uint8Array(bytes)), onKept);
+    this.memoryBytes = MEMORY_FACTOR * bytes.length;
   }
 
   takeDigestOf(record: Uint8Array): void {
@@ -74,7 +81,7 @@ export class CollectionCache implements TreeWatcher {
     const known = stateWith(cached, bytes);
     if (known !== undefined) return known.value;
 
-    const recent = new CachedState(lattice, bytes);
+    const recent = this.newState(bytesToMapKey(row), lattice, bytes);
     this.put(row, { verifiedMs: 0, ...cached, lattice, recent });
     return recent.value;
   }
@@ -100,7 +107,7 @@ export class CollectionCache implements TreeWatcher {
   onRead(row: Uint8Array, bytes: Uint8Array | undefined): void {
     const lattice = this.latticeOf(bucketOfRow(row));
     if (bytes === undefined || !this.isCacheable(lattice, bytes)) return this.forget(row);
-    const durable = stateWith(this.use(row), bytes) ?? new CachedState(lattice, bytes);
+    const durable = stateWith(this.use(row), bytes) ?? this.newState(bytesToMapKey(row), lattice, bytes);
     this.put(row, { lattice, recent: durable, durable, verifiedMs: this.clock.nowMs() });
   }
 
@@ -136,6 +143,22 @@ export class CollectionCache implements TreeWatcher {
     return collectionBytes !== undefined && collectionBytes(bytes) >= collectionBytesMin;
   }
 
+  private newState(name: string, lattice: AnyLattice, bytes: Uint8Array): CachedState {
+    const state = new CachedState(lattice, bytes, (decoded) => this.onGrown(name, state, memorySizeOf(decoded)));
+    return state;
+  }
+
+  /** A state is decoded by those who use it, possibly after it has left the cache. */
+  private onGrown(name: string, state: CachedState, bytes: number): void {
+    const cached = this.rows.get(name);
+    if (cached === undefined || (cached.recent !== state && cached.durable !== state)) return;
+    state.memoryBytes += bytes;
+    this.usedBytes += bytes;
+    // A row that cannot stay must not push out all others first.
+    if (memoryOf(cached) > this.bounds.bytesMax) this.remove(name);
+    this.evict();
+  }
+
   /** Looks up a row, and makes it the last one to be evicted. */
   private use(row: Uint8Array, lattice?: AnyLattice): CachedRow | undefined {
     if (this.rows.size === 0) return undefined;
@@ -153,6 +176,10 @@ export class CollectionCache implements TreeWatcher {
   private put(row: Uint8Array, cached: CachedRow): void {
     this.forget(row);
     this.add(bytesToMapKey(row), cached);
+    this.evict();
+  }
+
+  private evict(): void {
     for (const oldest of this.rows.keys()) {
       if (this.usedBytes <= this.bounds.bytesMax) break;
       this.remove(oldest);
@@ -180,5 +207,5 @@ function stateWith(cached: CachedRow | undefined, bytes: Uint8Array): CachedStat
 }
 
 function memoryOf({ recent, durable = recent }: CachedRow): number {
-  return MEMORY_FACTOR * (recent.value.bytes.length + (durable === recent ? 0 : durable.value.bytes.length));
+  return recent.memoryBytes + (durable === recent ? 0 : durable.memoryBytes);
 }

@@ -63,6 +63,8 @@ function redisSubject(type: Collection): Subject {
     { kind: "remove-range", by: "RANK", min: "0", max: "2" },
     { kind: "remove-range", by: "BYSCORE", min: "(1", max: "1.5" },
     { kind: "put-scores", entries: [["name 010", "Infinity"]] },
+    { kind: "put-scores", entries: [["name 011", "3e-9"]] },
+    { kind: "add", type: "zset", name: "name 012", by: "1e+21" },
   ];
   return {
     name: type,
