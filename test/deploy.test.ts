@@ -174,16 +174,32 @@ test(
   },
 );
 
+/** Runs restart.sh with a kubectl that has the pods `a` and `b`, and runs the shell code `exec` in place of a command. */
+function restartWith(exec: string) {
+  const folder = temporaryFolder();
+  const kubectl = `echo "$*" >> calls\ncase $1 in get) echo a b ;; exec) ${exec} ;; esac`;
+  writeFileSync(join(folder, "kubectl"), `#!/bin/sh\n${kubectl}\n`, { mode: 0o755 });
+  // The script may wait once.
+  writeFileSync(join(folder, "sleep"), "#!/bin/sh\n[ ! -e slept ] && touch slept\n", { mode: 0o755 });
+  const script = fileURLToPath(new URL("deploy/kubernetes/restart.sh", ROOT));
+  const env = { PATH: `${folder}:${process.env.PATH}` };
+  const { status, stderr } = spawnSync("sh", [script], { cwd: folder, env, encoding: "utf8" });
+  return { status, stderr, calls: readFileSync(join(folder, "calls"), "utf8") };
+}
+
+test("Kubernetes: restart.sh ends before it stops the last pod that serves a bucket", POSIX, () => {
+  const refusal = "no: no node would serve the bucket carts without b";
+  const { status, stderr, calls } = restartWith(`[ "$6" = a ] || ! echo "${refusal}"`);
+  assert.deepEqual(
+    [status, stderr, calls.match(/exec \S+|delete pod \w/g)],
+    [1, `${refusal}\nb was not restarted\n`, ["exec statefulset/murmur", "delete pod a", "exec pod/a"]],
+  );
+});
+
 test("Kubernetes: no rollout stops pods; restart.sh stops each when it may, and waits until it is back", POSIX, () => {
   assert.match(pageText("deploy/kubernetes/murmur.yaml"), /^ {2}updateStrategy: \{ type: OnDelete \}$/m);
-  const folder = temporaryFolder();
-  // This kubectl has two pods, and says no to the first ok-to-stop.
-  const kubectl = 'echo "$*" >> calls\ncase $1 in get) echo a b ;; exec) [ -e asked ] || ! touch asked ;; esac';
-  writeFileSync(join(folder, "kubectl"), `#!/bin/sh\n${kubectl}\n`, { mode: 0o755 });
-  writeFileSync(join(folder, "sleep"), "#!/bin/sh\n", { mode: 0o755 });
-  const script = fileURLToPath(new URL("deploy/kubernetes/restart.sh", ROOT));
-  const { status } = spawnSync("sh", [script], { cwd: folder, env: { PATH: `${folder}:${process.env.PATH}` } });
-  const calls = readFileSync(join(folder, "calls"), "utf8");
+  // The first ok-to-stop says no.
+  const { status, calls } = restartWith("[ -e asked ] || ! touch asked");
   assert.deepEqual(
     [status, calls.match(/ok-to-stop \w|delete pod \w|Ready pod\/\w/g)],
     [0, ["ok-to-stop a", "ok-to-stop a", "delete pod a", "Ready pod/a", "ok-to-stop b", "delete pod b", "Ready pod/b"]],

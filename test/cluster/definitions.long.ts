@@ -91,6 +91,30 @@ test("a node with wrong lines starts, refuses their buckets, and is a replica of
   await restart("n2");
 });
 
+test("ok-to-stop refuses the last node that serves a bucket, until a corrected node serves it too", async () => {
+  const untilOk = (id: string) =>
+    eventually(
+      () => run(`ok-to-stop ${id}`),
+      ({ code }) => code === 0,
+    );
+  await restart("n3");
+  for (const id of ["n1", "n2"]) {
+    await untilOk(id);
+    await restart(id, { lists: undefined, list: BUCKETS.lists });
+  }
+  await untilOk("n1");
+  await untilOk("n2");
+  const { code, stdout } = await run("ok-to-stop n3");
+  assert.equal(code, 1);
+  assert.match(
+    stdout,
+    /^no: no node would serve the bucket lists without n3: .*stored as siblings.*restart n1, n2 first/,
+  );
+  await restart("n1");
+  await untilOk("n3");
+  await restart("n2");
+});
+
 test("an old file and a stall take no key from a declared bucket that was once dropped", async () => {
   await drop("carts");
   await stop("n3");

@@ -3,7 +3,7 @@
  * stops one in order.
  *
  * The check asks each node itself whether it is ready, because what other nodes know of it may be seconds old. Then it
- * counts the ready replicas that each partition would have left.
+ * counts the ready replicas that each partition would have left, and looks for a bucket that only the stopped nodes serve.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport } from "../../api/reports/layout-reports.js";
@@ -58,6 +58,8 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   );
   const forQuorum = shortagesFor(quorumOf);
   const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, otherTroubles);
+  const ready = nodes.filter((_, index) => troubles[index] === undefined);
+  reasons.push(...(await unservedBuckets(ready, stopped)));
   const withLostDisks = isDisk ? nodes.filter(({ node }) => stopped.includes(node)).map(urlOf) : [];
   const [hints, shelved] = await Promise.all([hintsAt(withLostDisks), shelvedAt(withLostDisks)]);
   if (shelved > 0)
@@ -78,6 +80,32 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   if (ok && isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
   if (ok && stopped.some((id) => ids.includes(id))) warnOfStrongerLevels(status, placements, isLeft);
   return ok ? EXIT.ok : EXIT.failure;
+}
+
+/**
+ * Says which buckets are served now, but by none of the nodes that remain. A node whose cluster file contradicts a
+ * bucket is ready, and a replica of that bucket, but refuses its requests. restart.sh knows these reasons by their start.
+ */
+async function unservedBuckets(ready: ClusterStatus["nodes"], stopped: readonly string[]): Promise<string[]> {
+  const reports = await Promise.all(
+    ready.map(async (member) => ({ id: member.node, status: await statusAt(urlOf(member)) })),
+  );
+  // A node that does not say what it refuses cannot be counted on.
+  const remaining = reports.filter(({ id, status }) => !stopped.includes(id) && status !== undefined);
+  const refuses = ({ status }: (typeof reports)[number], name: string) =>
+    status?.misconfiguredBuckets?.some(({ bucket }) => bucket === name) === true;
+
+  return (remaining[0]?.status?.misconfiguredBuckets ?? []).flatMap(({ bucket, detail }) => {
+    const serving = reports.filter((report) => stopped.includes(report.id) && !refuses(report, bucket));
+    if (serving.length === 0 || !remaining.every((report) => refuses(report, bucket))) return [];
+    const [refusing, last] = [remaining, serving].map((each) => each.map(({ id }) => id).join(", "));
+    const remedy = `Correct the cluster file, which \`murmur config check\` tests, and restart ${refusing} first`;
+    return `no node would serve the bucket ${bucket} without ${last}: it is refused at ${refusing}, because ${detail}. ${remedy}`;
+  });
+}
+
+function statusAt(url: string): Promise<ClusterStatus | undefined> {
+  return askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/v1/cluster").catch(ignoreFailure);
 }
 
 /**
@@ -140,8 +168,7 @@ async function hintsAt(urls: readonly string[]): Promise<number> {
 
 /** The number of records on the shelves of these nodes. `hintsAt` warns of those that do not answer. */
 async function shelvedAt(urls: readonly string[]): Promise<number> {
-  const ask = (url: string) => askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/v1/cluster");
-  const reports = await Promise.all(urls.map((url) => ask(url).catch(ignoreFailure)));
+  const reports = await Promise.all(urls.map(statusAt));
   return reports.reduce((sum, report) => sum + (report?.shelvedRecords ?? 0), 0);
 }
 
