@@ -2,8 +2,8 @@
  * The clock and the random numbers of a client. Tests replace them.
  */
 import { performance } from "node:perf_hooks";
-import { setImmediate } from "node:timers";
 import type { Random } from "../util/seeded-random.js";
+import { clearTimeout, setImmediate, setTimeout } from "./real-timers.js";
 
 export interface ClientWorld {
   readonly random: Random;
@@ -33,6 +33,5 @@ export const REAL_WORLD: ClientWorld = {
     const timer = setTimeout(fn, delayMs).unref();
     return () => clearTimeout(timer);
   },
-  // Each transaction waits for this, so it is not the global function, which the fake timers of a user's tests replace.
   soon: (fn) => void setImmediate(fn),
 };

@@ -7,6 +7,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { performance } from "node:perf_hooks";
 import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { defaultReplication } from "../server/cluster-file/rules.js";

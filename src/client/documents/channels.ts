@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 import { shown } from "../json.js";
+import { type ClientWorld, REAL_WORLD } from "../world.js";
 
 /** The channel of a document. It begins with the bucket, so that a token for that bucket may use it. The hash lets a name have any length. */
 export function channelOf(bucket: string, topic: string, name: string): string {
@@ -45,11 +46,12 @@ export function pollTimesOf(pollMs: number | undefined, defaults: PollTimes): Po
 /** Reads a document at intervals, in case a message was lost. It does not keep the process alive. */
 export class Poller {
   private waitMs: number;
-  private timer: NodeJS.Timeout | undefined;
+  private cancel: (() => void) | undefined;
 
   constructor(
     private readonly times: PollTimes,
     private readonly poll: () => void,
+    private readonly world: Pick<ClientWorld, "afterIdle"> = REAL_WORLD,
   ) {
     this.waitMs = times.firstMs;
     this.wait();
@@ -57,22 +59,22 @@ export class Poller {
 
   /** Goes back to the short interval, because the document is in use or a read has failed. */
   hurry(): void {
-    if (this.timer === undefined || this.waitMs === this.times.firstMs) return;
-    clearTimeout(this.timer);
+    if (this.cancel === undefined || this.waitMs === this.times.firstMs) return;
+    this.cancel();
     this.waitMs = this.times.firstMs;
     this.wait();
   }
 
   stop(): void {
-    clearTimeout(this.timer);
-    this.timer = undefined;
+    this.cancel?.();
+    this.cancel = undefined;
   }
 
   private wait(): void {
-    this.timer = setTimeout(() => {
+    this.cancel = this.world.afterIdle(this.waitMs, () => {
       this.waitMs = Math.min(2 * this.waitMs, this.times.idleMs);
       this.wait();
       this.poll();
-    }, this.waitMs).unref();
+    });
   }
 }

@@ -7,7 +7,9 @@
  * Stateless messages that wait share a batch, but only while all other servers have shown that they read batches. One of release
  * 0.2.0 does not: its hello is empty, and it does not answer ours with `readsBatches`.
  */
+
 import { randomBytes } from "node:crypto";
+import { performance } from "node:perf_hooks";
 import type { Document } from "@hocuspocus/server";
 import { applyAwarenessUpdate, encodeAwarenessUpdate } from "y-protocols/awareness";
 import { asBuffer } from "../../util/bytes.js";

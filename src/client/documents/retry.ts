@@ -2,6 +2,7 @@
  * How the adapters call the store, sit out its outages, and report what no caller waits for.
  */
 
+import { performance } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fullJitterMs } from "../../util/backoff.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";

@@ -10,6 +10,7 @@
  * two steps leaves duplicates, never gaps. Both buckets have the name as key, so the same nodes own both parts, and their
  * backups fit together.
  */
+import { performance } from "node:perf_hooks";
 import * as Y from "yjs";
 import { asBuffer } from "../../util/bytes.js";
 import type { Bucket } from "../client.js";

@@ -55,11 +55,17 @@ test("a faulty change that waits in a document does not keep other updates out o
 
 test("an idle document is read ever more rarely, unless an interval is given", (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
+  const world = {
+    afterIdle(delayMs: number, fn: () => void) {
+      const timer = setTimeout(fn, delayMs);
+      return () => clearTimeout(timer);
+    },
+  };
   const defaults = { firstMs: 1000, idleMs: 8000 };
   const polls = { growing: [] as number[], fixed: 0 };
   let second = 0;
-  const growing = new Poller(pollTimesOf(undefined, defaults), () => polls.growing.push(second));
-  const fixed = new Poller(pollTimesOf(1000, defaults), () => polls.fixed++);
+  const growing = new Poller(pollTimesOf(undefined, defaults), () => polls.growing.push(second), world);
+  const fixed = new Poller(pollTimesOf(1000, defaults), () => polls.fixed++, world);
   for (second = 1; second <= 40; second++) {
     context.mock.timers.tick(1000);
     if (second === 25) growing.hurry();
