@@ -2,6 +2,7 @@
  * The clock and the random numbers of a client. Tests replace them.
  */
 import { performance } from "node:perf_hooks";
+import { runInNewContext } from "node:vm";
 import type { Random } from "../util/seeded-random.js";
 import { clearTimeout, setImmediate, setTimeout } from "./real-timers.js";
 
@@ -21,10 +22,16 @@ export interface ClientWorld {
 
 const U32 = 2 ** 32;
 
+/**
+ * Fake timers stop `Date` too, possibly before the client is loaded, but not that of a new context. The client would
+ * take a stopped clock for a machine that has slept (cluster-clock.ts), and no longer repeat its writes.
+ */
+const realDateNow: () => number = runInNewContext("Date.now");
+
 export const REAL_WORLD: ClientWorld = {
   random: { u32: () => Math.floor(Math.random() * U32) },
   nowMs: () => performance.now(),
-  wallMs: () => Date.now(),
+  wallMs: realDateNow,
   after(delayMs, fn) {
     const timer = setTimeout(fn, delayMs);
     return () => clearTimeout(timer);

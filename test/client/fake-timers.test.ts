@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
+import { ClusterClock } from "../../src/client/cluster-clock.js";
+import { REAL_WORLD } from "../../src/client/world.js";
 import { FakeCluster, LONG_MS } from "./fake-cluster.js";
 
 test("under fake timers, a call goes on at another node, and ends at its deadline", {
@@ -21,6 +23,15 @@ test("under fake timers, a call goes on at another node, and ends at its deadlin
 
   unanswered = Number.POSITIVE_INFINITY;
   await assert.rejects(db.bucket("b").get("k", { timeoutMs: 50 }), { code: "timeout" });
+});
+
+test("a fake Date does not make the client forget the cluster's clock, without which it repeats no put", (context) => {
+  context.mock.timers.enable({ apis: ["Date"], now: 0 });
+  const clock = new ClusterClock(REAL_WORLD);
+  // A time of asking in the future makes the round trip short under any load.
+  clock.onRead(5000, REAL_WORLD.nowMs() + LONG_MS);
+  context.mock.timers.tick(600_000);
+  assert.notEqual(clock.nowUs(), undefined);
 });
 
 test("no file of the client uses the global timers", () => {
