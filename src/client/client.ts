@@ -575,7 +575,7 @@ export class MurmurClient {
     if (isClosed) throw closedError();
     const { limits, world, learner, knownNodes } = this.shared;
     if (underWay.size >= limits.requestsPendingMax) {
-      const detail = `${underWay.size} calls of this client are under way, which is its limit (requestsPendingMax)`;
+      const detail = `${underWay.size} calls of this client are under way, which is its limit (requestsPendingMax); for a bulk load, send batches with db.batch, a few at a time`;
       throw new OverloadedError({ code: "overloaded", detail });
     }
     const nowMs = world.nowMs();

@@ -537,7 +537,13 @@ test("an answer without a context is an error, because no node has sent it", asy
 test("the client refuses calls above requestsPendingMax", async () => {
   await learned({ limits: { requestsPendingMax: 1 } });
   const first = db.bucket("b").get("k");
-  await assert.rejects(db.bucket("b").get("k"), { name: "OverloadedError", code: "overloaded", mayHaveApplied: false });
+  const refusal = {
+    name: "OverloadedError",
+    code: "overloaded",
+    mayHaveApplied: false,
+    message: /bulk load.*db\.batch/,
+  };
+  await assert.rejects(db.bucket("b").get("k"), refusal);
   await first;
   await db.bucket("b").get("k");
 });
