@@ -1,4 +1,6 @@
-/** Estimates the memory of plain data, by the sizes that V8 gives its objects on 64-bit machines. */
+/**
+ * Estimates the memory of plain data, by the sizes that V8 gives its objects on 64-bit machines.
+ */
 
 const WORD_BYTES = 8;
 const HEADER_BYTES = 3 * WORD_BYTES;

@@ -212,16 +212,21 @@ type OnKept = (decoded: unknown) => void;
 export class StateInBytes<State> {
   private encoded: Uint8Array | undefined;
   private decoded: { readonly state: State } | undefined;
+  private onKept: OnKept | undefined;
 
-  private constructor(
-    private readonly lattice: Lattice<State>,
-    private readonly onKept?: OnKept,
-  ) {}
+  private constructor(private readonly lattice: Lattice<State>) {}
 
-  /** Wraps an encoded state. Undefined stands for bottom. `onKept` is told of all that is decoded of it and kept. */
-  static of<State>(lattice: Lattice<State>, bytes: Uint8Array | undefined, onKept?: OnKept): StateInBytes<State> {
-    const created = new StateInBytes(lattice, onKept);
+  /** Wraps an encoded state. Undefined stands for bottom. */
+  static of<State>(lattice: Lattice<State>, bytes: Uint8Array | undefined): StateInBytes<State> {
+    const created = new StateInBytes(lattice);
     created.encoded = bytes;
+    return created;
+  }
+
+  /** Wraps an encoded state for a cache. `onKept` is told of all that is decoded of it and kept. */
+  static forCache<State>(lattice: Lattice<State>, bytes: Uint8Array, onKept: OnKept): StateInBytes<State> {
+    const created = StateInBytes.of(lattice, bytes);
+    created.onKept = onKept;
     return created;
   }
 

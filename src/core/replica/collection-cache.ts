@@ -41,7 +41,7 @@ class CachedState {
 
   constructor(lattice: AnyLattice, bytes: Uint8Array, onKept: (decoded: unknown) => void) {
     // A view would keep its whole frame in memory.
-    this.value = StateInBytes.of(lattice, asBuffer(new Uint8Array(bytes)), onKept);
+    this.value = StateInBytes.forCache(lattice, asBuffer(new Uint8Array(bytes)), onKept);
     this.memoryBytes = MEMORY_FACTOR * bytes.length;
   }
 
