@@ -115,7 +115,7 @@ describe("large values", () => {
     const dir = await filled();
     const replacing = (write: Write, replacesBytesMax: number): Write => ({ ...write, replacesBytesMax });
     // The new rows fill two statements and a part of a third.
-    const added = INDEXES.slice(0, 10).map((index) => replacing(putAt(ROWS + index, SMALL), 0));
+    const added = INDEXES.slice(0, 40).map((index) => replacing(putAt(ROWS + index, SMALL), 0));
     const last = [replacing(putAt(0, SMALL + 1), 2 * SMALL), replacing(putAt(1, SMALL), 2 * LARGE), ...added];
     const grown = replacing(putAt(ROWS, LARGE), 2 * SMALL);
     await using(dir, async (storage) => {
@@ -125,6 +125,26 @@ describe("large values", () => {
       assert.deepEqual(storage.durable(grown.key), grown.value);
     });
     assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS - 2 + 1);
+  });
+
+  test("a small write that is a transaction by itself is durable, and fails as a whole on a full disk", async () => {
+    const dir = await filled();
+    const pairAt = (index: number) =>
+      [0, 1].map((more) => ({ ...putAt(index + more, 2 * SMALL), replacesBytesMax: 0 }));
+    const refusedAt = await using(dir, async (storage) => {
+      storage.setFull(true);
+      for (let index = ROWS; index < 10 * ROWS; index += 2) {
+        const outcome = commit(storage, pairAt(index));
+        await barrier(storage);
+        if (outcome.error === undefined) continue;
+        assert.equal(outcome.error.kind, "full");
+        storage.setFull(false);
+        return index;
+      }
+      return assert.fail("the file has grown");
+    });
+    const states = await using(dir, (storage) => [-2, -1, 0, 1].map((more) => stateOf(storage, refusedAt + more)));
+    assert.deepEqual(states, ["sound", "sound", "absent", "absent"]);
   });
 
   test("new ones take less than half as much of the log as in format 1", async () => {
