@@ -85,6 +85,8 @@ export interface CoordinatorDeps {
   readonly call: RpcCall;
   /** Sends the copies of a write that waits for no peer. Without it they go through `call`, as those of a batch do. */
   readonly copies?: Copies | undefined;
+  /** `Rpc.hurry`, for a request that has no others to share its messages with. */
+  readonly hurry?: (() => void) | undefined;
   /** The topology version of a node's latest response. */
   readonly topologyVersionOf: (node: NodeId) => number;
   readonly meter: Meter;

@@ -30,18 +30,21 @@ export class RequestBatcher {
   readonly alone: CoordinatorDeps;
   /** The copies share the messages of the batches, so that writes reach each peer in order. */
   readonly copies: WaitingCopies;
+  /** The dependencies for a batch of one request. No other has arrived in this pass, so its messages need not wait. */
+  private readonly lone: CoordinatorDeps;
   private readonly sharing: CoordinatorDeps;
   private waiting: (() => void)[] = [];
 
   constructor(
     deps: CoordinatorDeps,
-    rpc: Pick<Rpc, "beforeSending">,
+    rpc: Pick<Rpc, "beforeSending" | "hurry">,
     private readonly isDiskSlow: () => boolean,
   ) {
     const { clock, call, copies } = sharedMessages(deps);
     this.copies = copies;
-    this.alone = withFields(deps, { copies: copies.beside(deps.call) });
-    this.sharing = withFields(deps, { clock, call, copies: copies.beside(call) });
+    this.alone = withFields(deps, { copies: copies.beside(deps.call), hurry: undefined });
+    this.lone = withFields(this.alone, { hurry: () => rpc.hurry() });
+    this.sharing = withFields(this.alone, { clock, call, copies: copies.beside(call) });
     this.deps = this.alone;
 
     rpc.beforeSending((to, message) => copies.sendAheadOf(to, message));
@@ -79,10 +82,8 @@ export class RequestBatcher {
   beginAll(): void {
     const { waiting } = this;
     this.waiting = [];
-    if (waiting.length > 1) {
-      this.deps = this.sharing;
-      this.alone.meter.count("murmur_requests_gathered_total", undefined, waiting.length);
-    }
+    this.deps = waiting.length > 1 ? this.sharing : this.lone;
+    if (waiting.length > 1) this.alone.meter.count("murmur_requests_gathered_total", undefined, waiting.length);
     for (const begin of waiting) begin();
     this.deps = this.alone;
   }

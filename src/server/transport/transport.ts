@@ -76,6 +76,7 @@ export class TcpTransport implements Transport {
   /** Links with released frames. */
   private ready: Link[] = [];
   private cancelTick: Cancel | undefined;
+  private isHurried = false;
   private isClosed = false;
   /** The number of frames that were dropped, because their peer is unknown. */
   private framesDropped = 0;
@@ -196,14 +197,22 @@ export class TcpTransport implements Transport {
     return this.links.get(to)?.can(ability) === true;
   }
 
+  hurry(): void {
+    this.isHurried = true;
+  }
+
   release(): void {
+    const { isHurried } = this;
+    this.isHurried = false;
     if (this.queued.length === 0) return;
-    if (this.ready.length === 0) atEndOfPass("transport", () => this.flush());
+
+    if (this.ready.length === 0 && !isHurried) atEndOfPass("transport", () => this.flush());
     for (const link of this.queued) {
       link.release();
       if (!this.ready.includes(link)) this.ready.push(link);
     }
     this.queued = [];
+    if (isHurried) this.flush();
   }
 
   /** Whether peers have refused this node, so that `onVerdict` is called unless that changes. */

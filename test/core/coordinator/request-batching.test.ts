@@ -12,6 +12,7 @@ import type {
 } from "../../../src/core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { itemsOf } from "../../../src/core/rpc/messages.js";
+import { Rpc } from "../../../src/core/rpc/rpc.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { datacenters, messageIn, tallied, watchCrossings } from "./datacenter-cluster.js";
@@ -176,3 +177,34 @@ test("a write that waits for others when its node stops is begun before the stor
     1,
   );
 });
+
+test("only a lone write that waits for a peer hurries its messages", (context) => {
+  const cluster = clusterOf();
+  together(cluster, [putOf("first", "1", "ALL")]);
+  const hurry = context.mock.method(Rpc.prototype, "hurry");
+  together(cluster, puts("QUORUM"));
+  together(cluster, [putOf("a", "1", "ONE")]);
+  assert.equal(hurry.mock.callCount(), 0);
+  together(cluster, [putOf("a", "2", "QUORUM")]);
+  assert.equal(hurry.mock.callCount(), 1);
+});
+
+for (const durability of ["group", "os"] as const) {
+  test(`${durability}: a write that only the peers have after a power loss does not outlive its coordinator's next one`, () => {
+    const cluster = clusterOf({ durability });
+    together(cluster, [putOf("a", "first", "ALL")]);
+    cluster.storage("n1").commitMs = 1000;
+    cluster.member("n1").write(putOf("a", "cut off", "ALL"), () => assert.fail("the write was acknowledged"));
+    cluster.run(50);
+    cluster.crash("n1");
+    cluster.losePower("n1", 1);
+    cluster.run(100);
+    assert.equal(said(cluster.read("n2", getOf("a", "ONE"))), "cut off");
+
+    // Its clock is now behind the stamp that it has forgotten.
+    cluster.start("n1", -4000);
+    cluster.run(3000);
+    assert.equal(said(cluster.write("n1", putOf("a", "next"))), "ok");
+    assert.equal(said(cluster.read("n2", getOf("a"))), "next");
+  });
+}

@@ -228,3 +228,19 @@ describe("the transport over TCP", () => {
     await connected([one, back]);
   });
 });
+
+test("frames wait for the end of the pass, unless their turn has asked to hurry", async (context) => {
+  context.after(closeAll);
+  const [{ transport }, peer] = (await cluster(["n1", "n2"])) as [Member, Member];
+  const sentAtRelease = (text: string) => {
+    const before = transport.statistics().framesSent;
+    transport.send("n2", Buffer.from(text));
+    transport.release();
+    return transport.statistics().framesSent - before;
+  };
+  assert.equal(sentAtRelease("first"), 0);
+  transport.hurry();
+  assert.equal(sentAtRelease("second"), 2);
+  assert.equal(sentAtRelease("third"), 0);
+  await eventually(() => peer.transport.statistics().framesReceived === 3);
+});
