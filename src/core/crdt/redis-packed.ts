@@ -294,7 +294,12 @@ const OPERATIONS: PackedOperations<RedisState, Entry> = {
     const made = changed(packed, change);
     return made === WHOLE ? WHOLE : (made.untouched?.joinedWith(made.after) ?? made.after);
   },
-  responsesTo: changed,
+  responsesTo(packed, change) {
+    const made = changed(packed, change);
+    // See `responsesTo` in redis.ts.
+    CHANGED.delete(change);
+    return made;
+  },
   seenBy: ({ head }, change) => redis.seenBy(head, change),
   view(packed, nowMs) {
     const view = viewInParts(packed, nowMs);

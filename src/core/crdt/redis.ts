@@ -352,6 +352,13 @@ function changed(before: RedisState, change: StampedChange): Changed {
   return made;
 }
 
+/** The responses are asked for last. Their entry is deleted, because V8's minor collections would copy its states. */
+function responsesTo(before: RedisState, change: StampedChange): Changed {
+  const made = changed(before, change);
+  CHANGED.delete(change);
+  return made;
+}
+
 export function applyEdits(
   before: RedisState,
   { nowMs, edits }: Omit<EditRedis, "kind">,
@@ -451,5 +458,5 @@ export const redis: Lattice<RedisState> = {
   decode,
   isBlind,
   supersedes,
-  responsesTo: changed,
+  responsesTo,
 };

@@ -291,3 +291,11 @@ test("the stored form never changes", () => {
     assert.deepEqual(valueAt(redis.decode(Buffer.from(hex, "hex")), 3), valueAt(state, 3));
   }
 });
+
+test("the result of a change is kept only until its responses were asked for", () => {
+  const change = changeAt(1, 1, [hset("field", "text")]);
+  const after = mutate(redis.bottom, change);
+  assert.equal(mutate(redis.bottom, change), after);
+  redis.responsesTo?.(redis.bottom, change);
+  assert.notEqual(mutate(redis.bottom, change), after);
+});
