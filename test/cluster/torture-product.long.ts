@@ -7,8 +7,11 @@ import { runEpisode } from "./torture/product/episode.js";
 import { ACTIONS, drawScript } from "./torture/product/script.js";
 import { reasonToSkip } from "./upgrade/releases.js";
 
-/** When the cards change, choose seeds that pass the first test again, and whose steps restart few nodes. */
-const SCRIPTS = [2280, 3794].map((seed) => drawScript(seed));
+/**
+ * When the cards change, choose seeds that pass the first test again, and whose steps restart few nodes. With an archive,
+ * an episode would wait some minutes for its cuts.
+ */
+const SCRIPTS = [2280, 3794].map((seed) => ({ ...drawScript(seed), hasArchive: false }));
 
 test("the fixed episodes have every action of an operator, and the fault hold", () => {
   const kinds = SCRIPTS.flatMap(({ steps }) => steps.map(({ kind }): string => kind));

@@ -22,8 +22,27 @@ interface Export {
   readonly advice: string;
 }
 
-/** Backs up all nodes, and checks the export of each bucket against the model of that time. */
+interface ExportOptions {
+  readonly from?: Backup | undefined;
+  readonly period?: Period;
+  readonly consistency?: string | undefined;
+}
+
+/**
+ * Backs up all nodes, or waits for the next cut if that is left to them. Checks the export of each bucket against the
+ * model of that time.
+ */
 export async function backUp(operator: Operator): Promise<Backup> {
+  const { site } = operator;
+  const { past } = site;
+  const backup = await (past.isLeftToNodes ? operator.acting(() => past.nextMoment()) : orderBackup(operator));
+  site.backup = backup;
+  for (const bucket of site.buckets.values())
+    if (!bucket.settings.isDropped) await exportOf(operator, bucket, { from: backup, period: backup.period });
+  return backup;
+}
+
+async function orderBackup(operator: Operator): Promise<Backup> {
   const { site } = operator;
   const folder = join(site.cluster.folder, "backups");
   const period = (await operator.order([
@@ -33,10 +52,7 @@ export async function backUp(operator: Operator): Promise<Backup> {
       return { beganMs, endedMs: nowMs() };
     },
   ])) as Period;
-  const buckets = [...site.buckets.values()];
-  site.backup = { folder, period, ...site.known() };
-  for (const bucket of buckets) if (!bucket.settings.isDropped) await exportOf(operator, bucket, folder, period);
-  return site.backup;
+  return { folder, period, ...site.known() };
 }
 
 /** Sets the cluster back to the last backup or to a cut, with the cluster file of that time. */
@@ -56,7 +72,7 @@ export async function restore(operator: Operator, cut?: Backup): Promise<void> {
       for (const [name, { isRevoked }] of site.tokens)
         if (!isRevoked && !tokens.includes(name)) site.tokens.delete(name);
       site.writeFile();
-      const words = [folder, "--replace", ...optionsOf({ "as-of": asOf })];
+      const words = [...(folder ? [folder] : []), "--replace", ...optionsOf({ "as-of": asOf })];
       const { stdout } = await site.anyDoors(random).command("restore", words);
       site.past.hasWholeBank &&= JSON.parse(stdout).wholeTransactions;
     };
@@ -78,7 +94,7 @@ export function reimport(operator: Operator): Promise<void> {
 export async function bringBack(operator: Operator, backup: Backup | undefined): Promise<void> {
   const { site, bucket, random } = operator;
   const { name, model, settings } = bucket;
-  const { file, entries, advice } = await exportOf(operator, bucket, backup?.folder);
+  const { file, entries, advice } = await exportOf(operator, bucket, { from: backup });
   const isTable = name === TABLE;
   const created = settings.declared
     ? undefined
@@ -94,28 +110,27 @@ export async function bringBack(operator: Operator, backup: Backup | undefined):
   });
 }
 
-/** Exports from the cluster, or from this folder of backups. The result must fit the model of `period`, or the present one. */
+/** Exports from the cluster, or from a backup or cut. The result must fit the model of `period`, or the present one. */
 export async function exportOf(
   operator: Operator,
   { name, model }: Bucket,
-  folder?: string,
-  period?: Period,
+  { from, period, consistency }: ExportOptions = {},
 ): Promise<Export> {
   const { site, random } = operator;
   const file = join(site.cluster.folder, `export-${site.nextId()}-${name}.ndjson`);
-  const words = [name, "--output", file, ...optionsOf({ "from-backup": folder })];
+  const words = [name, "--output", file, ...(from ? wordsOf(from) : []), ...optionsOf({ consistency })];
   const beganMs = nowMs();
   const { stderr: advice } = await site.insist("export", () => site.anyDoors(random).command("export", words));
   const entries = entriesOf(itemsOfExport(readFileSync(file, "utf8")));
   const fault = model.faultOf(entries, period ?? { beganMs, endedMs: nowMs() }, WHOLE_BUCKET);
-  if (fault !== undefined) throw new Violation(`${folder === undefined ? "export" : "backup"}: in ${name}, ${fault}`);
+  if (fault !== undefined) throw new Violation(`${from === undefined ? "export" : "backup"}: in ${name}, ${fault}`);
   return { file, entries, advice };
 }
 
 /** Runs the commands that an export has printed, at any node. */
 export async function follow(operator: Operator, advice: string): Promise<void> {
   operator.say(advice.trim());
-  for (const [, command, words] of advice.matchAll(/^murmur (\w+ \w+) (.*?)(?: --node \S+)?$/gm)) {
+  for (const [, command, words] of advice.matchAll(/^murmur (\w+ \w+) (.*?)(?: --(?:node|config) \S+)?$/gm)) {
     await operator.order([(doors) => doors.command(command as Drawn<"command">, (words as string).split(" "))]);
   }
   for (const [, command, json] of advice.matchAll(/^aws dynamodb (\S+) .* '(.*)'$/gm)) {
@@ -123,4 +138,9 @@ export async function follow(operator: Operator, advice: string): Promise<void> 
     if (command === "create-table") await table.orderCreation(operator, input);
     else await operator.order([(doors) => doors.dynamodb("UpdateTimeToLive", input)], { endsWith: /already/ });
   }
+}
+
+/** The options of `export` and `bucket rewind` that choose a backup or a cut. */
+export function wordsOf({ folder, asOf }: Backup): string[] {
+  return optionsOf({ "from-backup": folder, "as-of": asOf });
 }

@@ -67,8 +67,7 @@ function withOtherLine(random: Random, before: Settings): Settings {
 export async function retype(operator: Operator): Promise<void> {
   const { bucket, random } = operator;
   if (bucket.settings.declared === undefined) {
-    const isDeclaredAgain = happens(random, SHARES.declaredAgain) && !operator.site.excuses("declared again");
-    return isDeclaredAgain ? declareAgain(operator) : recreate(operator);
+    return happens(random, SHARES.declaredAgain) ? declareAgain(operator) : recreate(operator);
   }
 
   // A declared bucket keeps its replication through a drop.

@@ -111,10 +111,12 @@ export class Doors {
   command(name: Drawn<"command">, words: readonly string[] = [], input = ""): Promise<Ran> {
     const { url, file, token } = this.options;
     const needsNoNode = name === "export" && words.includes("--from-backup");
-    const place = ON_FILES.includes(name) ? ["--config", file] : needsNoNode ? [] : ["--node", url];
+    const isOnFiles = ON_FILES.includes(name) || (name === "export" && words.includes("--as-of"));
+    const place = needsNoNode ? [] : isOnFiles ? ["--config", file] : ["--node", url];
     const argv = [...name.split(" "), ...words, ...place, ...(name === "export" ? [] : ["--json"])];
     const answer = murmur(argv, input, { MURMUR_TOKEN: token }).then((ran) => {
       if (ran.code === 0 || (name === "get" && ANSWERS_OF_GET.includes(ran.code as number))) return ran;
+      if (name === "bucket rewind" && hasOnlyLeftRecords(jsonOf(ran.stdout))) return ran;
       const { code = `exit code ${ran.code}`, mayHaveApplied = true }: Problem = jsonOf(ran.stdout);
       throw errorOf({ code, mayHaveApplied, detail: ran.stderr.trim() || ran.stdout.trim() });
     });
@@ -195,4 +197,9 @@ function jsonOf(body: string): Record<string, unknown> {
   } catch {
     return {};
   }
+}
+
+/** A rewind with `--until` exits with 1 when it has left records, although it has done its work. */
+function hasOnlyLeftRecords({ left = [], failed = 0 }: { left?: unknown[]; failed?: number }): boolean {
+  return left.length > 0 && failed === 0;
 }

@@ -8,13 +8,10 @@ import type { EarlierRelease } from "../member.js";
 export const LAST_RELEASE = RELEASES.at(-1) as Release;
 
 /**
- * The faults of 0.5.0, each with what an episode leaves out while such a node runs. docs/upgrading.md tells operators the
- * same. Empty this table when another release becomes the last.
+ * The faults of 0.6.0, each with what an episode leaves out while such a node runs (`Site.excuses`). None is known. The
+ * notes for the upgrade must tell operators the same. Empty this table when another release becomes the last.
  */
-export const KNOWN_FAULTS = {
-  "stray files": "one node with another line can make 0.5.0 delete a bucket, or refuse to start, so no node gets one",
-  "declared again": "0.5.0 may lose writes while a dropped bucket is declared again, so a command creates it instead",
-} as const;
+export const KNOWN_FAULTS = {} as const;
 export type KnownFault = keyof typeof KNOWN_FAULTS;
 
 export async function lastRelease(): Promise<EarlierRelease> {

@@ -1,31 +1,39 @@
-/** The ways back to an earlier time: the rewind of a bucket, and with an archive the export and the restore of any cut. */
+/** The rewind of a bucket, as a whole or with `--until`, and the undo that it prints. */
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurError } from "../../../../src/client/client.js";
-import { happens, pick, shuffled } from "../../../../src/util/seeded-random.js";
-import { surplusOf } from "../bank-load.js";
-import { backUp, exportOf, follow, restore } from "./backup-actions.js";
+import { happens, pick } from "../../../../src/util/seeded-random.js";
+import { backUp, exportOf, follow, wordsOf } from "./backup-actions.js";
 import { drop } from "./bucket-actions.js";
-import { BANK, type Bucket, kindOf, traitsOf } from "./buckets.js";
-import { entriesOf, itemsOfExport } from "./entries.js";
-import { type Entries, effectsOf, type Model, nowMs, WHOLE_BUCKET } from "./model.js";
+import { kindOf, type Settings, traitsOf } from "./buckets.js";
+import { entriesOf, slotOf } from "./entries.js";
+import { type Mistake, outcomeOf, recordsOf, reversed } from "./mistake.js";
+import { type Effect, type Entries, effectsOf, type Model, nowMs, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
-import type { Moment } from "./past.js";
+import { drawMoment, type Found, judge, judgeUndo } from "./past-checks.js";
 import { optionsOf } from "./requests.js";
 import { type Backup, Violation } from "./site.js";
 import { isAgreed } from "./workloads.js";
 
-/** The workloads get this long to change what a new backup has. */
+/** What a rewind has said, in all its attempts. */
+interface Said {
+  /** The words of the undo, after `bucket rewind`. */
+  undo: string[] | undefined;
+  left: { readonly key: string; readonly sort?: string }[];
+  attempts: number;
+}
+
+/** The workloads get this long to change what a new backup has, and the last node to write the file of a cut. */
 const DAMAGE_MS = 1000;
-const POLL_MS = 1000;
-const AUDIT_MS_MAX = 90_000;
+const SHARES = { dropped: 0.4, until: 0.5, undoWithUndo: 0.5 };
 
 /** Puts the bucket back to the last backup or to a drawn cut, in place or after a drop. */
 export async function rewind(operator: Operator): Promise<void> {
   const { site, bucket, random } = operator;
-  const { name, model } = bucket;
-  let moment = await drawMoment(operator, site.past.moments);
-  if (moment === undefined && site.past.isRecording)
-    moment = await drawMoment(operator, [await latestMoment(operator, () => true)]);
+  const { past } = site;
+  const { name } = bucket;
+  let moment = await drawMoment(operator, past.moments);
+  if (moment === undefined && past.isRecording) moment = await drawMoment(operator, [await past.nextMoment()]);
   const from = moment ?? site.backup ?? (await backUp(operator));
   await sleep(DAMAGE_MS);
   const found = await judge(operator, bucket, from, moment?.models.get(name));
@@ -33,146 +41,142 @@ export async function rewind(operator: Operator): Promise<void> {
 
   const { type, writes } = traitsOf(kindOf(bucket.settings)).settings;
   const isSameKind = found.advice.includes(`--type ${type}`) && found.advice.includes("--writes") === Boolean(writes);
-  const then = moment === undefined || site.past.isCalm(moment) ? from.settings.get(name) : undefined;
+  const then = moment === undefined || past.isCalm(moment) ? from.settings.get(name) : undefined;
   const canBeCreated = then?.created !== undefined && !then.declared && !bucket.settings.declared;
-  const isDropped = canBeCreated && (!isSameKind || happens(random, 0.4));
+  const isDropped = canBeCreated && (!isSameKind || happens(random, SHARES.dropped));
   if (found.advice === "" || !(isSameKind || isDropped))
     return site.tally.count("past: rewinds left out for another type");
 
   const settings = isDropped ? then : bucket.settings;
-  // The workloads also write at ONE, and the manual asks for ALL then.
-  const consistency = isAgreed({ ...bucket, settings }) ? undefined : "ALL";
-  const words = [name, ...wordsOf(from), ...optionsOf({ consistency }), "--yes", ...(moment ? [] : ["--no-undo"])];
+  const words = [
+    name,
+    ...wordsOf(from),
+    ...optionsOf({ archive: from.folder ? undefined : past.archiveFolder, consistency: levelOf(operator, settings) }),
+    ...(moment ? [] : ["--no-undo"]),
+  ];
+  const isLimited = moment !== undefined && !isDropped && happens(random, SHARES.until);
   const work = async () => {
     if (isDropped) await drop(operator);
-    const before = model.copy();
-    let undo: string | undefined;
-    let attempts = 0;
-    const attempt = async () => {
-      attempts++;
-      const { stdout, stderr } = await operator.acting(() => site.anyDoors(random).command("bucket rewind", words));
-      operator.say(stderr.trim());
-      undo = /--as-of (\S+)/.exec(JSON.parse(stdout).undo)?.[1];
-      // After an interruption between the creation and the further settings, the command names those that are left.
-      if (isDropped && attempts > 1) await follow(operator, found.advice);
-    };
-    const effects = () => effectsOf(found.entries, nowMs());
-    await operator.change(settings, () =>
-      model.write([{ scope: WHOLE_BUCKET }, ...effects()], () => site.insist("rewind", attempt)),
-    );
-    // From here on, the past values must have replaced the delete too.
-    await model.write(effects(), async () => {});
-    await exportOf(operator, bucket);
-    site.tally.count(`past: rewinds to a ${moment ? "cut" : "backup"} ${isDropped ? "after a drop" : "in place"}`);
-
-    if (undo === undefined || attempts > 1) return;
-    await judge(operator, bucket, { ...from, asOf: undo, period: site.past.periodAround(Date.parse(undo)) }, before);
-    site.tally.count("past: times that undo a rewind");
+    if (isLimited) await rewindUntil(operator, words, found);
+    else await rewindWhole(operator, words, found, settings);
+    const how = isLimited ? "with --until" : isDropped ? "after a drop" : "in place";
+    site.tally.count(`past: rewinds to a ${moment ? "cut" : "backup"} ${how}`);
   };
-  await operator.workloads.without([name], () => site.past.during(isDropped ? "recreate" : "rewind", work));
+  await operator.workloads.without([name], () => past.during(isDropped ? "recreate" : "rewind", work));
 }
 
-/** Judges the bank and a drawn bucket at each cut of the episode, and restores the cluster to one of them. */
-export async function checkPast(operator: Operator): Promise<void> {
-  const { site, random } = operator;
-  const { past, cluster } = site;
-  const isRestorable = (moment: Moment) => past.isCalm(moment) && past.isOfThisEra(moment);
-  await latestMoment(operator, isRestorable);
-  await operator.workloads.end();
-  await past.end();
-
-  for (const moment of past.moments) {
-    const bucket = pick(random, [...site.buckets.values()]);
-    if (await checkBank(operator, moment)) await judge(operator, bucket, moment, moment.models.get(bucket.name));
-  }
-  const moment = await drawMoment(operator, past.moments.filter(isRestorable), "unused");
-  if (moment === undefined) return site.tally.count("past: restores left out for a gap");
-  operator.say(`the cluster goes back to ${moment.asOf}`);
-  await restore(operator, moment);
-  if (past.hasWholeBank)
-    await past.bank.audit(
-      cluster.ids.map((id) => cluster.member(id).url),
-      AUDIT_MS_MAX,
-    );
-  site.tally.count("past: restores to a cut");
+/** The workloads also write at ONE, and the manual asks for ALL then. */
+function levelOf({ bucket }: Operator, settings = bucket.settings): string | undefined {
+  return isAgreed({ ...bucket, settings }) ? undefined : "ALL";
 }
 
-/** Waits until `backup --list` shows a wanted moment. */
-function latestMoment({ site, random }: Operator, isWanted: (moment: Moment) => boolean): Promise<Moment> {
-  const doors = site.anyDoors(random);
-  return site.insist("archive", async () => {
-    await sleep(POLL_MS);
-    const periods: { from: string; to: string }[] = JSON.parse(
-      (await doors.command("backup", [site.past.folder, "--list"])).stdout,
-    ).periods;
-    const isListed = ({ asOf }: Moment) => periods.some(({ from, to }) => from <= asOf && asOf <= to);
-    const moment = site.past.moments.filter(isListed).findLast(isWanted);
-    if (moment !== undefined) return moment;
-    throw new MurmurError({ code: "amiss", detail: `it reaches only ${JSON.stringify(periods)}` });
+/** Runs a rewind that must give the bucket what was found, and then its undo. */
+async function rewindWhole(operator: Operator, words: string[], found: Found, settings: Settings): Promise<void> {
+  const { site, bucket } = operator;
+  const isCreating = bucket.settings.isDropped;
+  const before = bucket.model.copy();
+  let said: Said | undefined;
+  const send = async () => {
+    said = await orderRewind(operator, words);
+    // After an interruption between the creation and the further settings, the command names those that are left.
+    if (isCreating && said.attempts > 1) await follow(operator, found.advice);
+  };
+  await operator.change(settings, () => replace(bucket.model, [{ scope: WHOLE_BUCKET }], found.entries, send));
+  await exportOf(operator, bucket);
+  if (said?.undo === undefined) return;
+
+  const undone = await judgeUndo(operator, cutOf(operator, said.undo), before);
+  await rewindWhole(operator, wordsOfUndo(operator, said.undo), undone, settings);
+  site.tally.count("past: undos run");
+}
+
+/** Takes all writes from the time of `found` to the next cut for a mistake. Writes after that cut must stay. */
+async function rewindUntil(operator: Operator, words: string[], found: Found): Promise<void> {
+  const { site, bucket, workloads, random } = operator;
+  // This record is part of the mistake, and is written again afterwards.
+  await workloads.keepKeyIn(bucket, random);
+  const end = await site.past.nextMoment();
+  await sleep(DAMAGE_MS);
+  const damaged = (await judge(operator, bucket, end, end.models.get(bucket.name))) as Found;
+  await workloads.keepKeyIn(bucket, random);
+
+  const mistake = { wanted: recordsOf(found.text), damaged: recordsOf(damaged.text) };
+  const first = await rewindLimited(operator, [...words, "--until", end.asOf], mistake);
+  if (first.undo === undefined) return;
+  await judgeUndo(operator, cutOf(operator, first.undo), first.before);
+  const second = await rewindLimited(operator, wordsOfUndo(operator, first.undo), reversed(mistake, first.corrected));
+  site.tally.count("past: undos of --until run");
+  if (second.undo !== undefined) await rewindLimited(operator, [...second.undo, "--no-undo"], mistake);
+}
+
+/** Runs a rewind that must correct the records of a mistake, and list those that have changed since. */
+async function rewindLimited(operator: Operator, words: string[], mistake: Mistake) {
+  const { site, bucket, workloads, random } = operator;
+  await workloads.tryWrite(bucket, pick(random, site.cluster.ids), "QUORUM", random);
+  const { file } = await exportOf(operator, bucket, { consistency: levelOf(operator) });
+  const { corrected, left } = outcomeOf(mistake, recordsOf(readFileSync(file, "utf8")));
+  const before = bucket.model.copy();
+
+  let said: Said | undefined;
+  const deletes = corrected.map((scope) => ({ scope }));
+  const entries = entriesOf(corrected.flatMap((record) => mistake.wanted.get(record) ?? []));
+  await replace(bucket.model, deletes, entries, async () => {
+    said = await orderRewind(operator, words);
   });
+  await exportOf(operator, bucket);
+
+  const unlisted = left.find((record) => !said?.left.some(({ key, sort }) => slotOf(key, sort) === record));
+  if (unlisted !== undefined) throw new Violation(`until: in ${bucket.name}, ${unlisted} is not listed as left`);
+  site.tally.count("past: records that --until has corrected", corrected.length);
+  site.tally.count("past: records that --until has left", left.length);
+  return { undo: said?.undo, corrected, before };
 }
 
-/** Draws a moment that the archive reaches for the bank, and for another bucket, which may have fewer replicas. */
-async function drawMoment(
-  operator: Operator,
-  moments: readonly Moment[],
-  name = operator.bucket.name,
-): Promise<Moment | undefined> {
-  for (const moment of shuffled(operator.random, moments)) {
-    if ((await checkBank(operator, moment)) && (await exportAt(operator, name, moment))) return moment;
-  }
-  return undefined;
+/** Notes that `send` deletes these scopes, and writes these entries. */
+async function replace(model: Model, deletes: Effect[], entries: Entries, send: () => Promise<void>): Promise<void> {
+  await model.write([...deletes, ...effectsOf(entries, nowMs())], send);
+  // From here on, the past values must have replaced the deletes too.
+  await model.write(effectsOf(entries, nowMs()), async () => {});
 }
 
-/** Returns false if the archive does not reach the moment. */
-async function checkBank(operator: Operator, moment: Moment): Promise<boolean> {
-  const exported = await exportAt(operator, BANK, moment);
-  if (exported === undefined) return false;
-  const isWarned = exported.stderr.includes("half a transaction") || !moment.hasWholeBank;
-  const surplus = surplusOf(itemsOfExport(exported.stdout).map(({ value }) => value as { balance: number }));
-  if (surplus !== 0 && !isWarned)
-    throw new Violation(`bank: at ${moment.asOf} its sum is off by ${surplus}, without a warning`);
-  operator.site.tally.count(
-    `past: sums ${surplus === 0 ? "right" : "wrong"} ${isWarned ? "with" : "without"} a warning`,
-  );
-  return true;
-}
-
-async function judge(
-  operator: Operator,
-  bucket: Bucket,
-  from: Backup,
-  model: Model = bucket.model,
-): Promise<{ entries: Entries; advice: string } | undefined> {
-  const exported = await exportAt(operator, bucket.name, from);
-  if (exported === undefined) return undefined;
-  const entries = entriesOf(itemsOfExport(exported.stdout));
-  const fault = model.faultOf(entries, from.period, WHOLE_BUCKET);
-  if (fault !== undefined) throw new Violation(`past: in ${bucket.name} at ${from.asOf ?? "the backup"}, ${fault}`);
-  operator.site.tally.count("past: exports judged");
-  return { entries, advice: exported.stderr };
-}
-
-/** A bucket that did not exist is empty. Returns undefined if the time is refused, and a step explains that. */
-function exportAt(operator: Operator, name: string, from: Backup) {
+/** After a failure it goes on with the command that the rewind has printed for that. */
+async function orderRewind(operator: Operator, firstWords: readonly string[]): Promise<Said> {
   const { site, random } = operator;
-  // The files of the last cut may still be on their way, so a refusal without a cause is a violation only if it lasts.
-  return site.insist("past export", async () => {
+  const said: Said = { undo: undefined, left: [], attempts: 0 };
+  let words = firstWords;
+  const read = (text: string) => {
+    said.undo ??= printedWords("to undo the rewind", text);
+    words = printedWords("after an interruption", text) ?? words;
+  };
+
+  await site.insist("rewind", async () => {
+    said.attempts++;
     try {
-      const ran = await site.anyDoors(random).command("export", [name, ...wordsOf(from)]);
-      for (const line of ran.stderr.match(/^warning.*/gm) ?? []) operator.say(`${name} at ${from.asOf}: ${line}`);
-      return ran;
+      const send = () => site.anyDoors(random).command("bucket rewind", [...words, "--yes"]);
+      const { stdout, stderr } = await operator.acting(send);
+      operator.say(stderr.trim());
+      read(stderr);
+      said.left = JSON.parse(stdout).left ?? [];
     } catch (error) {
-      if (!(error instanceof MurmurError)) throw error;
-      if (error.message.includes("the backup has no bucket")) return { stdout: "", stderr: "" };
-      const cause = /does not (reach|cover)/.test(error.message) ? site.past.causeOfGap(from) : undefined;
-      if (cause === undefined) throw error;
-      site.tally.count(`past: times refused beside ${cause === "upgrade" ? "the archive's start" : cause}`);
-      return undefined;
+      if (error instanceof MurmurError) read(error.detail);
+      throw error;
     }
   });
+  return said;
 }
 
-function wordsOf({ folder, asOf }: Backup): string[] {
-  return optionsOf({ "from-backup": folder, "as-of": asOf });
+/** No word of an episode has a space. The node is left out, because it may be down by now. */
+function printedWords(label: string, text: string): string[] | undefined {
+  const [, words] = new RegExp(`^${label}: murmur bucket rewind (.*)$`, "m").exec(text) ?? [];
+  return words?.replace(/ --node \S+|'/g, "").split(" ");
+}
+
+/** An undo prints an undo of its own, so this draw ends the series. */
+function wordsOfUndo({ random }: Operator, undo: readonly string[]): string[] {
+  return happens(random, SHARES.undoWithUndo) ? [...undo] : [...undo, "--no-undo"];
+}
+
+function cutOf({ site }: Operator, words: readonly string[]): Backup {
+  if (!words.includes("--as-of")) throw new Violation(`undo: it does not use the archive: ${words.join(" ")}`);
+  return site.past.cutAt(Date.parse(words[words.indexOf("--as-of") + 1] as string));
 }

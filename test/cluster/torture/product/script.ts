@@ -57,12 +57,16 @@ export interface Step {
   readonly heldSteps: number;
 }
 
+/** Who makes the backups that carry the archive: the nodes themselves, a timer with `murmur backup`, or both. */
+const BACKERS = ["nodes", "nodes", "timer", "both"] as const;
+
 export interface Script {
   readonly seed: number;
   /** Whether one node begins with the last release. */
   readonly isMixed: boolean;
   /** Whether the nodes write an archive, from the start or from the upgrade on. */
   readonly hasArchive?: boolean;
+  readonly backedUpBy: (typeof BACKERS)[number];
   /** The position among the members of one that is kept behind the others, so that a level which is not met shows. */
   readonly laggard?: number | undefined;
   /** Bounds under which the few buckets of an episode are too many for a node's lists. */
@@ -85,7 +89,7 @@ const STEPS = 14;
 const HOLD_CARDS = 2;
 const FAULT_CARDS = 5;
 const MIXED_SHARE = 0.2;
-const ARCHIVE_SHARE = 0.4;
+const ARCHIVE_SHARE = 0.6;
 const LAGGING_SHARE = 0.85;
 const SHORT_LISTS_SHARE = 0.5;
 const HELD_SHARE = 0.5;
@@ -116,8 +120,7 @@ export function drawScript(seed: number, length = STEPS): Script {
     heldSteps: between(random, kind === "hold" ? 1 : 0, HELD_STEPS_MAX),
   }));
   const laggard = happens(random, LAGGING_SHARE) ? between(random, 0, 2) : undefined;
-  // The last release does not know these limits.
-  const listBounds = !isMixed && happens(random, SHORT_LISTS_SHARE) ? drawListBounds(random) : undefined;
+  const listBounds = happens(random, SHORT_LISTS_SHARE) ? drawListBounds(random) : undefined;
   const hasArchive = happens(random, ARCHIVE_SHARE);
   // A rewind comes late, when there is a past to go back to.
   const bucket = pick(
@@ -132,7 +135,8 @@ export function drawScript(seed: number, length = STEPS): Script {
     heldSteps: 0,
   } as const;
   steps.splice(between(random, 1 + (length >> 1), length), 0, rewind);
-  return { seed, isMixed, hasArchive, laggard, listBounds, declared, created, focus, workloads: WORKLOADS, steps };
+  const setup = { isMixed, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
+  return { seed, ...setup, declared, created, focus, workloads: WORKLOADS, steps };
 }
 
 function drawListBounds(random: Random): Script["listBounds"] {

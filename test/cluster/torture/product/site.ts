@@ -22,7 +22,8 @@ export class Violation extends Error {}
 
 /** A backup or a cut of the archive, with what the operator knew at its time. */
 export interface Backup {
-  readonly folder: string;
+  /** Undefined for a cut that builds on the backups of the nodes alone. */
+  readonly folder: string | undefined;
   readonly asOf?: string;
   readonly period: Period;
   readonly settings: ReadonlyMap<string, Settings>;
@@ -40,7 +41,7 @@ export class Site {
   readonly tokens = new Map<string, { readonly secret: string; isRevoked: boolean }>();
   /** Undefined before the first backup, and after a change of the members. */
   backup: Backup | undefined;
-  /** Whether the cluster file has the archive. The last release does not know that setting. */
+  /** Whether the cluster file has the archive. Beside the last release, only a timer can back it up. */
   isArchiving: boolean;
   readonly past: Past;
   private readonly gates: Gate[] = [];
@@ -54,7 +55,7 @@ export class Site {
     readonly cluster: TorturedCluster,
     readonly tally: Tally,
   ) {
-    this.isArchiving = script.hasArchive === true && !script.isMixed;
+    this.isArchiving = script.hasArchive === true && (!script.isMixed || script.backedUpBy === "both");
     this.past = new Past(this);
     const hasWrongClock = script.steps.some(({ kind }) => kind === "clock");
     const slackMs = CLOCK_SKEW_MS_MAX + (hasWrongClock ? CLOCK_OFFSET_MS_MAX : 0);
@@ -106,7 +107,8 @@ export class Site {
   writeFile(edited: readonly Bucket[] = [], file?: string): void {
     const buckets = [...this.buckets.values()].filter(({ name }) => name !== TABLE);
     const settings = fileSettingsOf(buckets.map((bucket) => edited.find(({ name }) => name === bucket.name) ?? bucket));
-    const archive = this.isArchiving ? { folder: join(this.cluster.folder, "archive"), keep: "1d" } : undefined;
+    const backups = this.script.backedUpBy === "timer" ? false : undefined;
+    const archive = this.isArchiving ? { folder: this.past.archiveFolder, keep: "1d", backups } : undefined;
     this.cluster.writeFile({ ...settings, archive }, file);
   }
 

@@ -24,7 +24,6 @@ const STALL_MS = 4000;
 export async function strayFile(operator: Operator): Promise<void> {
   const { site, bucket, random } = operator;
   const { cluster } = site;
-  if (site.excuses("stray files")) return;
   const isDeclared = bucket.settings.declared !== undefined;
   if (isDeclared && happens(random, SHARES.dropBefore)) await drop(operator);
   // A line may give an empty bucket another type.
