@@ -37,7 +37,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       load: () => import("./size/beyond-memory.js"),
     },
     rewind: {
-      purpose: "time and memory of a rewind of a million keys, 1 % damaged; takes --keys, --bytes (100) and --nodes",
+      purpose: "a rewind of 1 % of a million keys, and the p99 during a node's backup; takes --keys, --bytes, --nodes",
       load: () => import("./size/rewind.js"),
     },
     indexes: {

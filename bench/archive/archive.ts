@@ -33,7 +33,7 @@ const LOADS: Record<string, (db: MurmurClient, count: number) => Promise<unknown
 };
 
 export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Result> {
-  const rounds = tiny ? 1 : quick ? 3 : 7;
+  const rounds = quick ? 1 : 3;
   const rows = await closingAfter(async (keep) => {
     const { path } = keep(temporaryFolder());
     const clients = { off: await connect(keep, undefined), on: await connect(keep, { folder: join(path, "archive") }) };
@@ -41,9 +41,10 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
     let count = 0;
     for (const [load, request] of Object.entries(LOADS)) {
       const turns = { off: [] as Turn[], on: [] as Turn[] };
-      // Round 0 only warms up.
-      for (let round = tiny ? 1 : 0; round <= rounds; round++) {
-        onProgress?.(`${load}, round ${round} of ${rounds}`);
+      // The rounds before the first only warm up. New nodes need two of them.
+      const warmUps = tiny ? 0 : measured.length === 0 ? 2 : 1;
+      for (let round = 1 - warmUps; round <= rounds; round++) {
+        onProgress?.(round > 0 ? `${load}, round ${round} of ${rounds}` : `${load}, warming up`);
         for (const side of round % 2 === 0 ? (["off", "on"] as const) : (["on", "off"] as const)) {
           const turn = await measure(() => request(clients[side], count++), tiny ? 100 : ARCHIVE_STEP_MS);
           if (round > 0) turns[side].push(turn);
@@ -56,7 +57,7 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
 
   onProgress?.("folding");
   const folds: Row[] = [];
-  for (const records of tiny ? [100, 1000] : [100_000, 1_000_000]) {
+  for (const records of tiny ? [100, 1000] : [30_000, 300_000]) {
     const seconds = await foldSeconds(records, valueAt);
     folds.push({ records: String(records), seconds, "records a second": records / seconds });
   }
@@ -86,7 +87,7 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
     ],
     reference: "writes, archive off",
     notes: [
-      `Three nodes, QUORUM, synced. ${rounds} rounds, new keys of ${VALUE_BYTES} bytes, ${IN_FLIGHT} in flight. A transaction writes two keys.`,
+      `Writes and transactions: three nodes, QUORUM, synced. ${rounds} rounds, new keys of ${VALUE_BYTES} bytes, ${IN_FLIGHT} in flight. A transaction writes two keys.`,
     ],
   };
 }

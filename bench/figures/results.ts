@@ -17,6 +17,8 @@ export const PUBLISHED = {
   sessions: "",
   redis: "",
   dynamodb: "",
+  archive: "",
+  rewind: "",
   soak: "--minutes 9",
 } as const;
 

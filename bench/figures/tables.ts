@@ -75,6 +75,10 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
       comparison("etcd", [...ratesOf(agreed, "etcd"), ...ratesOf(transactions, "etcd")]) +
       methodOf(agreed, transactions),
   },
+  archive: {
+    benches: ["archive", "rewind"],
+    text: ({ archive, rewind }) => archiveTable(archive, rewind) + methodOf(archive, rewind),
+  },
   redis: sectionOf("redis", (redis) => comparison("Redis", redisRates(redis))),
   dynamodb: sectionOf("dynamodb", ownTable),
   soak: { ...sectionOf("soak", ownTable), pictured: "soak" },
@@ -127,6 +131,28 @@ export function releaseTable(result: Saved): string {
   ]);
   const rates = comparison(release, ratesOf(result, release), THIS_BUILD.name);
   return `${rates}\n${tableOf(["CPU time of all nodes for a request, µs", ...builds], costs)}`;
+}
+
+/** Each line has a figure, the one with which it took turns, and their ratio. */
+export function archiveTable(archive: Saved, rewind: Saved): string {
+  const lineOf = (what: string, [row, other]: readonly Row[], column: string, ratioColumn: string, beside: string) => {
+    const { median, least, most } = (row?.[ratioColumn] ?? {}) as Partial<Spread>;
+    return [what, row?.[column], beside, other?.[column], median, least, most];
+  };
+  const rates = ["writes", "transactions"].map((load) => {
+    const rows = ["on", "off"].map((side) => rowOf(archive, { what: `${load}, archive ${side}` }));
+    return lineOf(`${load} a second with the archive`, rows, "a second", "of the rate without", "without it");
+  });
+  const latencies = ["running", "none"].map((backup) => rowOf(rewind, { backup }));
+  const times = ["rewind", "import"].map((step) => rowOf(rewind, { step }));
+  return tableOf(
+    ["measure", "figure", "beside", "its figure", "ratio", "least", "most"],
+    [
+      ...rates,
+      lineOf("p99 while a node backs itself up, ms", latencies, "p99 ms", "of that without", "no backup"),
+      lineOf(`${rewind.title.toLowerCase()}, s`, times, "seconds", "of the import", "the import that damaged them"),
+    ],
+  );
 }
 
 function redisRates(result: Saved): Rates[] {

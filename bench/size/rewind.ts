@@ -1,79 +1,127 @@
-/** How long `murmur bucket rewind` takes for a large bucket of which a hundredth is damaged, and how much memory. */
+/**
+ * A large bucket with an archive: how long `murmur bucket rewind` takes when a hundredth of it is damaged, and the latency
+ * of requests while a node backs itself up.
+ */
 import { execFile } from "node:child_process";
-import { copyFileSync, mkdirSync } from "node:fs";
+import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
+import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { writeStore } from "../../src/server/storage/open.js";
+import { keyName } from "../../src/testing/load/plan.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { MAIN_FILE } from "../../test/process-cluster.js";
-import { closingAfter, temporaryFolder } from "../shared/closing.js";
+import { commandOf } from "../shared/choice.js";
+import { closingAfter, type Keep, temporaryFolder } from "../shared/closing.js";
 import { benchCluster } from "../shared/cluster.js";
 import { residentMib } from "../shared/process-usage.js";
-import type { BenchOptions, Result, Row } from "../shared/report.js";
+import type { BenchOptions, Result } from "../shared/report.js";
+import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { addRows } from "./growing-store.js";
-import { keyOf } from "./values.js";
+import { measureOwnBackup } from "./own-backup.js";
+
+interface Timed {
+  readonly seconds: number;
+  readonly peakMib: number;
+  readonly report: { readonly update?: number; readonly equal?: number };
+}
 
 const DAMAGED_SHARE = 0.01;
 const START_TIMEOUT_MS = 3_600_000;
 const SAMPLE_MS = 100;
+const ROUNDS = 3;
+/** No further rewind begins after this time, so that a slow machine gets fewer rounds. */
+const REWINDS_MS = 120_000;
 
 export async function run({ quick, tiny, size = {}, onProgress = () => {} }: BenchOptions): Promise<Result> {
   const { keys = tiny ? 300 : quick ? 20_000 : 1_000_000, bytes = 100, nodes = tiny ? 1 : 3 } = size;
   const damaged = Math.ceil(keys * DAMAGED_SHARE);
+  const rounds = quick ? 1 : ROUNDS;
   return closingAfter(async (keep) => {
     onProgress(`filling the stores with ${keys} keys`);
-    const cluster = await benchCluster(keep, { nodes, deadlineMs: START_TIMEOUT_MS });
-    await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
-    const { path } = keep(temporaryFolder());
-    const store = join(path, "store.db");
-    writeStore(store, "WAL", () => {});
-    await addRows(store, 0, keys, bytes);
-    for (const { id, folder } of cluster.nodes) {
-      await cluster.wipe(id);
-      mkdirSync(folder, { recursive: true });
-      copyFileSync(store, join(folder, "store.db"));
+    const cluster = await filledCluster(keep, nodes, keys, bytes);
+    onProgress("waiting until the nodes have backed themselves up");
+    const asOf = await firstTimeOf(cluster);
+
+    const lines = Array.from({ length: damaged }, (_, index) => JSON.stringify({ id: keyName(index) })).join("\n");
+    const imports: Timed[] = [];
+    const rewinds: Timed[] = [];
+    for (const untilMs = performance.now() + REWINDS_MS; rewinds.length < rounds && performance.now() < untilMs; ) {
+      onProgress(`rewind ${rewinds.length + 1} of ${rounds}`);
+      imports.push(await timed(keep, cluster, ["import", "-", "--bucket", "values", "--key", "id"], lines));
+      rewinds.push(await timed(keep, cluster, ["bucket", "rewind", "values", "--as-of", asOf, "--yes"]));
     }
-    await cluster.start();
+    const backup = await measureOwnBackup(keep, cluster, { keys, bytes, rounds, isBrief: quick, onProgress });
 
-    const rows: Row[] = [];
-    const measure = async (step: string, words: readonly string[], input = "") => {
-      onProgress(step);
-      const startedMs = performance.now();
-      const running = promisify(execFile)(process.execPath, [MAIN_FILE, ...words, "--json", "--config", cluster.file]);
-      keep({ close: async () => void running.child.kill() });
-      running.child.stdin?.end(input);
-      let peakMib = 0;
-      const sampling = setInterval(() => {
-        peakMib = Math.max(peakMib, residentMib(running.child.pid) ?? 0);
-      }, SAMPLE_MS);
-      const { stdout } = await running.finally(() => clearInterval(sampling));
-      rows.push({ step, seconds: (performance.now() - startedMs) / 1000, "peak MiB": peakMib || undefined });
-      return JSON.parse(stdout);
-    };
-    const backups = join(path, "backups");
-    await measure("backup", ["backup", backups]);
-    const lines = Array.from({ length: damaged }, (_, index) => JSON.stringify({ id: keyOf(index) }));
-    await measure("damage", ["import", "-", "--bucket", "values", "--key", "id"], lines.join("\n"));
-    const { update, equal } = await measure("rewind", [
-      "bucket",
-      "rewind",
-      "values",
-      "--from-backup",
-      backups,
-      "--no-undo",
-      "--yes",
-    ]);
-
+    const secondsOf = (some: readonly Timed[]) => some.map(({ seconds }) => seconds);
+    const rowOf = (step: string, some: readonly Timed[]) => ({
+      step,
+      seconds: spreadOf(secondsOf(some)),
+      "of the import": ratioSpread(secondsOf(some), secondsOf(imports)),
+      "peak MiB": Math.max(...some.map(({ peakMib }) => peakMib)) || undefined,
+    });
+    const isRight = rewinds.every(({ report }) => report.update === damaged && report.equal === keys - damaged);
+    const [all, some] = [keys, damaged].map((count) => count.toLocaleString("en-US"));
     return {
       name: "rewind",
-      command: "npm run bench -- rewind",
-      title: `A bucket of ${keys} keys is rewound, of which ${damaged} are damaged`,
-      columns: [{ name: "step", isLabel: true }, { name: "seconds" }, { name: "peak MiB" }],
-      rows,
-      hasFailed: update !== damaged || equal !== keys - damaged,
+      command: commandOf("rewind", size),
+      title: `A rewind of ${some} of ${all} keys`,
+      columns: [{ name: "step", isLabel: true }, { name: "seconds" }, { name: "of the import" }, { name: "peak MiB" }],
+      rows: [rowOf("import", imports), rowOf("rewind", rewinds)],
+      more: [backup.table],
+      hasFailed: !isRight || backup.hasFailed,
       notes: [
-        `Nodes: ${nodes}. A value has ${bytes} bytes. The memory is that of the CLI.`,
-        `The rewind has written and read back ${update} keys, and found ${equal} equal.`,
+        `The large bucket has ${all} values of ${bytes} bytes. Nodes that hold every key: ${nodes}.`,
+        `Rounds of the rewind: ${rewinds.length}. Each has compared all keys, waited for its undo and checked it.`,
+        ...(isRight ? [] : [`FAILED: a rewind has not written exactly the ${some} damaged keys.`]),
+        ...backup.notes,
       ],
     };
   });
+}
+
+async function filledCluster(keep: Keep, nodes: number, keys: number, bytes: number): Promise<TestCluster> {
+  const { path } = keep(temporaryFolder());
+  const archive = { folder: join(path, "archive") };
+  const cluster = await benchCluster(keep, { nodes, archive, deadlineMs: START_TIMEOUT_MS });
+  await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
+
+  const store = join(path, "store.db");
+  writeStore(store, "WAL", () => {});
+  await addRows(store, 0, keys, bytes, keyName);
+  for (const { id, folder } of cluster.nodes) {
+    await cluster.wipe(id);
+    mkdirSync(folder, { recursive: true });
+    copyFileSync(store, join(folder, "store.db"));
+  }
+  rmSync(archive.folder, { recursive: true, force: true });
+  await cluster.start();
+  return cluster;
+}
+
+/** Waits until no node needs a backup, and the archive has a time. */
+async function firstTimeOf({ urls, file }: TestCluster): Promise<string> {
+  const needsBackup = async (url: string) =>
+    ((await (await fetch(`${url}/v1/cluster`)).json()) as ClusterStatus).archive?.needsBackup;
+  for (const untilMs = performance.now() + START_TIMEOUT_MS; performance.now() < untilMs; await sleep(1000)) {
+    if ((await Promise.all(urls.map(needsBackup))).includes(true)) continue;
+    const toMs = restorablePeriods(undefined, { config: file }).at(-1)?.toMs;
+    if (toMs !== undefined) return instantText(toMs);
+  }
+  throw new Error("the nodes have not backed themselves up");
+}
+
+async function timed(keep: Keep, { file }: TestCluster, words: readonly string[], input = ""): Promise<Timed> {
+  const startedMs = performance.now();
+  const running = promisify(execFile)(process.execPath, [MAIN_FILE, ...words, "--json", "--config", file]);
+  keep({ close: async () => void running.child.kill() });
+  running.child.stdin?.end(input);
+  let peakMib = 0;
+  const sampling = setInterval(() => {
+    peakMib = Math.max(peakMib, residentMib(running.child.pid) ?? 0);
+  }, SAMPLE_MS);
+  const { stdout } = await running.finally(() => clearInterval(sampling));
+  return { seconds: (performance.now() - startedMs) / 1000, peakMib, report: JSON.parse(stdout) };
 }

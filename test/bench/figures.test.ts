@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { isCurrent, resultsIn } from "../../bench/figures/results.js";
 import {
+  archiveTable,
   comparison,
   headlinePeers,
   headlineTail,
@@ -105,6 +106,27 @@ test("refused runs are repeated up to a bound, and counted", async () => {
   assert.deepEqual(await collect([1, 0, 2, 3]), { runs: [1, 2], refused: [REASONS.busy] });
   const { runs, refused } = await collect([0, 0, 1, 0, 2]);
   assert.deepEqual([runs, refusalsText("run", refused)], [[1], "Refused: 3 runs, because the machine was too busy."]);
+});
+
+test("the table of the archive has each figure beside its reference, with the spread of their ratio", () => {
+  const ratio = spreadOf([0.8, 0.9, 0.95]);
+  const rates = ["writes", "transactions"].flatMap((load) => [
+    { what: `${load}, archive off`, "a second": 100 },
+    { what: `${load}, archive on`, "a second": 90, "of the rate without": ratio },
+  ]);
+  const rows = [
+    { step: "import", seconds: 2 },
+    { step: "rewind", seconds: 60, "of the import": spreadOf([20, 30, 40]) },
+    { backup: "none", "p99 ms": 10 },
+    { backup: "running", "p99 ms": 20, "of that without": spreadOf([1, 2, 3]) },
+  ];
+  const table = archiveTable({ ...result, rows: rates }, { ...result, title: "A rewind of 1 of 100 keys", rows });
+  assert.deepEqual(table.trim().split("\n").slice(2), [
+    "| writes a second with the archive | 90 | without it | 100 | 0.90 | 0.80 | 0.95 |",
+    "| transactions a second with the archive | 90 | without it | 100 | 0.90 | 0.80 | 0.95 |",
+    "| p99 while a node backs itself up, ms | 20 | no backup | 10 | 2 | 1 | 3 |",
+    "| a rewind of 1 of 100 keys, s | 60 | the import that damaged them | 2 | 30 | 20 | 40 |",
+  ]);
 });
 
 test("each section has its place in the pages", () => {

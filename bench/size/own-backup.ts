@@ -1,0 +1,114 @@
+/**
+ * The latency of requests while a node backs itself up, beside that of the same load without a backup.
+ *
+ * A node copies only when it needs to. So the bench starts the node's process for that itself, with an empty folder, in
+ * which each round makes a full backup.
+ */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import type { ClusterConfig } from "../../src/core/config/cluster.js";
+import type { CopyOrder } from "../../src/server/archive/own-copy.js";
+import type { CopyOutcome } from "../../src/server/archive/self-backup-process.js";
+import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { backedUpFile } from "../../src/server/storage/backup-folder.js";
+import { LoadProcess } from "../../src/testing/load/process.js";
+import { allErrors, type LoadReport } from "../../src/testing/load/report.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
+import { closingAfter, type Keep, temporaryFolder } from "../shared/closing.js";
+import { NODE_WARM_UP_MS } from "../shared/cluster.js";
+import { p99Ms, readsOf } from "../shared/large-stores.js";
+import type { Table } from "../shared/report.js";
+import { ratioSpread, spreadOf } from "../shared/spread.js";
+
+interface Plan {
+  readonly keys: number;
+  readonly bytes: number;
+  readonly rounds: number;
+  readonly isBrief: boolean;
+  onProgress(text: string): void;
+}
+
+interface Measured {
+  readonly table: Table;
+  readonly notes: readonly string[];
+  readonly hasFailed: boolean;
+}
+
+const COPY_PROCESS = new URL("../../src/server/archive/self-backup-process.js", import.meta.url);
+/** The load leaves the processors room, because the copy has a low priority. */
+const PER_SECOND = 300;
+const TURN_MS = 10_000;
+const BRIEF_TURN_MS = 1000;
+const COPY_MS_MAX = 3_600_000;
+
+export async function measureOwnBackup(keep: Keep, cluster: TestCluster, plan: Plan): Promise<Measured> {
+  const { keys, bytes, rounds, isBrief, onProgress } = plan;
+  const load = keep(new LoadProcess());
+  const levels = { readLevel: "QUORUM", writeLevel: "QUORUM" };
+  const loadFor = (lastingMs: number, onBegun?: () => void) =>
+    load.run(
+      { ...readsOf(cluster, keys, lastingMs, PER_SECOND), ...levels, valueBytes: bytes, readShare: 0.5 },
+      onBegun,
+    );
+  await loadFor(isBrief ? BRIEF_TURN_MS : NODE_WARM_UP_MS);
+
+  const without: LoadReport[] = [];
+  const during: LoadReport[] = [];
+  for (let round = 1; round <= rounds; round++) {
+    onProgress(`a node backs itself up, round ${round} of ${rounds}`);
+    without.push(await loadFor(isBrief ? BRIEF_TURN_MS : TURN_MS));
+    let onBegun = () => {};
+    const begun = new Promise<void>((resolve) => {
+      onBegun = resolve;
+    });
+    const copied = begun.then(() => copyFirstNode(cluster)).finally(() => load.stop());
+    const [report] = await Promise.all([loadFor(COPY_MS_MAX, onBegun), copied]);
+    during.push(report);
+  }
+
+  const rowOf = (backup: string, reports: readonly LoadReport[]) => ({
+    backup,
+    "p99 ms": spreadOf(reports.map(p99Ms)),
+    "of that without": ratioSpread(reports.map(p99Ms), without.map(p99Ms)),
+  });
+  const columns = [{ name: "backup", isLabel: true }, { name: "p99 ms" }, { name: "of that without" }];
+  const rows = [rowOf("none", without), rowOf("running", during)];
+  const seconds = spreadOf(during.map((report) => report.seconds)).median.toFixed(0);
+  const errors = [...allErrors([...without, ...during])].map(([code, count]) => `FAILED: ${count} requests, ${code}.`);
+  return {
+    table: { title: "Requests while one node makes a full backup of itself", columns, rows },
+    notes: [
+      `Rounds of the backup: ${rounds}. It took ${seconds} s, beside ${PER_SECOND} requests a second at QUORUM, half of them writes.`,
+      ...errors,
+    ],
+    // A brief run may share its machine with anything.
+    hasFailed: errors.length > 0 && !isBrief,
+  };
+}
+
+function copyFirstNode({ file, nodes: [node] }: TestCluster): Promise<void> {
+  return closingAfter(async (keep) => {
+    const config = loadClusterFile(file) as ClusterConfig;
+    const { path } = keep(temporaryFolder());
+    const order: CopyOrder = {
+      cluster: config.cluster,
+      clusterId: "bench",
+      node: node?.id as string,
+      dataDir: node?.folder as string,
+      root: path,
+      nodeFolder: path,
+      keepMs: 0,
+      diskReserveBytes: config.limits.diskReserveBytes,
+      file: backedUpFile(config),
+      nowMs: Date.now(),
+    };
+
+    const child = fork(COPY_PROCESS, { execArgv: [], serialization: "advanced" });
+    const ended = once(child, "exit");
+    keep({ close: async () => void (child.kill("SIGKILL") && (await ended)) });
+    child.send(order);
+    const early = ended.then((): CopyOutcome[] => [{ error: "its process has ended" }]);
+    const [{ error }] = (await Promise.race([once(child, "message"), early])) as [CopyOutcome];
+    if (error !== undefined) throw new Error(`the node's backup has failed: ${error}`);
+  });
+}
