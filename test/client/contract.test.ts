@@ -8,12 +8,14 @@ import type { IncomingMessage } from "node:http";
 import { after, before, mock, test } from "node:test";
 import { inspect } from "node:util";
 import { type Bucket, type MurmurClient, MurmurError } from "../../src/client/client.js";
+import { forgetWarnings } from "../../src/client/option-checks.js";
 import { happens, pick, type Random, SeededRandom } from "../../src/util/seeded-random.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { SEED } from "../seed.js";
 import { SLOW } from "../slow.js";
 import { type Fault, Scene } from "./faulty-addresses.js";
+import { OVER_HTTP } from "./frame-gateway.js";
 
 const TIMEOUT_MS = 16_000;
 const BUCKETS = `buckets:
@@ -25,21 +27,24 @@ const BUCKETS = `buckets:
 
 let ours: OneNode;
 let twin: OneNode;
+
+async function startCluster(): Promise<OneNode> {
+  const node = await startOneNode(BUCKETS);
+  await eventually(async () => /"clusterId": "\w/.test(await (await fetch(`${node.url}/v1/cluster`)).text()));
+  const byName = node.db.bucket("people").index("byName");
+  await eventually(() => byName.find({ equal: ["ada"] }).then(Boolean, () => false));
+  return node;
+}
+
 before(async () => {
-  [ours, twin] = await Promise.all([startOneNode(BUCKETS), startOneNode(BUCKETS)]);
-  for (const { url, db } of [ours, twin]) {
-    await eventually(async () => /"clusterId": "\w/.test(await (await fetch(`${url}/v1/cluster`)).text()));
-    const find = () =>
-      db
-        .bucket("people")
-        .index("byName")
-        .find({ equal: ["ada"] });
-    await eventually(() => find().then(Boolean, () => false));
-  }
+  // Two clusters that are founded in the same millisecond have the same id.
+  ours = await startCluster();
+  twin = await startCluster();
   mock.method(process, "emitWarning", () => {});
 });
 after(() => {
   mock.restoreAll();
+  forgetWarnings();
   return Promise.all([ours.stop(), twin.stop()]);
 });
 
@@ -265,8 +270,7 @@ const CALLS: Record<string, (episode: Episode) => Promise<void>> = {
 const PROXY_STATUSES = [200, 200, 200, 204, 302, 400, 401, 403, 404, 404, 405, 412, 413, 417, 429, 500, 502, 503, 521];
 const PROXY_BODIES = ["", "<html>", '{"message":"no route"}', '{"code":"unavailable","message":"no route"}'];
 
-function faultOf(kind: Fault["kind"], random: Random): Fault {
-  const isAfter = kind !== "stranger" && happens(random, 0.5);
+function faultOf(kind: Fault["kind"], isAfter: boolean, random: Random): Fault {
   if (kind !== "refuses")
     return { kind, isAfter, status: pick(random, PROXY_STATUSES), body: pick(random, PROXY_BODIES) };
   const code = isAfter ? "timeout" : pick(random, ["unavailable", "draining", "overloaded", "clock-skew"]);
@@ -329,13 +333,19 @@ function runEpisode(call: (episode: Episode) => Promise<void>, fault: Fault, isN
   });
 }
 
-for (const [index, kind] of (["hangs", "dies", "refuses", "stranger", "proxy", "proxy"] as const).entries()) {
-  test(`each call keeps its contract beside an address with the fault "${kind}" (${index + 1})`, SLOW, async () => {
+/** The scene has no frames, so the run of all tests over frames need not repeat it. */
+const skip = SLOW.skip || OVER_HTTP.skip;
+const KINDS = ["hangs", "dies", "refuses", "stranger", "proxy"] as const;
+const ROUNDS = KINDS.flatMap((kind) => [false, true].map((isAfter) => ({ kind, isAfter })));
+
+for (const [index, { kind, isAfter }] of ROUNDS.entries()) {
+  test(`each call keeps its contract beside the fault "${kind}", ${isAfter ? "late" : "early"}`, { skip }, async () => {
     const random = new SeededRandom(SEED + index);
     const failures: string[] = [];
     for (const [name, call] of Object.entries(CALLS)) {
-      const fault = faultOf(kind, random);
-      const isNew = happens(random, 0.5);
+      const fault = faultOf(kind, isAfter, random);
+      // A stranger applies nothing, but it may be there before the client starts.
+      const isNew = kind === "stranger" ? !isAfter : happens(random, 0.5);
       await runEpisode(call, fault, isNew, random).catch((error) => {
         failures.push(`${name}, ${inspect({ ...fault, isNew }, { breakLength: 200 })}: ${error.message}`);
       });

@@ -22,8 +22,11 @@ let twin: OneNode;
 let other: OneNode;
 const idOf = async ({ url }: OneNode) => ((await (await fetch(`${url}/v1/cluster`)).json()) as ClusterFacts).clusterId;
 before(async () => {
-  [ours, twin, other] = await Promise.all([startOneNode(""), startOneNode(""), startOneNode("", "other")]);
-  for (const node of [ours, twin, other]) await eventually(() => idOf(node), Boolean);
+  [ours, other] = await Promise.all([startOneNode(""), startOneNode("", "other")]);
+  // Two clusters that are founded in the same millisecond have the same id.
+  await eventually(() => idOf(ours), Boolean);
+  twin = await startOneNode("");
+  for (const node of [twin, other]) await eventually(() => idOf(node), Boolean);
 });
 after(() => Promise.all([ours, twin, other].map((node) => node.stop())));
 
