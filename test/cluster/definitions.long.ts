@@ -92,27 +92,33 @@ test("a node with wrong lines starts, refuses their buckets, and is a replica of
 });
 
 test("ok-to-stop refuses the last node that serves a bucket, until a corrected node serves it too", async () => {
-  const untilOk = (id: string) =>
-    eventually(
-      () => run(`ok-to-stop ${id}`),
-      ({ code }) => code === 0,
+  // The bucket with two replicas gives a reason for every node, so the exit code tells nothing here.
+  const reasonsFor = async (id: string) => (await run(`ok-to-stop ${id}`)).stdout;
+  const restartUntilReady = async (id: string, more?: object) => {
+    await restart(id, more);
+    await eventually(
+      () => cluster.call("GET", id, "/health/ready"),
+      ({ status }) => status === 200,
     );
-  await restart("n3");
+  };
+  await restartUntilReady("n3");
   for (const id of ["n1", "n2"]) {
-    await untilOk(id);
-    await restart(id, { lists: undefined, list: BUCKETS.lists });
+    assert.doesNotMatch(await reasonsFor(id), /would serve/);
+    await restartUntilReady(id, { lists: undefined, list: BUCKETS.lists });
   }
-  await untilOk("n1");
-  await untilOk("n2");
-  const { code, stdout } = await run("ok-to-stop n3");
-  assert.equal(code, 1);
-  assert.match(
-    stdout,
-    /^no: no node would serve the bucket lists without n3: .*stored as siblings.*restart n1, n2 first/,
+
+  const refusal = /^no: no node would serve the bucket lists without n3: .*stored as siblings.*restart n1, n2 first/m;
+  await eventually(
+    () => reasonsFor("n3"),
+    (reasons) => refusal.test(reasons),
   );
-  await restart("n1");
-  await untilOk("n3");
-  await restart("n2");
+  assert.doesNotMatch(await reasonsFor("n1"), /would serve/);
+  await restartUntilReady("n1");
+  await eventually(
+    () => reasonsFor("n3"),
+    (reasons) => !reasons.includes("would serve"),
+  );
+  await restartUntilReady("n2");
 });
 
 test("an old file and a stall take no key from a declared bucket that was once dropped", async () => {
