@@ -90,8 +90,10 @@ test("macOS: SQLite empties the cache of the drive when it syncs", () => {
 });
 
 test("a folder that Docker Desktop shares: blocks are counted in frsize", (context) => {
-  replace(context, fs, { statfsSync: () => ({ bsize: 1 << 20, frsize: 4096, blocks: 100, bavail: 10 }) });
-  assert.deepEqual(fileSystemOf(os.tmpdir()), { bytes: 409_600, freeBytes: 40_960 });
+  replace(context, fs, {
+    statfsSync: () => ({ bsize: 1 << 20, frsize: 4096, blocks: 100, bavail: 10, files: 9, ffree: 2 }),
+  });
+  assert.deepEqual(fileSystemOf(os.tmpdir()), { bytes: 409_600, freeBytes: 40_960, inodes: 9, freeInodes: 2 });
 });
 
 test("a backup never raises its priority, and goes on where it may not change it", (context) => {
