@@ -1,6 +1,12 @@
 /** The ways in which each door writes and reads data. A workload draws what it wants, and then one of its door's ways. */
 import assert from "node:assert/strict";
-import type { BatchResult, Bucket, SessionBucket, WritesSessionBucket } from "../../../../src/client/client.js";
+import type {
+  BatchResult,
+  Bucket,
+  SessionBucket,
+  WritesSession,
+  WritesSessionBucket,
+} from "../../../../src/client/client.js";
 import { INDEX } from "./buckets.js";
 import { type Doors, errorOf, type Problem } from "./doors.js";
 import {
@@ -21,6 +27,8 @@ export interface Visitor {
   readonly id: number;
   readonly remember: "all" | "writes";
   token?: string;
+  /** The cookies by their names, if the visitor keeps these in place of the token. */
+  readonly cookies?: Map<string, string> | undefined;
 }
 
 export interface Place {
@@ -200,9 +208,12 @@ function inSession<Result>(
 ): Promise<Result> {
   const visitor = place.visitor as Visitor;
   return doors.client("session", async (db) => {
-    const session = db.session(visitor.token, { remember: visitor.remember });
+    const { cookies, remember } = visitor;
+    const session = db.session(cookies ? [...cookies.values()] : visitor.token, { remember });
     const result = await call(session.bucket(place.bucket, levelsOf(place)));
     visitor.token = session.token();
+    const cookie = cookies && (session as WritesSession).cookie();
+    if (cookie) cookies.set(cookie.name, cookie.value);
     return result;
   });
 }

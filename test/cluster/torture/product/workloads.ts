@@ -235,9 +235,9 @@ export class Workloads {
   }
 
   private newVisitor(workload: Workload, random: Random): Visitor | undefined {
-    return workload === "session"
-      ? { id: this.site.nextId(), remember: pick(random, ["all", "writes"] as const) }
-      : undefined;
+    if (workload !== "session") return undefined;
+    const [id, remember] = [this.site.nextId(), pick(random, ["all", "writes"] as const)];
+    return { id, remember, cookies: remember === "writes" && id % 2 === 0 ? new Map() : undefined };
   }
 
   private take(turn: Turn): Promise<void> {
