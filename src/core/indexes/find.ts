@@ -190,7 +190,7 @@ class FindPath {
 
     const isRoundOver = rest.candidates.length === 0;
     if (isRoundOver) this.after = rest.last;
-    const hasWorkedEnough = this.time.isMostlyOver || (isRoundOver && this.entriesSeen >= limits.listRowsMax);
+    const hasWorkedEnough = this.time.isMostlyOver || this.entriesSeen >= limits.listRowsMax;
     if (this.after === undefined || this.isFull || hasWorkedEnough) this.respond(this.after);
     // The page goes on in a later turn: if this node owns everything, the whole page would otherwise be one long turn.
     else clock.after(0, () => (isRoundOver ? this.nextRound() : this.readSome(rest)));
