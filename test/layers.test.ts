@@ -70,14 +70,17 @@ function faultsOf(file: string, text: string): string[] {
   if (allowed === undefined || (top === "core" && rowOf(file) < 0)) return [`${file} is in no layer`];
   const mayImport = (target: string, statement: string): boolean => {
     if (Object.values(COPIES_FOR_PAGES).includes(file.replace(/\.ts$/, ""))) return false;
+    // The client imports this file, so it may import nothing itself.
+    if (file === "api/problem-codes.ts") return false;
     if (target === `../../${COPIES_FOR_PAGES[file]}.js`) return true;
     if (target.startsWith("#built/")) return top === "web" && statement.startsWith("import type ");
     if (!target.startsWith(".")) {
       return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
     }
     const path = posix.join(posix.dirname(file), target);
-    // The client's package has no zod, so it takes only types from the contract.
-    if (top === "client" && path.startsWith("api/")) return statement.startsWith("import type ");
+    // The client's package has no zod, so it takes only types from the contract, and the codes of problems.
+    if (top === "client" && path.startsWith("api/"))
+      return statement.startsWith("import type ") || path === "api/problem-codes.js";
     if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
     if (top === "server") return mayImportInServer(file, path);
     return top !== "core" || partOf(path) === partOf(file) || rowOf(path) < rowOf(file);
