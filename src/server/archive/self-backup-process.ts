@@ -1,9 +1,9 @@
 /**
  * The process in which a node backs itself up: see self-backup.ts. It gets one message with its order, and sends one with
- * the outcome. A thread copies, so that this process is free to end with the node.
+ * the outcome. A thread copies, so that this process is free to end with the node. That thread lowers its priority only
+ * when its snapshot is open, because the archive's gap lasts until then.
  */
 import { messageOf } from "../../util/text.js";
-import { lowerPriority } from "../storage/backup-threads.js";
 import { backUp, type CopyOrder } from "./own-copy.js";
 
 export interface CopyOutcome {
@@ -12,7 +12,6 @@ export interface CopyOutcome {
 
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 process.on("message", (order: CopyOrder) => {
-  lowerPriority();
   backUp(order).then(
     () => process.send?.({}),
     (error) => process.send?.({ error: messageOf(error) }),
