@@ -136,8 +136,8 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
     const uncorrected = await live.correct([{ address, past: contents("good"), damaged: contents("bad") }]);
     live.close();
     assert.deepEqual(
-      uncorrected.map(({ record, reason }) => [record.address, reason]),
-      [[address, undefined]],
+      uncorrected.map(({ record, reason, wasWritten }) => [record.address, reason, wasWritten]),
+      [[address, undefined, true]],
     );
     assert.match((await murmur("get raced k")).stdout, /later/);
   });
@@ -232,6 +232,28 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
     assert.doesNotMatch(undo, /staging/);
     await murmur(`${undo.replace("murmur ", "")} --yes`);
     assert.equal((await murmur("keys orders")).stdout, "real\n");
+  });
+
+  test("the undo of a restored copy, which has its original's id, comes from the copy's own archive", async (context) => {
+    const start = () =>
+      startCluster({ nodes: 1, partitions: 8, archive: { folder: join(temporaryFolder(), "archive") } });
+    const [original, copy] = await Promise.all([start(), start()]);
+    context.after(() => Promise.all([original.stop(), copy.stop()]));
+    const backups = join(temporaryFolder(), "original");
+    await murmur("put orders shared 1", original);
+    await murmur(`backup ${backups}`, original);
+    await copy.kill("n1");
+    await murmur(`restore ${backups} --replace`, copy);
+    await copy.start();
+    await murmur("put orders own 1", copy);
+    await nextCut(copy);
+
+    const { undo } = JSON.parse(
+      (await murmur(`bucket rewind orders --from-backup ${backups} --yes --json`, copy)).stdout,
+    );
+    assert.equal((await murmur("keys orders", copy)).stdout, "shared\n");
+    await murmur(`${undo.replace("murmur ", "")} --yes --no-undo`, copy);
+    assert.match((await murmur("keys orders", copy)).stdout, /own/);
   });
 });
 

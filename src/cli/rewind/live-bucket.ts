@@ -28,6 +28,8 @@ export interface Comparison extends PastRecord {
 interface Uncorrected {
   readonly record: Comparison;
   readonly reason: string | undefined;
+  /** Whether the other's write came after the correction, so that nobody must correct the record once more. */
+  readonly wasWritten?: boolean;
 }
 
 const ATTEMPTS_MAX = 3;
@@ -83,7 +85,8 @@ export class LiveBucket {
       for await (const each of this.compare(left, attempt > 0 || this.options.resume)) {
         const { address, corrections, isChangedSince } = each;
         if (corrections.length === 0) continue;
-        if (isChangedSince) uncorrected.push({ record: each, reason: undefined });
+        const wasWritten = attempt > 0 && refusals.get(address) === undefined;
+        if (isChangedSince) uncorrected.push({ record: each, reason: undefined, wasWritten });
         else if (attempt === attempts)
           uncorrected.push({ record: each, reason: refusals.get(address) ?? STILL_DIFFERENT });
         else differing.push(this.kept(each));

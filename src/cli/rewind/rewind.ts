@@ -199,8 +199,8 @@ class Rewind {
 
   private correct(live: LiveBucket, differences: PastRecord[] | undefined): Promise<void> {
     return withProgress("rewound", inBatches(differences ?? this.walk(live), BATCH_WRITES), async (batch, line) => {
-      for (const { record, reason } of await live.correct(batch)) {
-        if (reason === undefined) this.leave(record, line);
+      for (const { record, reason, wasWritten } of await live.correct(batch)) {
+        if (reason === undefined) this.leave(record, line, wasWritten);
         else this.fail(record, reason, line);
       }
     });
@@ -223,10 +223,13 @@ class Rewind {
     return { text: text.join(" "), json: { table: this.target.name, key } };
   }
 
-  private leave(record: Comparison, line: ProgressLine): void {
+  private leave(record: Comparison, line: ProgressLine, wasWritten = false): void {
+    const what = wasWritten
+      ? "its correction was written, and it has changed since"
+      : "left, because it has changed since";
     const { text: place, json } = this.placeOf(record);
-    if (!this.left.has(place) && !this.options.dryRun) line.interject(`${place}: left, because it has changed since`);
-    this.left.set(place, json);
+    if (!this.left.has(place) && !this.options.dryRun) line.interject(`${place}: ${what}`);
+    this.left.set(place, wasWritten ? { ...json, corrected: true } : json);
   }
 
   private fail(record: Comparison, reason: string, line: ProgressLine): void {

@@ -4,11 +4,14 @@
  * Names of files and times of backups only suggest an undo. It is promised after the code of the undo itself has opened
  * and read it, with the very options that are printed.
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { backupAt, backupsIn, msOfTime } from "../../server/storage/backup-folder.js";
 import { CommandFailure, failure } from "../exit.js";
 import { commandLine, say } from "../output/terminal.js";
+import { clusterFolderOf } from "../stores/archive-folder.js";
 import { instantText } from "../stores/as-of.js";
 import { type PastOptions, type RewindOptions, rewindCommand } from "./options.js";
 import { ARCHIVE_WAIT_MS, latestCutMs, Past, POLL_MS } from "./past.js";
@@ -31,7 +34,9 @@ export class Undo {
     private readonly again: string,
   ) {
     const { fromBackup, archive, at, asOf, until, revert, into, force, resume, ...others } = options;
-    this.inherited = past.otherCluster(status) === undefined ? { ...others, fromBackup, archive } : others;
+    const named = { ...others, fromBackup, archive };
+    const isOfOriginal = !this.isWrittenByCluster(named) && this.isWrittenByCluster(others);
+    this.inherited = past.otherCluster(status) === undefined && !isOfOriginal ? named : others;
     const dir = this.backupFolder;
     this.fresh = dir === undefined ? undefined : freshBackup(dir, status, past.timeMs);
   }
@@ -99,12 +104,24 @@ export class Undo {
     try {
       const other = past.otherCluster(this.status);
       if (other !== undefined) throw failure(other);
+      if (undo.asOf !== undefined && !this.isWrittenByCluster(undo))
+        throw failure(`that archive lacks the present files of ${this.status.self}, so it may be of another cluster`);
       if (past.table === undefined && this.past.table !== undefined)
         throw failure(`${target} is the name of a bucket too: name the table's own bucket with --into`);
       for await (const _record of past.isLimited ? past.mistakes(target) : past.records(target));
     } finally {
       past.close();
     }
+  }
+
+  /** A restored copy of a cluster has the id of its original, so only a node's present run tells their archives apart. */
+  private isWrittenByCluster(options: RewindOptions): boolean {
+    const { self, archive } = this.status;
+    // Nodes of 0.6.0 do not tell their run.
+    if (archive?.run === undefined) return true;
+    const { fromBackup: dir } = options;
+    const folder = clusterFolderOf(dir === undefined ? undefined : { dir, backups: backupsIn(dir) }, options);
+    return folder !== undefined && existsSync(join(folder, self, archive.run));
   }
 
   private refuse(reason?: string): never {

@@ -13,7 +13,7 @@ import { syncDirectory, syncFile } from "../storage/files.js";
 import { backupNotesIn, neededSince } from "./backup-notes.js";
 import { type ArchiveFile, encodeFile, exists, type Header, pathOf, runsIn } from "./files.js";
 import { checkRoom } from "./room.js";
-import { OwnBackups, type OwnBackupsReport, removeUnfinished } from "./series.js";
+import { type Base, OwnBackups, type OwnBackupsReport, removeUnfinished, USABLE_AFTER_MS } from "./series.js";
 
 export interface FolderOptions {
   readonly root: string;
@@ -131,10 +131,11 @@ export class ArchiveFolder {
     const own = ignoresOwnBackups ? undefined : new OwnBackups(nodeFolder, basename(nodeFolder));
     own?.prune(sinceMs, runs);
 
-    const noted = neededSince(backupNotesIn(dataDir), sinceMs).flatMap(({ mark }) => mark ?? []);
-    const marks = [...noted, ...(own?.marksNeededSince(sinceMs) ?? [])];
+    const notes = neededSince(backupNotesIn(dataDir), sinceMs);
+    const noted = notes.flatMap(({ mark, endedMs }) => (mark === undefined ? [] : { mark, atMs: endedMs }));
+    const ownBases = own?.bases() ?? [];
     // The notes may have been lost, and a backup that this node knows nothing of may need any file.
-    if (marks.length === 0) return;
+    if (noted.length + ownBases.length === 0) return;
 
     // After a start with empty data folders, the earlier cluster's files may be all that is left of it.
     const spared = own?.runsOfOtherClusters(currentRun);
@@ -145,13 +146,31 @@ export class ArchiveFolder {
         continue;
       }
 
-      const numbers = marks.flatMap((mark) => (mark.run === run ? mark.number : []));
       // The notes about an earlier run may have been lost with the node's disk.
-      if (numbers.length === 0 && run !== currentRun) continue;
-      const firstNeeded = Math.min(...numbers);
+      const hasAllNotes = run === currentRun && noted.length > 0;
+      const firstNeeded = firstNeededIn(run, ownBases, noted, sinceMs, hasAllNotes);
       for (const file of files.slice(0, -1)) {
         if (file.number < firstNeeded && file.endMs < sinceMs) rmSync(pathOf(nodeFolder, file), { force: true });
       }
     }
   }
+}
+
+/** The number of the first file of a run that the times since `sinceMs` may need. */
+function firstNeededIn(
+  run: string,
+  own: readonly Base[],
+  noted: readonly Base[],
+  sinceMs: number,
+  hasAllNotes: boolean,
+): number {
+  const isOfRun = ({ mark }: Base) => mark.run === run;
+  const isEarlier = (base: Base) => isOfRun(base) && base.atMs + USABLE_AFTER_MS <= sinceMs;
+  // The commands always find the node's own backup, so a single `murmur backup` of long ago need not keep any file.
+  const ownBase = own.findLast(isEarlier);
+  if (ownBase !== undefined) return ownBase.mark.number;
+  if (noted.some(isEarlier)) return Math.min(...noted.filter(isOfRun).map(({ mark }) => mark.number));
+
+  const hasNoBackup = hasAllNotes && !noted.some(isOfRun) && !own.some(isOfRun);
+  return hasNoBackup ? Number.POSITIVE_INFINITY : 0;
 }

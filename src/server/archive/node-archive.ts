@@ -54,7 +54,9 @@ export class NodeArchive {
 
   /** Undefined if the cluster has no archive. */
   status(): ArchiveStatus | undefined {
-    return this.recorder && { ...this.recorder.status(), ownBackups: this.selfBackup?.status() };
+    return (
+      this.recorder && { ...this.recorder.status(), run: this.recorder.run, ownBackups: this.selfBackup?.status() }
+    );
   }
 
   stopBackups(): void {

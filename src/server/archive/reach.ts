@@ -221,10 +221,17 @@ function isRestorable(replays: readonly Replay[], atMs: number, bucket: string |
 
   const layouts = reaching.flatMap((replay) => layoutAt(replay, atMs) ?? []);
   const layout = layouts.sort((a, b) => a.version - b.version || a.owners.length - b.owners.length).at(-1);
-  const buckets = reaching.at(-1)?.part.record?.state.buckets;
-  const only = bucket === undefined ? undefined : (buckets?.get(bucket) ?? buckets?.get(""))?.placement;
-  const partitions = layout?.owners.filter((_, placement) => placement === (only ?? placement)).flat();
+  const partitions = layout?.owners.filter((_, placement) => mayHave(placement, bucket, reaching.at(-1)?.part)).flat();
   return partitions?.every((replicas) => lackingReplicas(replicas, present, ready).length === 0) ?? false;
+}
+
+/** A bucket that the backup does not know has the default placement, or one that was added since. */
+function mayHave(placement: number, bucket: string | undefined, part: Part | undefined): boolean {
+  const buckets = part?.record?.state.buckets;
+  if (bucket === undefined || buckets === undefined) return true;
+  const known = buckets.get(bucket);
+  if (known !== undefined) return placement === known.placement;
+  return placement === buckets.get("")?.placement || placement >= (part?.layout?.owners.length ?? 0);
 }
 
 function changesUntil({ standings }: Replay, atMs: number): StandingChange[] {

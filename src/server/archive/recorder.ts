@@ -123,6 +123,10 @@ export class Recorder {
     return { lagMs, needsBackup: !hasBackup, failure: this.writeError ?? slowness ?? this.breakReason };
   }
 
+  get run(): string | undefined {
+    return this.current?.run;
+  }
+
   /** Whether a run is being recorded, and its files are written. */
   get isFolderWorking(): boolean {
     return this.current !== undefined && this.writeError === undefined && !this.writer.isHung;

@@ -41,6 +41,12 @@ interface OwnBackup extends NodeBackup {
   readonly isWhole: boolean;
 }
 
+/** A backup on which the archive can build. */
+export interface Base {
+  readonly mark: Mark;
+  readonly atMs: number;
+}
+
 /** What a node knows of its own backups. */
 export interface OwnBackupsReport {
   /** The newest backup from which the files of the present run lead on. */
@@ -79,14 +85,13 @@ export function seriesIn(nodeFolder: string, onUnreadable: (reason: string) => v
 
 /** Removes what interrupted copies have left. No copy of this node may be running. */
 export function removeUnfinished(nodeFolder: string): void {
-  for (const dir of seriesFoldersIn(nodeFolder)) {
-    rmSync(join(dir, UNFINISHED), { recursive: true, force: true });
-    if (namesIn(dir).every(isLockFile)) rmSync(dir, { recursive: true, force: true });
-  }
+  for (const dir of seriesFoldersIn(nodeFolder)) tidy(dir);
 }
 
-function isLockFile(name: string): boolean {
-  return name === "lock.db";
+/** The folder itself goes when it has no backup, unless somebody else has put a file there. */
+function tidy(dir: string): void {
+  rmSync(join(dir, UNFINISHED), { recursive: true, force: true });
+  if (namesIn(dir).every((name) => name === "lock.db")) rmSync(dir, { recursive: true, force: true });
 }
 
 /** The series that one node has made, as they are in the folder at this moment. */
@@ -94,7 +99,12 @@ export class OwnBackups {
   private series: OwnSeries[];
 
   constructor(nodeFolder: string, node: NodeId) {
-    this.series = seriesIn(nodeFolder, () => {}).flatMap((series) => ownSeriesOf(series, node) ?? []);
+    const all = seriesIn(nodeFolder, () => {}).flatMap((series) => ownSeriesOf(series, node) ?? []);
+    // A new cluster may change its first log, and so its id, within a run. The later id holds for the whole run.
+    const ids = new Map(
+      all.flatMap(({ backups, clusterId }) => backups.map(({ mark }) => [mark?.run, clusterId] as const)),
+    );
+    this.series = all.map((series) => ({ ...series, clusterId: ids.get(series.backups.at(-1)?.mark?.run) as string }));
   }
 
   /** The folder to which the next backup is added, or undefined if it must begin a new series. */
@@ -118,13 +128,10 @@ export class OwnBackups {
     };
   }
 
-  /** The marks of the backups on which the times since `sinceMs` build: the later ones, and the last earlier one. */
-  marksNeededSince(sinceMs: number): Mark[] {
-    return this.series.flatMap(({ backups }) => {
-      const whole = backups.filter(({ isWhole }) => isWhole);
-      const lastEarlier = whole.findLastIndex(({ atMs }) => atMs + USABLE_AFTER_MS <= sinceMs);
-      return whole.slice(Math.max(0, lastEarlier)).flatMap(({ mark }) => mark ?? []);
-    });
+  /** The backups that are whole, the oldest first. */
+  bases(): Base[] {
+    const all = this.series.flatMap(({ backups }) => backups);
+    return all.flatMap(({ mark, atMs, isWhole }) => (isWhole && mark !== undefined ? { mark, atMs } : []));
   }
 
   /** The runs on which the series build that are not known to be of the same cluster as the `present` run. */
@@ -146,18 +153,17 @@ export class OwnBackups {
         rmSync(join(dir, UNFINISHED), { recursive: true, force: true });
         renameSync(join(dir, time), join(dir, UNFINISHED));
       }
-      rmSync(dir, { recursive: true, force: true });
+      tidy(dir);
     }
     this.series = this.series.filter((series) => !replaced.includes(series));
   }
 }
 
-/** Returns undefined if anything in the folder was not put there by this node. */
+/** Returns undefined if a backup in the folder was not made by this node. */
 function ownSeriesOf({ dir, backups }: Series, node: NodeId): OwnSeries | undefined {
   const clusterId = backups[0]?.own?.clusterId;
   const isOwn = (backup: Backup) => backup.own?.clusterId === clusterId && backup.nodes[node] !== undefined;
-  const isKnown = (name: string) => isBackupName(name) || isLockFile(name) || name === UNFINISHED;
-  if (clusterId === undefined || !backups.every(isOwn) || !namesIn(dir).every(isKnown)) return undefined;
+  if (clusterId === undefined || !backups.every(isOwn)) return undefined;
 
   const ownBackupOf = ({ time, nodes }: Backup): OwnBackup => {
     const backup = nodes[node] as NodeBackup;

@@ -176,6 +176,7 @@ test("a series goes only when a complete later one of its cluster covers all of 
     cluster.nodes.map((node) => node.series().length),
     [1, 2, 2],
   );
+  assert.deepEqual(readdirSync(n3.series()[0] as string).sort(), ["lock.db", "notes.txt"]);
   assert.deepEqual([existsSync(first), needsBackup(n2)], [true, false]);
   assert.equal(await cluster.values(190), "a=1");
 
@@ -186,6 +187,36 @@ test("a series goes only when a complete later one of its cluster covers all of 
   await cluster.runTo(450);
   assert.equal(n1.series().length, 2, "the series of the earlier cluster stays");
   assert.equal(await cluster.values(250), "a=1");
+});
+
+test("a single murmur backup keeps no files once the node's own backups cover keep", SLOW, async (context) => {
+  const cluster = await started(context, "1m");
+  cluster.backUp();
+  for (let seconds = 100; seconds <= 400; seconds += 100) {
+    await cluster.runTo(seconds);
+    await cluster.backUpThemselves();
+  }
+  assert.ok(cluster.nodes[0].files().length <= 20, `${cluster.nodes[0].files().length} files`);
+  assert.equal(await cluster.values(340), "");
+});
+
+test("young own backups do not let go the files of a backup whose note is lost", SLOW, async (context) => {
+  const cluster = new ArchivedCluster("3m");
+  context.after(() => cluster.stop());
+  await cluster.start();
+  await cluster.runTo(150);
+  await cluster.backUpThemselves();
+  for (const { dataDir } of cluster.nodes) rmSync(join(dataDir, "backups.json"));
+  await cluster.runTo(300);
+  assert.equal(cluster.periods(), "20-300");
+});
+
+test("a series from before the id of a new cluster had settled is replaced like any other", SLOW, async (context) => {
+  const cluster = await started(context, "1m");
+  cluster.clusterId = "settled";
+  await cluster.backUpThemselves();
+  await cluster.runTo(200);
+  assert.equal(cluster.nodes[0].series().length, 1);
 });
 
 test("a node notices that its base, or a file after it, was deleted", SLOW, async (context) => {
