@@ -19,6 +19,8 @@ import type { ClientWorld } from "./world.js";
 
 /** After the first response, a vote waits this long for the addresses that are silent. */
 const VOTE_MS = 500;
+/** It waits in steps, so that a stall of this process uses up only one, and the other requests can go on after it. */
+const VOTE_STEPS = 5;
 
 /** What the checks of one address have shown. */
 class Findings {
@@ -43,7 +45,7 @@ export class OwnCluster {
   /** Whether writes have to wait for a vote: none has had a result yet, or the last result is a tie. */
   needsVote: boolean;
   /** Ends the vote under way with the responses so far. */
-  endVote: (() => void) | undefined;
+  private endVote: (() => void) | undefined;
   private readonly votes: ClusterVote;
   private voting: Promise<ErrorFacts | undefined> | undefined;
   private hasVoted = false;
@@ -111,12 +113,17 @@ export class OwnCluster {
         this.needsVote = this.tie !== undefined || (!this.isKnown && given.every(isAway));
         resolve(this.tie);
       };
+      const wait = (steps: number) => {
+        const next = () => (steps > 1 ? wait(steps - 1) : this.world.soon(end));
+        cancelWait = this.world.afterIdle(VOTE_MS / VOTE_STEPS, next);
+      };
       const ask = async (endpoint: Endpoint) => {
+        const silentAtMs = this.world.nowMs() + this.limits.refreshTimeoutMs;
         await this.check(endpoint);
+        // A long stall of this process looks like the silence of an address, so that address is asked once more.
+        if (this.endVote === end && isAway(endpoint) && this.world.nowMs() >= silentAtMs) await this.check(endpoint);
         if (this.isConfirmed) end();
-        if (this.endVote !== end || isAway(endpoint)) return;
-        // If this process was paused, the other responses may wait in their sockets.
-        cancelWait ??= this.world.afterIdle(VOTE_MS, () => this.world.soon(end));
+        if (this.endVote === end && !isAway(endpoint) && cancelWait === undefined) wait(VOTE_STEPS);
       };
       this.endVote = end;
       void Promise.all(given.map(ask)).then(end);
@@ -143,6 +150,7 @@ export class OwnCluster {
       for (const endpoint of this.nodes.given) {
         const findings = this.findingsOf(endpoint);
         if (winner === undefined || findings.underWay !== undefined) endpoint.distrust();
+        else if (findings.identity === undefined) endpoint.markDown();
         else this.judge(endpoint, findings);
       }
     }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
 import { after, before, type Mock, type TestContext, test } from "node:test";
@@ -9,7 +10,7 @@ import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { KnownNodes } from "../../src/client/nodes.js";
 import type { ClusterFacts } from "../../src/client/ring-view.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
 import { clusterFile, murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
@@ -186,6 +187,27 @@ async function silentAddress(context: TestContext, target: OneNode) {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, open };
 }
 
+/** A clock that only jumps, as that of a stalled process does: all timers that are due then fire at once. */
+class StallingWorld implements ClientWorld {
+  private timeMs = 0;
+  private readonly timers = new Set<{ dueMs: number; fn: () => void }>();
+  readonly random = REAL_WORLD.random;
+  readonly soon = REAL_WORLD.soon;
+  readonly wallMs = REAL_WORLD.wallMs;
+  readonly nowMs = () => this.timeMs;
+  readonly after = (delayMs: number, fn: () => void) => {
+    const timer = { dueMs: this.timeMs + delayMs, fn };
+    this.timers.add(timer);
+    return () => void this.timers.delete(timer);
+  };
+  readonly afterIdle = this.after;
+
+  stall(forMs: number): void {
+    this.timeMs += forMs;
+    for (const timer of this.timers) if (timer.dueMs <= this.timeMs && this.timers.delete(timer)) timer.fn();
+  }
+}
+
 /** For tests in which no address is silent, however slow it is. */
 function votingClientOf(context: TestContext, options: MurmurClientOptions) {
   return clientOf(context, { onlyGivenNodes: true, ...options }, new SimWorld());
@@ -236,6 +258,37 @@ test("silent addresses do not stop the first write, and their late votes correct
   for (const { open } of silent) open();
   await eventually(() => /the majority of the given addresses belongs to/.test(warnings()));
   for (let count = 0; count < 5; count++) assert.equal(await write(), "ours");
+});
+
+for (const stallMs of [1000, 10_000]) {
+  test(`neither a short call nor a stall of ${stallMs} ms ends the vote before its responses`, async (context) => {
+    const slow = [await silentAddress(context, ours), await silentAddress(context, ours)];
+    const stranger = await Gateway.start(context, twin.url);
+    const world = new StallingWorld();
+    const nodes = [stranger.url, ...slow.map(({ url }) => url)];
+    const { db, write } = clientOf(context, { nodes, onlyGivenNodes: true }, world);
+    const short = assert.rejects(db.bucket("b").put("k", 1, { timeoutMs: 40 }), { mayHaveApplied: false });
+    const written = Promise.all([write(), write(), write()]);
+    await eventually(() => stranger.paths.length > 0);
+    // The stranger's vote arrives during these requests.
+    for (const _ of [1, 2, 3]) await (await fetch(`${stranger.url}/v1/cluster`)).json();
+
+    world.stall(stallMs);
+    await short;
+    for (const { open } of slow) open();
+    assert.deepEqual(await written, ["ours", "ours", "ours"]);
+  });
+}
+
+test("the first write avoids an address at which the vote has found no node", async (context) => {
+  const proxy = createHttpServer((_, response) => response.writeHead(404).end("no route"));
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  context.after(() => proxy.close().closeAllConnections());
+  for (const at of [0, 1]) {
+    const nodes = [ours.url].toSpliced(at, 0, `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+    const { write } = votingClientOf(context, { nodes });
+    assert.deepEqual(await Promise.all([write(), write()]), ["ours", "ours"]);
+  }
 });
 
 test("a subscription that was made before the vote leaves the stranger", async (context) => {

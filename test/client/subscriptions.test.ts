@@ -1,5 +1,6 @@
 /** Subscriptions before a node that refuses them, and listeners that subscribe. See pubsub.long.ts for real nodes. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
@@ -18,12 +19,19 @@ async function startScene(context: TestContext) {
   cluster.node("n1").instead = ({ method, query }, response) => {
     if (method === "PUT") added.push(query.getAll("channel"));
     if (query.getAll("channel").some((channel) => forbidden.has(channel))) return problem(response, 403, "forbidden");
-    if (method !== "GET") return reply(response, 200, {});
+    if (method !== "GET") return reply(response, 200, { stream: "s" });
     streams.push(response.writeHead(200));
     send("hello", { stream: "s", heartbeatMs: 60_000 });
     return true;
   };
-  return { db, streams, forbidden, added, publish: (channel: string) => send("message", { channel, text: "hi" }) };
+  return {
+    db,
+    node: cluster.node("n1"),
+    streams,
+    forbidden,
+    added,
+    publish: (channel: string) => send("message", { channel, text: "hi" }),
+  };
 }
 
 test("a channel that is refused after a move is reported, and the others go on", async (context) => {
@@ -61,6 +69,28 @@ test("channels share requests, also at a move, and the refusal of one is not tha
   await eventually(() => gaps === 602);
   assert.deepEqual(added.flat().sort(), ["a", "b", ...names].sort());
   assert.equal(added.length, 3);
+});
+
+test("a proxy's refusal of one channel leaves the stream alone, and its 200 is no subscription", async (context) => {
+  const { db, node, streams } = await startScene(context);
+  const asNode = node.instead;
+  node.instead = (asked, response) => {
+    const status = Number(asked.query.get("channel"));
+    return status > 0 ? Boolean(response.writeHead(status).end('{"status":"ok"}')) : asNode(asked, response);
+  };
+  await db.subscribe("a", () => {});
+  for (const status of [400, 403])
+    await assert.rejects(
+      db.subscribe(String(status), () => {}),
+      { code: `status-${status}` },
+    );
+  assert.equal(streams.length, 1);
+
+  const subscribed = db.subscribe("200", () => {}, { timeoutMs: 60_000 });
+  await Promise.race([subscribed, once(streams[0] as ServerResponse, "close")]);
+  node.instead = asNode;
+  await subscribed;
+  assert.ok(streams.length > 1);
 });
 
 test("a listener that is added by a listener gets only later messages", async (context) => {

@@ -204,3 +204,18 @@ test("a batch of puts and deletes of registers is repeated, and says how long af
   const counted = { bucket: "b", key: "k", op: { add: 1 } };
   await assert.rejects(db.batch({ writes: [...writes, counted] }), { name: "ConnectionError", mayHaveApplied: true });
 });
+
+test("a refusal for a version is certain only while the idempotency key is remembered", OVER_HTTP, async () => {
+  for (const [ageMs, mayHaveApplied] of [
+    [1000, false],
+    [31_000, true],
+  ] as const) {
+    const refusesLate: (typeof deeds)[number] = (_asked, response) => {
+      world.pass(ageMs);
+      return problem(response, 412, "precondition-failed");
+    };
+    deeds = [breaks, refusesLate];
+    const put = db.bucket("b").put("k", 1, { ...named, version: CONTEXT, timeoutMs: 600_000 });
+    await assert.rejects(put, { code: "precondition-failed", mayHaveApplied });
+  }
+});

@@ -5,6 +5,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { NO_BYTES } from "../../util/bytes.js";
 import { EventParser } from "../../util/event-parser.js";
+import { parsedResponse } from "../cluster-call.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, ReceivedResponse } from "../connection/messages.js";
 import { OTHER_CLUSTER, ordinaryResponse } from "../connection/messages.js";
@@ -65,10 +66,14 @@ export class Stream {
     const onOutcome = (outcome: HttpOutcome) => {
       cancel();
       if (this.isOver) return;
-      if (outcome.kind === "answer" && outcome.status === 200) return done();
+      if (outcome.kind === "answer" && outcome.status < 300) {
+        if ("stream" in (parsedResponse(outcome.body) ?? {})) return done();
+        endpoint.markDown();
+      }
       const failure = failureOf(outcome, false, endpoint.url);
       const error = errorOf(failure);
-      const isRefused = !failure.isForeign && (failure.status === 400 || failure.status === 403);
+      // A proxy may refuse a channel too. If it speaks for a dead node, the stream ends by itself.
+      const isRefused = failure.status === 400 || failure.status === 403;
       // After any other failure nobody knows which channels the stream has.
       if (isRefused || error.code === "overloaded") done(error);
       else this.end(error);
