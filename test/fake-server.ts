@@ -87,6 +87,11 @@ export abstract class FakeServer<Request extends Asked = Asked> {
 }
 
 export function reply(response: ServerResponse, status: number, json: object, headers = {}): true {
-  response.writeHead(status, { "Content-Type": "application/json", ...headers }).end(JSON.stringify(json));
+  const ofNodes = {
+    "Content-Type": "application/json",
+    "X-Content-Type-Options": "nosniff",
+    "Cache-Control": "no-store",
+  };
+  response.writeHead(status, { ...ofNodes, ...headers }).end(JSON.stringify(json));
   return true;
 }

@@ -11,7 +11,7 @@ import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { fileSettingsOf } from "../../src/server/cluster-file/file-settings.js";
-import { FakeNode, murmur, reply } from "./harness.js";
+import { FakeNode, murmur, problem, reply } from "./harness.js";
 
 /** A node whose bucket `b` has these settings. Each letter of `datacenters` is a member that owns a replica. */
 async function nodeWith(context: TestContext, settings: object, datacenters = "aaa") {
@@ -42,7 +42,7 @@ async function nodeWith(context: TestContext, settings: object, datacenters = "a
     const last = (end: string) => fake.asked.findLast(({ path }) => path.endsWith(end));
     return `${JSON.parse(String(last("/batch")?.body)).w} ${last("/keys")?.query.get("r")}`;
   };
-  return { run, levels };
+  return { run, levels, fake };
 }
 
 test("import and clear take the stronger of their own level and the bucket's", async (context) => {
@@ -73,6 +73,18 @@ test("a flag lowers the level, but not that of the listing which decides about a
 test("ok-to-stop names a bucket whose own level would fail", async (context) => {
   const { run } = await nodeWith(context, { consistency: { read: "TWO", write: "ALL" } });
   assert.equal(await run("ok-to-stop n1"), "warning: in the bucket b, writes at ALL fail meanwhile\n");
+});
+
+test("ok-to-stop refuses if no node that remains tells which buckets it serves", async (context) => {
+  const { fake } = await nodeWith(context, {});
+  const asNode = fake.instead;
+  fake.instead = (asked, response) =>
+    asked.path === "/v1/cluster" && fake.asked.length > 1
+      ? problem(response, 503, "overloaded")
+      : asNode(asked, response);
+  const { code, stdout } = await murmur(["ok-to-stop", "n1", "--node", fake.url]);
+  assert.equal(code, 1);
+  assert.match(stdout, /^no: .*n2, n3.*which buckets/);
 });
 
 const FILE = parseClusterFile(

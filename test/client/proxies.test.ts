@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { test } from "node:test";
+import { EXIT } from "../../src/cli/exit.js";
 import { MurmurClient } from "../../src/client/client.js";
-import { clusterFile, FakeNode, murmur, temporaryFolder } from "../cli/harness.js";
+import { clusterFile, FakeNode, murmur, problem, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { startOneNode } from "../one-node.js";
 import { FakeCluster, LONG_MS } from "./fake-cluster.js";
@@ -102,6 +103,41 @@ for (const status of [401, 403, 413, 429]) {
     assert.deepEqual(await outputOf("get", "users", "ada"), { ...refused, mayHaveApplied: false });
   });
 }
+
+test("a command remembers a write that got no node's response, whatever the next address does", async (context) => {
+  const [dead, next] = [await FakeNode.start(), await FakeNode.start()];
+  context.after(() => Promise.all([dead.stop(), next.stop()]));
+  dead.instead = (_, response) => Boolean(response.writeHead(504).end("gateway timeout"));
+  const config = ["--json", "--config", clusterFile(temporaryFolder(), [dead.port, next.port])];
+  const mayHaveApplied = async (line: string) =>
+    JSON.parse((await murmur([...line.split(" "), ...config])).stdout).mayHaveApplied;
+
+  const endings: Partial<FakeNode>[] = [
+    { instead: dead.instead },
+    { instead: (_, response) => Boolean(response.writeHead(403).end()) },
+    { instead: (_, response) => problem(response, 503, "draining") },
+    { instead: (_, response) => problem(response, 503, "unavailable") },
+    { cluster: "shop" },
+  ];
+  for (const [index, ending] of endings.entries()) {
+    Object.assign(next, ending);
+    const lines = ["put users ada x --idempotency-key once", "get users ada", "get users ada bob"];
+    assert.deepEqual(await Promise.all(lines.map(mayHaveApplied)), [true, false, false], `ending ${index}`);
+  }
+});
+
+test("a command takes no other server's JSON for a success, but a node's without its headers", async (context) => {
+  const server = await FakeNode.start();
+  context.after(() => server.stop());
+  const codeOf = async (line: string, body: string) => {
+    server.instead = (_, response) => Boolean(response.end(body));
+    return (await murmur([...line.split(" "), "--node", server.url])).code;
+  };
+  for (const line of ["clear b k", "token revoke t1 --force", "keys b", "get b k1 k2", "ring", "drain n1"])
+    assert.equal(await codeOf(line, '{"status":"ok"}'), EXIT.unreachable, line);
+  assert.equal(await codeOf("clear b k", '{"cleared":true,"next":null}'), EXIT.ok);
+  assert.equal(await codeOf("keys b", '{"keys":["k"],"next":null}'), EXIT.ok);
+});
 
 test("frames pass a proxy that compares the whole header, also if it knows only the older protocol", async (context) => {
   const node = await startOneNode("");

@@ -52,6 +52,8 @@ export interface ClusterRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";
   /** The request is idempotent, although it is no GET: it may be sent to another node after no response. */
   readonly isRepeatable?: boolean;
+  /** The request changes nothing, although it is a POST. */
+  readonly isRead?: boolean;
   readonly path: string;
   readonly query?: Readonly<Record<string, string | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
@@ -63,6 +65,8 @@ export interface ClusterResponse {
   readonly status: number;
   readonly body: Buffer;
   readonly elapsedMs: number;
+  /** An earlier attempt of this write has got no node's response, so it may have been applied. */
+  readonly isInDoubt?: boolean;
   header(name: string, ifAbsent?: string): string;
 }
 
@@ -98,10 +102,12 @@ export class Cluster {
     let refusal: ClusterResponse | undefined;
     let otherCluster: OtherCluster | undefined;
     let isUp = false;
+    let isInDoubt = false;
     const refusedByProxy: ClusterResponse[] = [];
     const onUnanswered = (url: string, reason: string, wasSent: boolean, status?: number): void => {
       failures.push(`${url} (${reason})`);
       if (status !== undefined && !mayBeForCaller(status)) this.lost.add(url);
+      isInDoubt ||= wasSent && request.method !== "GET" && !request.isRead;
       if (isRepeatable(request) || !wasSent) return;
       const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
       throw new CommandFailure(EXIT.unreachable, sentence, { code: "unreachable", status, mayHaveApplied: true });
@@ -112,7 +118,7 @@ export class Cluster {
       try {
         const response = await this.send(axios, url, request);
         const received = responseOf(url, response, performance.now() - started);
-        if (isForeign(request, received)) {
+        if (await isForeign(request, received)) {
           if (mayBeForCaller(received.status)) {
             if (!isRepeatable(request)) throw proxyRefusal(received, true);
             refusedByProxy.push(received);
@@ -122,9 +128,14 @@ export class Cluster {
         else {
           // A node has taken the request that these proxies have refused, so they were the cause.
           for (const refused of refusedByProxy) this.lost.add(refused.url);
-          return received;
+          return { ...received, isInDoubt };
         }
       } catch (error) {
+        // The failure of this address, such as that of another cluster, would say that nothing was changed.
+        if (isInDoubt && isRepeatable(request) && error instanceof CommandFailure) {
+          failures.push(`${url} (${error.message})`);
+          continue;
+        }
         if (error instanceof OtherCluster) {
           otherCluster ??= error;
           continue;
@@ -134,10 +145,10 @@ export class Cluster {
         onUnanswered(url, reasonOf(error), !wasNeverSent(error));
       }
     }
-    if (refusal !== undefined) return refusal;
-    if (otherCluster !== undefined) throw otherCluster;
-    if (refusedByProxy[0] !== undefined) throw proxyRefusal(refusedByProxy[0], request.method !== "GET");
-    throw new Unanswered(failures, isUp);
+    if (refusal !== undefined) return { ...refusal, isInDoubt };
+    if (otherCluster !== undefined && !isInDoubt) throw otherCluster;
+    if (refusedByProxy[0] !== undefined) throw proxyRefusal(refusedByProxy[0], isInDoubt);
+    throw new Unanswered(failures, isUp, isInDoubt);
   }
 
   private async send(axios: AxiosStatic, url: string, request: ClusterRequest): Promise<AxiosResponse<Buffer>> {
@@ -312,10 +323,11 @@ export async function askJson<Status>(cluster: Cluster, request: string | Cluste
 /** A POST of JSON that does no harm if it is sent twice. */
 export function repeatablePost(path: string, json: object): ClusterRequest {
   const headers = { "Content-Type": "application/json" };
-  return { method: "POST", path, isRepeatable: true, headers, body: Buffer.from(JSON.stringify(json)) };
+  const isRead = !("writes" in json);
+  return { method: "POST", path, isRepeatable: true, isRead, headers, body: Buffer.from(JSON.stringify(json)) };
 }
 
-/** None of the nodes that were tried has answered, and nothing was changed. */
+/** None of the nodes that were tried has answered. Nothing was changed, unless `mayHaveApplied`. */
 export class Unanswered extends CommandFailure {
   /**
    * `tried` has each URL with the reason for its failure. `isUp` is true if one of the nodes is there, but TLS with it
@@ -324,12 +336,14 @@ export class Unanswered extends CommandFailure {
   constructor(
     readonly tried: readonly string[],
     readonly isUp: boolean,
+    readonly mayHaveApplied = false,
   ) {
     const isHere = tried.some((each) => isLocalUrl(urlIn(each)));
     const remedy = isHere ? `${commandLine("up", [], {})} starts one` : "can this machine reach its ports?";
     const advice = isUp ? "" : `; is the cluster up? ${remedy}`;
-    const sentence = `no node answers: ${byReason(tried).join(", ")}${advice}`;
-    super(EXIT.unreachable, sentence, { code: "unreachable", mayHaveApplied: false });
+    const outcome = mayHaveApplied ? "; it may have been applied" : "";
+    const sentence = `no node answers: ${byReason(tried).join(", ")}${outcome}${advice}`;
+    super(EXIT.unreachable, sentence, { code: "unreachable", mayHaveApplied });
   }
 }
 
@@ -365,7 +379,8 @@ const REFUSES_ALL: ReadonlySet<string> = new Set<ProblemCode>(["draining", "cloc
 export function problemFailure(response: ClusterResponse): CommandFailure {
   const problem = jsonOf(response) as Problem;
   const detail = lackOfRelease(response.url, problem.detail);
-  return failureOf(detail ? { code: "unavailable", detail, mayHaveApplied: false } : problem, response.status);
+  const told = detail ? { code: "unavailable", detail, mayHaveApplied: false } : problem;
+  return failureOf(response.isInDoubt ? { ...told, mayHaveApplied: true } : told, response.status);
 }
 
 export function failureOf(problem: Problem, status?: number): CommandFailure {

@@ -74,6 +74,7 @@ export async function askTargets<Status>(
     throw new Unanswered(
       silent.flatMap(({ tried }) => tried),
       silent.some(({ isUp }) => isUp),
+      silent.some(({ mayHaveApplied }) => mayHaveApplied),
     );
   }
   throw new CommandFailure(first.exitCode, failures.map(({ message }) => message).join("\n"), first.data);

@@ -91,7 +91,10 @@ async function unservedBuckets(ready: ClusterStatus["nodes"], stopped: readonly 
     ready.map(async (member) => ({ id: member.node, status: await statusAt(urlOf(member)) })),
   );
   // A node that does not say what it refuses cannot be counted on.
-  const remaining = reports.filter(({ id, status }) => !stopped.includes(id) && status !== undefined);
+  const others = reports.filter(({ id }) => !stopped.includes(id));
+  const remaining = others.filter(({ status }) => status !== undefined);
+  if (others.length > 0 && remaining.length === 0)
+    return [`none of ${others.map(({ id }) => id).join(", ")} has told which buckets it serves: try again`];
   const refuses = ({ status }: (typeof reports)[number], name: string) =>
     status?.misconfiguredBuckets?.some(({ bucket }) => bucket === name) === true;
 
