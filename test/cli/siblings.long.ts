@@ -179,7 +179,7 @@ test("each update of a counter, set or map is one POST, and its result is printe
   ];
   for (const [words, op, value, stdout, message] of table) {
     node.instead = (_asked, response) => {
-      response.writeHead(200, timing).end(JSON.stringify({ value, context: "Y29u" }));
+      response.writeHead(200, { ...timing, "Murmur-Context": "Y29u" }).end(JSON.stringify({ value, context: "Y29u" }));
       return true;
     };
     const got = await carts([...words.split(" "), "--consistency", "ALL", "--context", "c2Vu"]);
