@@ -13,8 +13,11 @@ const KILL_MS = 20_000;
 let cluster: FakeCluster;
 before(async () => {
   cluster = await FakeCluster.start(2);
-  // Nobody learns the ring, and the first node never answers.
-  cluster.answer = () => {};
+  // Nobody learns the ring, and the first node never answers. The second ends the wait for a vote with a 404.
+  cluster.answer = (_path, response) => {
+    const { headers, socket } = response.req;
+    if (headers.connection === "close" && socket.localPort === cluster.node("n2").port) reply(response, 404, {});
+  };
   cluster.node("n1").instead = () => true;
   const results = [{ status: 404, context: CONTEXT }];
   cluster.node("n2").instead = ({ path }, response) => path === "/v1/batch" && reply(response, 200, { results });
