@@ -6,7 +6,7 @@ import { afterDrop, orderDrop } from "./bucket-actions.js";
 import { type Bucket, kindOf, msOf, type Settings, ttlOf } from "./buckets.js";
 import { restart } from "./cluster-actions.js";
 import type { Drawn } from "./coverage.js";
-import { entriesOf, itemsOfExport } from "./entries.js";
+import { earlierSiblingsOf, entriesOf, itemsOfExport } from "./entries.js";
 import { type Entries, effectsOf, nowMs, type Period, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
 import { optionsOf } from "./requests.js";
@@ -106,7 +106,10 @@ export async function bringBack(operator: Operator, backup: Backup | undefined):
     await operator.change(restored, () => follow(operator, advice));
     const words = [file, isTable ? "--table" : "--bucket", name];
     const send = () => operator.acting(() => site.anyDoors(random).command("import", words));
-    if (entries.size > 0) await model.write(effectsOf(entries, nowMs()), send);
+    const siblings = earlierSiblingsOf(itemsOfExport(readFileSync(file, "utf8")));
+    if (entries.size > 0) await model.write([...siblings, ...effectsOf(entries, nowMs())], send);
+    // From here on, each key must have its last sibling.
+    if (siblings.length > 0) await model.write(effectsOf(entries, nowMs()), async () => {});
   });
 }
 

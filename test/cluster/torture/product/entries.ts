@@ -6,7 +6,7 @@
  * their bucket and a colon before it.
  */
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
-import { type Entries, type Entry, NEVER } from "./model.js";
+import { type Effect, type Entries, type Entry, effectsOf, NEVER, nowMs } from "./model.js";
 
 export const LETTERS = { register: "r", row: "w", counter: "c", set: "s", map: "m" } as const;
 export type Shape = keyof typeof LETTERS;
@@ -77,6 +77,13 @@ export function entriesOf(items: readonly Item[]): Entries {
     }
   }
   return entries;
+}
+
+/** An import or a rewind writes the siblings of a key one after the other, so a cut may have any of the earlier ones. */
+export function earlierSiblingsOf(items: readonly Item[]): Effect[] {
+  const last = entriesOf(items);
+  const effects = items.flatMap((item) => effectsOf(entriesOf([item]), nowMs()));
+  return effects.filter(({ scope, value }) => value !== last.get(scope)?.value);
 }
 
 /** The items of an answer over HTTP, where `value` is in base64. */

@@ -6,9 +6,9 @@ import { happens, pick } from "../../../../src/util/seeded-random.js";
 import { backUp, exportOf, follow, wordsOf } from "./backup-actions.js";
 import { drop } from "./bucket-actions.js";
 import { kindOf, type Settings, traitsOf } from "./buckets.js";
-import { entriesOf, slotOf } from "./entries.js";
+import { earlierSiblingsOf, entriesOf, type Item, itemsOfExport, slotOf } from "./entries.js";
 import { type Mistake, outcomeOf, recordsOf, reversed } from "./mistake.js";
-import { type Effect, type Entries, effectsOf, type Model, nowMs, WHOLE_BUCKET } from "./model.js";
+import { type Effect, effectsOf, type Model, nowMs, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
 import { drawMoment, type Found, judge, judgeUndo } from "./past-checks.js";
 import { optionsOf } from "./requests.js";
@@ -81,7 +81,9 @@ async function rewindWhole(operator: Operator, words: string[], found: Found, se
     // After an interruption between the creation and the further settings, the command names those that are left.
     if (isCreating && said.attempts > 1) await follow(operator, found.advice);
   };
-  await operator.change(settings, () => replace(bucket.model, [{ scope: WHOLE_BUCKET }], found.entries, send));
+  await operator.change(settings, () =>
+    replace(bucket.model, [{ scope: WHOLE_BUCKET }], itemsOfExport(found.text), send),
+  );
   await exportOf(operator, bucket);
   if (said?.undo === undefined) return;
 
@@ -119,8 +121,8 @@ async function rewindLimited(operator: Operator, words: string[], mistake: Mista
 
   let said: Said | undefined;
   const deletes = corrected.map((scope) => ({ scope }));
-  const entries = entriesOf(corrected.flatMap((record) => mistake.wanted.get(record) ?? []));
-  await replace(bucket.model, deletes, entries, async () => {
+  const items = corrected.flatMap((record) => mistake.wanted.get(record) ?? []);
+  await replace(bucket.model, deletes, items, async () => {
     said = await orderRewind(operator, words);
   });
   await exportOf(operator, bucket);
@@ -132,9 +134,10 @@ async function rewindLimited(operator: Operator, words: string[], mistake: Mista
   return { undo: said?.undo, corrected, before };
 }
 
-/** Notes that `send` deletes these scopes, and writes these entries. */
-async function replace(model: Model, deletes: Effect[], entries: Entries, send: () => Promise<void>): Promise<void> {
-  await model.write([...deletes, ...effectsOf(entries, nowMs())], send);
+/** Notes that `send` deletes these scopes, and writes these items. */
+async function replace(model: Model, deletes: Effect[], items: Item[], send: () => Promise<void>): Promise<void> {
+  const entries = entriesOf(items);
+  await model.write([...deletes, ...earlierSiblingsOf(items), ...effectsOf(entries, nowMs())], send);
   // From here on, the past values must have replaced the deletes too.
   await model.write(effectsOf(entries, nowMs()), async () => {});
 }
