@@ -10,7 +10,10 @@ export interface CopyOutcome {
   readonly error?: string;
 }
 
-process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
+const end = () => process.kill(process.pid, "SIGKILL");
+// The node may have died while this process was loading its code.
+if (!process.connected) end();
+process.on("disconnect", end);
 process.on("message", (order: CopyOrder) => {
   backUp(order).then(
     () => process.send?.({}),

@@ -160,7 +160,8 @@ function copyInProcess(order: CopyOrder, onEnd: (outcome: CopyOutcome) => void):
     child = fork(PROCESS_URL, {
       execArgv: [],
       serialization: "advanced",
-      stdio: ["ignore", "ignore", "ignore", "ipc"],
+      // Whoever waits for the end of the node's output, to delete its folder, thus waits for the copy's end too.
+      stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
     child.on("error", (error) => end(`the process that copies the store cannot start: ${messageOf(error)}`));
     child.on("close", (code, signal) => end(`the process that copies the store has ended with ${signal ?? code}`));

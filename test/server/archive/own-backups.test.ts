@@ -1,5 +1,7 @@
 /** The backups that nodes make of themselves: when they are due, what they restore, and when they are deleted. */
 import assert from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -266,6 +268,15 @@ test("a copy does not begin unless a day of the archive still fits", {
   truncateSync(file, fileSystemOf(node.folder)?.bytes);
   await assert.rejects(backUp(node.order), /its disk has less than .* free/);
   await backUp({ ...node.order, nowMs: node.order.nowMs + DAY_MS });
+});
+
+test("the process that copies ends with its node, also if it has only just been started", SLOW, async (context) => {
+  const [node] = (await started(context)).nodes;
+  const file = new URL("../../../src/server/archive/self-backup-process.js", import.meta.url);
+  const child = fork(file, { execArgv: [], serialization: "advanced" });
+  child.send(node.order, () => child.disconnect());
+  await once(child, "exit");
+  assert.equal(backupsIn(node.series()[0] as string).length, 1);
 });
 
 test("the age of backups is that of the timer's, if a node has had one", () => {
