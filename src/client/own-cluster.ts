@@ -74,6 +74,14 @@ export class OwnCluster {
     return this.identity !== undefined;
   }
 
+  /** Whether a node of the right name has no id yet, as in the first moments of a cluster or of a new disk. */
+  get expectsMember(): boolean {
+    return this.nodes.nodes.some((endpoint) => {
+      const { identity } = this.findingsOf(endpoint);
+      return !endpoint.isTrusted && identity !== undefined && this.mayBeWiped(identity);
+    });
+  }
+
   headersFor(endpoint: Endpoint): readonly string[] {
     const { identity } = this;
     const findings = this.findingsOf(endpoint);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
-import { type AddressInfo, connect, createServer } from "node:net";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { pipeline } from "node:stream";
 import { after, before, type Mock, type TestContext, test } from "node:test";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
@@ -247,6 +247,28 @@ test("members without an id abstain", async (context) => {
     assert.equal(await votingClientOf(context, { nodes }).write(), "ours");
     assert.equal(await votingClientOf(context, { nodes: [...nodes, other.url] }).write(), "ours");
   }
+});
+
+test("when its only member dies, a call waits for a node that is about to learn the id", async (context) => {
+  const sockets: Socket[] = [];
+  const member = createServer((socket) => {
+    sockets.push(socket);
+    pipeline(socket, connect(Number(new URL(ours.url).port), "127.0.0.1"), socket, () => {});
+  });
+  await once(member.listen(0, "127.0.0.1"), "listening");
+  context.after(() => member.close());
+  const newcomer = await Gateway.start(context, ours.url);
+  let checksWithoutId = Number.POSITIVE_INFINITY;
+  newcomer.edit = (facts) => (checksWithoutId-- > 0 ? { ...facts, clusterId: "" } : facts);
+  const limits = { ...OVER_HTTP, attemptsMax: 4 };
+  const nodes = [`http://127.0.0.1:${(member.address() as AddressInfo).port}`, newcomer.url];
+  const { db, write } = clientOf(context, { nodes, onlyGivenNodes: true, limits });
+  assert.equal(await write(), "ours");
+
+  member.close();
+  for (const socket of sockets) socket.destroy();
+  checksWithoutId = 8;
+  assert.equal((await db.bucket("orders").get("absent")).found, false);
 });
 
 test("silent addresses do not stop the first write, and their late votes correct the client", async (context) => {
