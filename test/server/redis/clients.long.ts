@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { Redis } from "ioredis";
 import { createClient, WatchError } from "redis";
+import { eventually } from "../../eventually.js";
 import { DETECTS_FAILURES_SLOWLY } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { RawClient } from "./harness.js";
@@ -101,7 +102,10 @@ test("ioredis and node-redis", async (context) => {
     await round();
     assert.equal(answered - before, 2 * keys.length);
     await cluster.start("n3");
-    const counts = (await io.call("MURMUR.WITH", "r=ALL", "MGET", ...keys)) as string[];
+    // Now and then the node still counts as down for a moment after its start.
+    const readAll = () =>
+      io.call("MURMUR.WITH", "r=ALL", "MGET", ...keys).catch(({ message }) => assert.match(message, /^NOREPLICAS/));
+    const counts = (await eventually(readAll, Array.isArray)) as string[];
     const sum = counts.reduce((all, each) => all + Number(each), 0);
     assert.ok(answered <= sum && sum <= answered + unknown, `${sum} of ${answered} and ${unknown} more`);
   });
