@@ -28,7 +28,8 @@ test("docs/README.md leads to every page", () => {
 
 test("docs/reference/client.md has each method of a bucket, and each class that the client exports", () => {
   const headings = pageText("docs/reference/client.md").match(/(?<=^##+ ).*/gm) as string[];
-  const declared = /^export interface Bucket<[^\n]*\{$.*?^\}/ms.exec(pageText("src/client/bucket-types.ts"))?.[0] ?? "";
+  const declared =
+    /^export interface Bucket<[^\n]*\{$.*?^\}/ms.exec(pageText("src/client/types/bucket-types.ts"))?.[0] ?? "";
   const methods = [...declared.matchAll(/^ {2}(\w+)[<(]/gm)].map(([, name]) => `bucket.${name}`);
   assert.ok(methods.includes("bucket.get"));
   const missing = [...methods, ...Object.keys(client)].filter((name) => !headings.includes(name));

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MurmurClient } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { backoffMs } from "../../src/client/retry.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { backoffMs } from "../../src/client/requests/retry.js";
+import { REAL_WORLD } from "../../src/client/time/world.js";
 import type { EtcdConnection, Outcome } from "./etcd-connection.js";
 
 /**

@@ -1,5 +1,5 @@
 /** Hot counters, with or without idempotency keys. */
-import type { ChangeOptions } from "../../src/client/options.js";
+import type { ChangeOptions } from "../../src/client/types/options.js";
 import { happens } from "../../src/util/seeded-random.js";
 import { forAll, type Load, type LoadParts, namesOf, zipfian } from "./load.js";
 import { Counts } from "./model.js";

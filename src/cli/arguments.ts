@@ -2,7 +2,7 @@
  * Checks of arguments before a request is sent: names of buckets and keys, by the
  * rules of the client, and counts.
  */
-import { checkBucket as checkBucketName, checkKey as checkKeyName } from "../client/arguments.js";
+import { checkBucket as checkBucketName, checkKey as checkKeyName } from "../client/checks/arguments.js";
 import { BadRequestError } from "../client/errors.js";
 import { nearestName, parseDurationMs } from "../util/text.js";
 import { usage } from "./exit.js";

@@ -12,7 +12,6 @@
 
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
-import { checkedUrls, droppedPathsOf } from "./addresses.js";
 import { alterBucket, createBucket, dropBucket, listBuckets } from "./admin/buckets.js";
 import { createIndex, dropIndex, listIndexes } from "./admin/indexes.js";
 import type {
@@ -24,29 +23,24 @@ import type {
   ListedBucket,
   ListedIndex,
 } from "./admin/types.js";
-import { checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./arguments.js";
-import { runBatch } from "./batch.js";
-import { checkedBatch } from "./batch-checks.js";
-import type {
-  AnyBuckets,
-  BatchOptions,
-  BatchResult,
-  Buckets,
-  SingleBatchResult,
-  TypedBatch,
-  TypedResult,
-} from "./batch-types.js";
-import { ClientBucket } from "./bucket.js";
-import { checkOwnLevels, withBucketNames } from "./bucket-objects.js";
-import { CallQueue } from "./call-turns.js";
-import { checkedLimits, checkedWindow, knownNodesOf } from "./client-options.js";
-import { learnNow } from "./cluster-call.js";
-import { ClusterClock } from "./cluster-clock.js";
-import { Contexts } from "./contexts.js";
-import { Drain, drainMsOf } from "./drain.js";
+import { runBatch } from "./buckets/batch.js";
+import { ClientBucket } from "./buckets/bucket.js";
+import { checkOwnLevels, withBucketNames } from "./buckets/bucket-objects.js";
+import { Contexts } from "./buckets/contexts.js";
+import { checkedUrls, droppedPathsOf } from "./checks/addresses.js";
+import { checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./checks/arguments.js";
+import { checkedBatch } from "./checks/batch-checks.js";
+import { checkedLimits, checkedWindow, knownNodesOf } from "./checks/client-options.js";
+import { checkBucketOptions, checkOptions } from "./checks/option-checks.js";
+import { ClusterClock } from "./cluster/cluster-clock.js";
+import { NodeLimits } from "./cluster/node-limits.js";
+import { awaitReady } from "./cluster/ready.js";
+import { RingLearner } from "./cluster/ring-learner.js";
+import type { BucketDescription } from "./cluster/ring-view.js";
+import { CallQueue } from "./conditional/call-turns.js";
+import { Locks } from "./conditional/locks.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { Watches } from "./feed/shared-reader.js";
-import { Locks } from "./locks.js";
 import { publish } from "./messaging/publish.js";
 import { Subscriptions } from "./messaging/subscriptions.js";
 import type {
@@ -56,27 +50,13 @@ import type {
   SubscribeOptions,
   Subscription,
 } from "./messaging/types.js";
-import { NodeLimits } from "./node-limits.js";
-import { checkBucketOptions, checkOptions } from "./option-checks.js";
-import type {
-  Bucket,
-  BucketOptions,
-  CallOptions,
-  ClientStats,
-  CloseOptions,
-  MurmurClientOptions,
-  ReadyOptions,
-  SchemaOptions,
-  Single,
-} from "./options.js";
-import { PlainGets } from "./plain-gets.js";
-import { awaitReady } from "./ready.js";
-import { RingLearner } from "./ring-learner.js";
-import type { BucketDescription } from "./ring-view.js";
-import { SchemaBucket } from "./schema.js";
+import { learnNow } from "./requests/cluster-call.js";
+import { Drain, drainMsOf } from "./requests/drain.js";
+import { PlainGets } from "./requests/plain-gets.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
 import type { Admission, ClientDeps, Closable } from "./shared.js";
+import { type ClientWorld, REAL_WORLD } from "./time/world.js";
 import { ContendedKeys } from "./transactions/contended-keys.js";
 import { transact } from "./transactions/requests.js";
 import { runTransaction } from "./transactions/transaction.js";
@@ -88,7 +68,27 @@ import type {
   TransactResult,
   TypedTransactItems,
 } from "./transactions/types.js";
-import { type ClientWorld, REAL_WORLD } from "./world.js";
+import type {
+  AnyBuckets,
+  BatchOptions,
+  BatchResult,
+  Buckets,
+  SingleBatchResult,
+  TypedBatch,
+  TypedResult,
+} from "./types/batch-types.js";
+import type {
+  Bucket,
+  BucketOptions,
+  CallOptions,
+  ClientStats,
+  CloseOptions,
+  MurmurClientOptions,
+  ReadyOptions,
+  SchemaOptions,
+  Single,
+} from "./types/options.js";
+import { SchemaBucket } from "./values/schema.js";
 
 export type {
   AdminOptions,
@@ -103,28 +103,7 @@ export type {
   ListedBucket,
   ListedIndex,
 } from "./admin/types.js";
-export type {
-  BatchChange,
-  BatchDelete,
-  BatchLevels,
-  BatchOptions,
-  BatchPut,
-  BatchRead,
-  BatchReadResult,
-  BatchResult,
-  BatchWriteResult,
-  SingleBatchResult,
-} from "./batch-types.js";
-export type {
-  BucketType,
-  CellType,
-  ConsistencyLevel,
-  ErrorCode,
-  ReplicaRole,
-  ReplicaState,
-  WritesMode,
-} from "./closed-sets.js";
-export type { EditOptions, HasResult } from "./collection-types.js";
+export type { BucketDescription } from "./cluster/ring-view.js";
 export {
   BadRequestError,
   ClosedError,
@@ -148,7 +127,6 @@ export type {
   WatchedChange,
   WatchOptions,
 } from "./feed/types.js";
-export type { FieldValue, FindOptions, Found, FoundPage, Index, SingleFoundPage } from "./index-types.js";
 export type { ClientLimits } from "./limits.js";
 export type {
   MessageListener,
@@ -157,6 +135,53 @@ export type {
   SubscribeOptions,
   Subscription,
 } from "./messaging/types.js";
+export type {
+  Session,
+  SessionBucket,
+  SessionCookie,
+  SessionOptions,
+  SessionTokens,
+  WritesSession,
+  WritesSessionBucket,
+} from "./sessions/types.js";
+export type {
+  NarrowedRead,
+  TransactItems,
+  Transaction,
+  TransactionCheck,
+  TransactionDelete,
+  TransactionDeleteOptions,
+  TransactionKey,
+  TransactionOptions,
+  TransactionPut,
+  TransactionPutOptions,
+  TransactionRead,
+  TransactOptions,
+  TransactResult,
+} from "./transactions/types.js";
+export type {
+  BatchChange,
+  BatchDelete,
+  BatchLevels,
+  BatchOptions,
+  BatchPut,
+  BatchRead,
+  BatchReadResult,
+  BatchResult,
+  BatchWriteResult,
+  SingleBatchResult,
+} from "./types/batch-types.js";
+export type {
+  BucketType,
+  CellType,
+  ConsistencyLevel,
+  ErrorCode,
+  ReplicaRole,
+  ReplicaState,
+  WritesMode,
+} from "./types/closed-sets.js";
+export type { EditOptions, HasResult } from "./types/collection-types.js";
+export type { FieldValue, FindOptions, Found, FoundPage, Index, SingleFoundPage } from "./types/index-types.js";
 export type {
   Abort,
   AddManyOptions,
@@ -212,32 +237,7 @@ export type {
   SingleResult,
   UpdateOptions,
   WriteResult,
-} from "./options.js";
-export type { BucketDescription } from "./ring-view.js";
-export type {
-  Session,
-  SessionBucket,
-  SessionCookie,
-  SessionOptions,
-  SessionTokens,
-  WritesSession,
-  WritesSessionBucket,
-} from "./sessions/types.js";
-export type {
-  NarrowedRead,
-  TransactItems,
-  Transaction,
-  TransactionCheck,
-  TransactionDelete,
-  TransactionDeleteOptions,
-  TransactionKey,
-  TransactionOptions,
-  TransactionPut,
-  TransactionPutOptions,
-  TransactionRead,
-  TransactOptions,
-  TransactResult,
-} from "./transactions/types.js";
+} from "./types/options.js";
 
 // Programs whose `lib` lacks `esnext.disposable` need this to compile the class below. Elsewhere it adds nothing.
 declare global {

@@ -1,8 +1,9 @@
 /**
  * The errors of the client. Each says in `mayHaveApplied` whether its write may have been applied.
  */
-import type { ErrorCode } from "./closed-sets.js";
-import { FunctionScope } from "./function-scope.js";
+
+import { FunctionScope } from "./conditional/function-scope.js";
+import type { ErrorCode } from "./types/closed-sets.js";
 
 /** The fields of an error. Most of them come from the problem+json of a node. */
 export interface ErrorFacts {

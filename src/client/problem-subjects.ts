@@ -3,8 +3,8 @@
  */
 
 import type { ProblemSubject } from "../api/problem.js";
-import { problemSubjectOf } from "./earlier-releases.js";
 import { type ErrorFacts, errorOf, MurmurError } from "./errors.js";
+import { problemSubjectOf } from "./requests/earlier-releases.js";
 
 const SUBJECTS = new WeakMap<MurmurError, ProblemSubject>();
 

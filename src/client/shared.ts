@@ -4,24 +4,24 @@
 
 import type { TokenBucket } from "../util/token-bucket.js";
 import type { TransientSet } from "../util/transient-map.js";
-import type { Levels } from "./arguments.js";
-import type { CallQueue } from "./call-turns.js";
-import type { ClusterClock } from "./cluster-clock.js";
+import type { Address, Contexts } from "./buckets/contexts.js";
+import type { Levels } from "./checks/arguments.js";
+import type { ClusterClock } from "./cluster/cluster-clock.js";
+import type { NodeLimits } from "./cluster/node-limits.js";
+import type { KnownNodes } from "./cluster/nodes.js";
+import type { RingLearner } from "./cluster/ring-learner.js";
+import type { CallQueue } from "./conditional/call-turns.js";
+import type { Locks } from "./conditional/locks.js";
 import type { ReceivedResponse } from "./connection/messages.js";
-import type { Address, Contexts } from "./contexts.js";
-import type { Drain } from "./drain.js";
 import type { Watches } from "./feed/shared-reader.js";
-import type { KeyRequest } from "./key-request.js";
 import type { ClientLimits } from "./limits.js";
-import type { Locks } from "./locks.js";
-import type { NodeLimits } from "./node-limits.js";
-import type { KnownNodes } from "./nodes.js";
-import type { CallBounds } from "./operation.js";
-import type { ClientStats, Consistency } from "./options.js";
-import type { PlainGets } from "./plain-gets.js";
-import type { RingLearner } from "./ring-learner.js";
+import type { Drain } from "./requests/drain.js";
+import type { KeyRequest } from "./requests/key-request.js";
+import type { CallBounds } from "./requests/operation.js";
+import type { PlainGets } from "./requests/plain-gets.js";
+import type { ClientWorld } from "./time/world.js";
 import type { ContendedKeys } from "./transactions/contended-keys.js";
-import type { ClientWorld } from "./world.js";
+import type { ClientStats, Consistency } from "./types/options.js";
 
 /** A call under way that ends when the client is closed. */
 export interface Closable {

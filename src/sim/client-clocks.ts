@@ -1,5 +1,5 @@
 /**
- * The clocks of simulated clients. Like real ones (client/cluster-clock.ts), they copy the clock of a node and count on
+ * The clocks of simulated clients. Like real ones (client/cluster/cluster-clock.ts), they copy the clock of a node and count on
  * from there. So they are as wrong as that node was, also after it has been set right.
  */
 import type { Attempt } from "../core/coordinator/repeated-write.js";

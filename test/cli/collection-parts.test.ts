@@ -1,7 +1,7 @@
 /** Parts of sets and maps, and changes that do not return the whole: over HTTP, in the client and in the command. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { readField, readHas, readSize } from "../../src/client/collection-parts.js";
+import { readField, readHas, readSize } from "../../src/client/buckets/collection-parts.js";
 import { MurmurError } from "../../src/client/errors.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { murmur } from "./harness.js";

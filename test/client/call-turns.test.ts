@@ -1,7 +1,7 @@
 /** How the calls of one client wait for each other. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CallQueue, CallTurn, withTurn } from "../../src/client/call-turns.js";
+import { CallQueue, CallTurn, withTurn } from "../../src/client/conditional/call-turns.js";
 import { MurmurError } from "../../src/client/errors.js";
 import type { ClientLimits } from "../../src/client/limits.js";
 import { SimWorld } from "./sim-world.js";

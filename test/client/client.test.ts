@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
-import { JsonOp } from "../../src/client/batch.js";
+import { JsonOp } from "../../src/client/buckets/batch.js";
 import {
   type BatchOptions,
   MurmurClient,
@@ -12,8 +12,8 @@ import {
   SiblingsError,
 } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { LOST_SHARE } from "../../src/client/retry.js";
-import type { ClientWorld } from "../../src/client/world.js";
+import { LOST_SHARE } from "../../src/client/requests/retry.js";
+import type { ClientWorld } from "../../src/client/time/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { Deadline, eventually } from "../eventually.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";

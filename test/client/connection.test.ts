@@ -6,7 +6,7 @@ import { Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../../src/client/connection/messages.js";
 import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../../src/client/limits.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { REAL_WORLD } from "../../src/client/time/world.js";
 import { eventually } from "../eventually.js";
 import { startEdge, type TestEdge } from "../server/http/harness.js";
 

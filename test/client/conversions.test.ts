@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { Contexts } from "../../src/client/buckets/contexts.js";
+import { RingView } from "../../src/client/cluster/ring-view.js";
 import { ordinaryResponse } from "../../src/client/connection/messages.js";
-import { Contexts } from "../../src/client/contexts.js";
 import * as errors from "../../src/client/errors.js";
-import { failureOf } from "../../src/client/retry.js";
-import { RingView } from "../../src/client/ring-view.js";
-import { decodeValue, encodeValue, parseServerTiming } from "../../src/client/values.js";
+import { failureOf } from "../../src/client/requests/retry.js";
+import { decodeValue, encodeValue, parseServerTiming } from "../../src/client/values/values.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { partitionOf } from "../../src/core/ring/layout.js";
 import { tokenOf } from "../../src/util/hash.js";

@@ -1,7 +1,7 @@
 /** A client whose copy of the cluster's clock has become wrong: its calls succeed, are made, and correct the copy. */
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
-import { ClusterClock } from "../../src/client/cluster-clock.js";
+import { ClusterClock } from "../../src/client/cluster/cluster-clock.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { SimWorld } from "./sim-world.js";

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { BadRequestError, type MurmurClient } from "../../src/client/client.js";
+import { KnownNodes } from "../../src/client/cluster/nodes.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { KnownNodes } from "../../src/client/nodes.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { REAL_WORLD } from "../../src/client/time/world.js";
 import { Deadline, eventually } from "../eventually.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { SimWorld } from "./sim-world.js";

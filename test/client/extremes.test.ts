@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient, MurmurError } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
+import { type ClientWorld, REAL_WORLD } from "../../src/client/time/world.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { checkOptions, checkSlowness, nodeOptions } from "../../src/testing/options.js";
 import { pick } from "../../src/util/seeded-random.js";

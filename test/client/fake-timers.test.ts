@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { ClusterClock } from "../../src/client/cluster-clock.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { ClusterClock } from "../../src/client/cluster/cluster-clock.js";
+import { REAL_WORLD } from "../../src/client/time/world.js";
 import { FakeCluster, LONG_MS } from "./fake-cluster.js";
 
 test("under fake timers, a call goes on at another node, and ends at its deadline", {

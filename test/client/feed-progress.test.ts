@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type Bucket, MurmurClient, type WatchedChange } from "../../src/client/client.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { REAL_WORLD } from "../../src/client/time/world.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { SLOW } from "../slow.js";

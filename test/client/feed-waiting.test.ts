@@ -1,8 +1,8 @@
 /** Iterators before nodes that are silent or fail, and what a watch keeps while its caller is away. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { BACKLOG_MAX, Backlog } from "../../src/client/feed/backlog.js";
-import { forgetWarnings } from "../../src/client/option-checks.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { FakeCluster, reply } from "./fake-cluster.js";

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo, Socket } from "node:net";
 import { json } from "node:stream/consumers";
 import type { TestContext } from "node:test";
-import type { ClusterFacts } from "../../src/client/ring-view.js";
+import type { ClusterFacts } from "../../src/client/cluster/ring-view.js";
 
 export class Gateway {
   url = "";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import type { Lock } from "../../src/client/options.js";
+import type { Lock } from "../../src/client/types/options.js";
 import { type SimClient, SimLocks } from "./simulated-keys.js";
 
 const TTL_MS = 1000;

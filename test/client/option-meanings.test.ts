@@ -8,8 +8,8 @@
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { after, before, test } from "node:test";
+import { forgetWarnings, OPTION_NAMES } from "../../src/client/checks/option-checks.js";
 import { BadRequestError, type Bucket, MurmurClient } from "../../src/client/client.js";
-import { forgetWarnings, OPTION_NAMES } from "../../src/client/option-checks.js";
 import { SLOW } from "../slow.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 

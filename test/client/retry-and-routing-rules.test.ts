@@ -1,9 +1,9 @@
 /** The decisions of the client, as tables: the choice of a node, retries, waits and circuit breakers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { choose } from "../../src/client/cluster/nodes.js";
 import { CircuitBreaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
-import { choose } from "../../src/client/nodes.js";
-import { backoffMs, backoffMsAfter, failureOfResponse, retryRuleFor } from "../../src/client/retry.js";
+import { backoffMs, backoffMsAfter, failureOfResponse, retryRuleFor } from "../../src/client/requests/retry.js";
 
 const HIGHEST = { u32: () => 2 ** 32 - 1 };
 const LOWEST = { u32: () => 0 };

@@ -3,7 +3,7 @@
  * call is hedged or times out because the machine is busy.
  */
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
-import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
+import { type ClientWorld, REAL_WORLD } from "../../src/client/time/world.js";
 import { SimClock } from "../../src/sim/clock.js";
 import type { Random } from "../../src/util/seeded-random.js";
 import { PATIENCE_MS } from "../patience.js";

@@ -3,10 +3,10 @@
  * paused. The nodes run the real code of agreed buckets.
  */
 import { setImmediate } from "node:timers/promises";
+import { type Lease, type LockKeys, Locks, type Written } from "../../src/client/conditional/locks.js";
 import { MurmurError, TimeoutError } from "../../src/client/errors.js";
-import { type Lease, type LockKeys, Locks, type Written } from "../../src/client/locks.js";
-import type { Abort, GetResult, Leader, Lock, LockOptions } from "../../src/client/options.js";
-import type { ClientWorld } from "../../src/client/world.js";
+import type { ClientWorld } from "../../src/client/time/world.js";
+import type { Abort, GetResult, Leader, Lock, LockOptions } from "../../src/client/types/options.js";
 import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
 import type { Failure, WriteRequest } from "../../src/core/coordinator/coordinator.js";
 import { type Context, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../src/core/crdt/causal-context.js";

@@ -1,7 +1,7 @@
 /** The usual spellings of durations, percentiles, levels and versions, in each place that takes such a value. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { hedgeOf, ttlOf } from "../../src/client/arguments.js";
+import { hedgeOf, ttlOf } from "../../src/client/checks/arguments.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { durationText } from "../../src/util/text.js";
 import { murmur } from "../cli/harness.js";

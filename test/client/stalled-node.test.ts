@@ -2,17 +2,17 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { NodeLimits } from "../../src/client/cluster/node-limits.js";
+import { KnownNodes } from "../../src/client/cluster/nodes.js";
 import { type Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome } from "../../src/client/connection/messages.js";
 import { ordinaryResponse } from "../../src/client/connection/messages.js";
 import type { Pool } from "../../src/client/connection/pool.js";
-import { Drain } from "../../src/client/drain.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { NodeLimits } from "../../src/client/node-limits.js";
-import { KnownNodes } from "../../src/client/nodes.js";
-import { begin } from "../../src/client/operation.js";
-import { type PlainBucket, PlainGets } from "../../src/client/plain-gets.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { Drain } from "../../src/client/requests/drain.js";
+import { begin } from "../../src/client/requests/operation.js";
+import { type PlainBucket, PlainGets } from "../../src/client/requests/plain-gets.js";
+import { REAL_WORLD } from "../../src/client/time/world.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { TokenBucket } from "../../src/util/token-bucket.js";
 import { TransientSet } from "../../src/util/transient-map.js";

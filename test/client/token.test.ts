@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { authorizeWith } from "../../src/client/arguments.js";
+import { authorizeWith } from "../../src/client/checks/arguments.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { SimWorld } from "./sim-world.js";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { PutOptions } from "../../src/client/client.js";
-import { withSentTtls } from "../../src/client/expiry.js";
+import { withSentTtls } from "../../src/client/values/expiry.js";
 import { expiryAfter, type TtlFrom, ttlFromOf } from "../../src/server/http/expiry.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";

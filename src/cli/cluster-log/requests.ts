@@ -1,8 +1,8 @@
 /**
  * Requests that read or change the cluster log.
  */
-import { problemSubjectOf } from "../../client/earlier-releases.js";
-import { parsedProblem } from "../../client/foreign-responses.js";
+import { problemSubjectOf } from "../../client/requests/earlier-releases.js";
+import { parsedProblem } from "../../client/requests/foreign-responses.js";
 import {
   type ClusterOptions,
   type ClusterRequest,

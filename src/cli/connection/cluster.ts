@@ -11,8 +11,8 @@ import type { AxiosResponse, AxiosStatic } from "axios";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
-import { lackOfRelease, problemSubjectOf } from "../../client/earlier-releases.js";
-import { mayBeForCaller } from "../../client/foreign-responses.js";
+import { lackOfRelease, problemSubjectOf } from "../../client/requests/earlier-releases.js";
+import { mayBeForCaller } from "../../client/requests/foreign-responses.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,

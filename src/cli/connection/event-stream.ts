@@ -3,7 +3,7 @@
  */
 
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
-import { mayBeForCaller, parsedProblem } from "../../client/foreign-responses.js";
+import { mayBeForCaller, parsedProblem } from "../../client/requests/foreign-responses.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
 import { tryParseJson } from "../../util/exact-json.js";

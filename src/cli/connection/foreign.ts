@@ -1,7 +1,7 @@
 /**
- * The responses that a command gets from something else than a node: see client/foreign-responses.ts.
+ * The responses that a command gets from something else than a node: see client/requests/foreign-responses.ts.
  */
-import { isForeignError } from "../../client/foreign-responses.js";
+import { isForeignError } from "../../client/requests/foreign-responses.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import type { ClusterRequest, ClusterResponse } from "./cluster.js";

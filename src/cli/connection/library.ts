@@ -3,7 +3,7 @@
  */
 
 import { MurmurClient, MurmurError } from "../../client/client.js";
-import { foreignStatusOf, mayBeForCaller } from "../../client/foreign-responses.js";
+import { foreignStatusOf, mayBeForCaller } from "../../client/requests/foreign-responses.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, failureOf } from "./cluster.js";
 import { EXPECTATION_FAILED } from "./expected-cluster.js";

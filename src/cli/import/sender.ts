@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type BinaryKey, JsonOp, KEY64 } from "../../client/batch.js";
+import { type BinaryKey, JsonOp, KEY64 } from "../../client/buckets/batch.js";
 import {
   type BatchChange,
   type BatchDelete,
@@ -15,8 +15,8 @@ import {
   type MurmurClient,
   MurmurError,
 } from "../../client/client.js";
-import { EXPIRY_MS_MIN } from "../../client/expiry.js";
-import { foreignStatusOf, mayBeForCaller } from "../../client/foreign-responses.js";
+import { foreignStatusOf, mayBeForCaller } from "../../client/requests/foreign-responses.js";
+import { EXPIRY_MS_MIN } from "../../client/values/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import type { Cluster } from "../connection/cluster.js";

@@ -12,7 +12,7 @@
 
 import type { EnvelopeResponse, ValueResponse } from "../../api/responses.js";
 import { headersByName } from "../../client/connection/messages.js";
-import { type Expiry, sentTtl } from "../../client/expiry.js";
+import { type Expiry, sentTtl } from "../../client/values/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";

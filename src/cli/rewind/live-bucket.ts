@@ -4,7 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { KEY64 } from "../../client/batch.js";
+import { KEY64 } from "../../client/buckets/batch.js";
 import { wholeBucketLevel } from "../bucket/clear.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import type { Cluster } from "../connection/cluster.js";

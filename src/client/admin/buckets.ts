@@ -2,7 +2,7 @@
  * Creates, lists, changes and drops buckets. The nodes check the values of settings, by the rules of the cluster file.
  */
 
-import { checkBucket, checkFields, ttlOf } from "../arguments.js";
+import { checkBucket, checkFields, ttlOf } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
 import type { ClientDeps } from "../shared.js";

@@ -1,9 +1,10 @@
 /**
  * Creates, lists and drops secondary indexes.
  */
-import { checkBucket } from "../arguments.js";
+
+import { checkIndexName } from "../buckets/indexes.js";
+import { checkBucket } from "../checks/arguments.js";
 import { badRequest, MurmurError, TimeoutError } from "../errors.js";
-import { checkIndexName } from "../indexes.js";
 import type { ClientDeps } from "../shared.js";
 import { dropQuery } from "./generations.js";
 import { AdminCall, checkFlag } from "./requests.js";

@@ -3,20 +3,20 @@
  * of an earlier release, a second drop would take the keys that were written since the first.
  */
 
-import { checkFields } from "../arguments.js";
-import { BULK_CALL, type ClientCall } from "../client-call.js";
-import { countdown, learnNow, parsedResponse } from "../cluster-call.js";
+import { queryOf } from "../buckets/listing.js";
+import { checkFields } from "../checks/arguments.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
-import { problemSubjectOf } from "../earlier-releases.js";
 import { badRequest, promised } from "../errors.js";
-import { parsedProblem } from "../foreign-responses.js";
-import { shown } from "../json.js";
-import { queryOf } from "../listing.js";
-import { begin, isPatient } from "../operation.js";
 import { missingIn } from "../problem-subjects.js";
-import { type AttemptFailure, failureOfOldNode } from "../retry.js";
+import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
+import { countdown, learnNow, parsedResponse } from "../requests/cluster-call.js";
+import { problemSubjectOf } from "../requests/earlier-releases.js";
+import { parsedProblem } from "../requests/foreign-responses.js";
+import { begin, isPatient } from "../requests/operation.js";
+import { type AttemptFailure, failureOfOldNode } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
-import { pause } from "../waiting.js";
+import { pause } from "../time/waiting.js";
+import { shown } from "../values/json.js";
 import type { AdminOptions } from "./types.js";
 
 export type Query = Parameters<typeof queryOf>[0];

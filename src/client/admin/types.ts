@@ -1,8 +1,8 @@
 /**
  * The public types of the calls that create, list, change and drop buckets and indexes.
  */
-import type { BucketType, CellType, WritesMode } from "../closed-sets.js";
-import type { Abort, Consistency } from "../options.js";
+import type { BucketType, CellType, WritesMode } from "../types/closed-sets.js";
+import type { Abort, Consistency } from "../types/options.js";
 
 /** Options of the calls that manage buckets and indexes. An option that such a call does not know is refused. */
 export interface AdminOptions {

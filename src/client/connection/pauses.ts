@@ -6,7 +6,7 @@
  * further requests. A pause shows as a gap between the beats of a timer, which runs only while connections are open.
  */
 import type { Duplex } from "node:stream";
-import { clearInterval, setInterval } from "../real-timers.js";
+import { clearInterval, setInterval } from "../time/real-timers.js";
 
 const BEAT_MS = 250;
 /** A longer gap is a pause. A process that was only busy for so long loses nothing but its idle connections. */

@@ -5,8 +5,8 @@
 import { createHash } from "node:crypto";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { badRequest } from "../errors.js";
-import { shown } from "../json.js";
-import { type ClientWorld, REAL_WORLD } from "../world.js";
+import { type ClientWorld, REAL_WORLD } from "../time/world.js";
+import { shown } from "../values/json.js";
 
 /** The channel of a document. It begins with the bucket, so that a token for that bucket may use it. The hash lets a name have any length. */
 export function channelOf(bucket: string, topic: string, name: string): string {

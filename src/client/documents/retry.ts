@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fullJitterMs } from "../../util/backoff.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { MurmurError } from "../errors.js";
-import { isTransient } from "../retry.js";
+import { isTransient } from "../requests/retry.js";
 
 /** Reads meet writes only at QUORUM, whatever the default level of a bucket is. */
 export const CALL = { consistency: "QUORUM", timeoutMs: 5000 } as const;

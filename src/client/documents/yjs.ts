@@ -9,7 +9,7 @@
  */
 import { randomUUID } from "node:crypto";
 import * as Y from "yjs";
-import { checkKey } from "../arguments.js";
+import { checkKey } from "../checks/arguments.js";
 import type { Bucket, MurmurClient } from "../client.js";
 import { badRequest, type MurmurError } from "../errors.js";
 import { bucketCheck, checkClient } from "./buckets.js";

@@ -5,13 +5,13 @@
 import { createHash } from "node:crypto";
 import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
-import { checkKey, checkText } from "../arguments.js";
-import { closable } from "../closable.js";
+import { checkLimit } from "../buckets/listing.js";
+import { checkKey, checkText } from "../checks/arguments.js";
+import { type Circumstances, checkOptions } from "../checks/option-checks.js";
 import { MurmurError } from "../errors.js";
-import { checkLimit } from "../listing.js";
-import { type Circumstances, checkOptions } from "../option-checks.js";
 import type { ClientDeps } from "../shared.js";
-import { contentsOf, expiryOf, plainOf } from "../values.js";
+import { closable } from "../time/closable.js";
+import { contentsOf, expiryOf, plainOf } from "../values/values.js";
 import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 

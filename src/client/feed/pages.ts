@@ -3,13 +3,13 @@
  */
 import type { ChangePageResponse } from "../../api/responses.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
-import { askAny } from "../cluster-call.js";
+import { queryOf } from "../buckets/listing.js";
+import { warnOnce } from "../checks/option-checks.js";
 import { badResponse, errorOf, MurmurError } from "../errors.js";
-import { queryOf } from "../listing.js";
-import { warnOnce } from "../option-checks.js";
-import { isTransient } from "../retry.js";
+import { askAny } from "../requests/cluster-call.js";
+import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
-import { outageMs, pause } from "../waiting.js";
+import { outageMs, pause } from "../time/waiting.js";
 import type { ChangesOptions } from "./types.js";
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */

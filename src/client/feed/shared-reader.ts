@@ -3,7 +3,7 @@
  * tells each watch what has changed.
  */
 import type { ChangeResponse } from "../../api/responses.js";
-import { listenForAbort } from "../arguments.js";
+import { listenForAbort } from "../checks/arguments.js";
 import type { MurmurError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { isExpiry } from "./changes.js";

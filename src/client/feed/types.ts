@@ -2,7 +2,7 @@
  * The public types of feeds: the options of `changes` and `watch`, and what they yield.
  */
 import type { MurmurError } from "../errors.js";
-import type { Abort, GetResult, Plain } from "../options.js";
+import type { Abort, GetResult, Plain } from "../types/options.js";
 
 /** The options that `changes` and `watch` share. */
 export interface FollowOptions {

@@ -3,11 +3,11 @@
  */
 
 import type { BatchResponse, ChangeResponse } from "../../api/responses.js";
-import { askAny, learnNow } from "../cluster-call.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
-import type { Abort } from "../options.js";
+import { askAny, learnNow } from "../requests/cluster-call.js";
 import type { ClientDeps } from "../shared.js";
-import { abortable } from "../waiting.js";
+import { abortable } from "../time/waiting.js";
+import type { Abort } from "../types/options.js";
 import type { Sort } from "./backlog.js";
 import { askForPage, isInListing, throughOutages } from "./pages.js";
 import type { WatchOptions } from "./types.js";

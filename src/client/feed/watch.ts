@@ -5,11 +5,11 @@
  * reads follow one another, so no key or cell goes back.
  */
 import type { ChangeResponse } from "../../api/responses.js";
-import { checkKey } from "../arguments.js";
-import { closable } from "../closable.js";
+import { checkKey } from "../checks/arguments.js";
+import { checkOptions } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
-import { checkOptions } from "../option-checks.js";
 import type { ClientDeps } from "../shared.js";
+import { closable } from "../time/closable.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
 import type { Following, Watch } from "./shared-reader.js";

@@ -2,13 +2,13 @@
  * Publishing. A message is sent again only if it was certainly not published, so that it arrives at most once.
  */
 import { asBuffer, utf8 } from "../../util/bytes.js";
-import { checkKey } from "../arguments.js";
-import { BULK_CALL, type ClientCall } from "../client-call.js";
-import { parsedResponse } from "../cluster-call.js";
+import { checkKey } from "../checks/arguments.js";
+import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, promised } from "../errors.js";
-import { begin } from "../operation.js";
-import { checkOptions } from "../option-checks.js";
-import { type AttemptFailure, failureOfOldNode } from "../retry.js";
+import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
+import { parsedResponse } from "../requests/cluster-call.js";
+import { begin } from "../requests/operation.js";
+import { type AttemptFailure, failureOfOldNode } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import type { PublishOptions, PublishResult } from "./types.js";
 

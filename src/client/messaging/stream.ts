@@ -5,13 +5,13 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { NO_BYTES } from "../../util/bytes.js";
 import { EventParser } from "../../util/event-parser.js";
-import { parsedResponse } from "../cluster-call.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, ReceivedResponse } from "../connection/messages.js";
 import { OTHER_CLUSTER, ordinaryResponse } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
-import { isForeignError } from "../foreign-responses.js";
-import { failureOf } from "../retry.js";
+import { parsedResponse } from "../requests/cluster-call.js";
+import { isForeignError } from "../requests/foreign-responses.js";
+import { failureOf } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { tooOld } from "./publish.js";
 

@@ -2,12 +2,12 @@
  * The subscriptions of a client. All share one stream. When it ends, they move to another node, and are told of the gap.
  */
 import { TIMER_MS_MAX } from "../../util/text.js";
-import { checkedTimeout, checkKey } from "../arguments.js";
+import { checkedTimeout, checkKey } from "../checks/arguments.js";
+import { checkOptions } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutError } from "../errors.js";
-import { saysHealthy } from "../foreign-responses.js";
-import { checkOptions } from "../option-checks.js";
-import { backoffMs } from "../retry.js";
+import { saysHealthy } from "../requests/foreign-responses.js";
+import { backoffMs } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { type Received, Stream } from "./stream.js";
 import type { MessageListener, SubscribeOptions, Subscription } from "./types.js";

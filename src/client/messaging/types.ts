@@ -2,7 +2,7 @@
  * The options and results of publish and subscribe.
  */
 import type { MurmurError } from "../errors.js";
-import type { CallOptions } from "../options.js";
+import type { CallOptions } from "../types/options.js";
 
 /** Options of `publish`. */
 export type PublishOptions = Pick<CallOptions, "timeoutMs" | "signal">;

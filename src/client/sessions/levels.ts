@@ -2,9 +2,9 @@
  * What a session needs to know of consistency levels.
  */
 
-import { warnOnce } from "../option-checks.js";
-import type { Consistency } from "../options.js";
+import { warnOnce } from "../checks/option-checks.js";
 import type { ClientDeps } from "../shared.js";
+import type { Consistency } from "../types/options.js";
 
 const LEARNED_CHECK_MS = 20;
 

@@ -6,14 +6,14 @@
  */
 
 import { ALL_REPLICAS, ALL_REPLICAS_TEXT, hasAllSeen, parseSeen, seenTextOfRegister } from "../../core/crdt/seen.js";
-import { countdown } from "../cluster-call.js";
 import type { ReceivedResponse } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
-import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../key-request.js";
-import { type CallBounds, isPatient } from "../operation.js";
-import type { Consistency } from "../options.js";
-import { isTransient } from "../retry.js";
+import { countdown } from "../requests/cluster-call.js";
+import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../requests/key-request.js";
+import { type CallBounds, isPatient } from "../requests/operation.js";
+import { isTransient } from "../requests/retry.js";
 import type { ClientDeps, InSession } from "../shared.js";
+import type { Consistency } from "../types/options.js";
 import { isOne, isQuorum } from "./levels.js";
 import { needsQuorum, type SessionCall } from "./seen-keys.js";
 

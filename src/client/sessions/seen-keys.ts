@@ -10,7 +10,7 @@
 import { ALL_REPLICAS, ALL_REPLICAS_TEXT, joinSeen, parseSeen, seenText } from "../../core/crdt/seen.js";
 import { hasBit, MalformedBytes, setBit, utf8, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
-import type { Address } from "../contexts.js";
+import type { Address } from "../buckets/contexts.js";
 import { badRequest } from "../errors.js";
 import {
   countFitting,

@@ -3,15 +3,15 @@
  */
 
 import { parseDurationMs } from "../../util/text.js";
-import { levelsOf } from "../arguments.js";
-import { ClientBucket } from "../bucket.js";
-import type { Address } from "../contexts.js";
+import { ClientBucket } from "../buckets/bucket.js";
+import type { Address } from "../buckets/contexts.js";
+import { levelsOf } from "../checks/arguments.js";
+import { checkBucketOptions, checkOptions } from "../checks/option-checks.js";
 import { BadRequestError, badRequest } from "../errors.js";
-import { shown } from "../json.js";
-import { checkBucketOptions, checkOptions } from "../option-checks.js";
-import type { Bucket, Consistency, SchemaOptions } from "../options.js";
-import { SchemaBucket } from "../schema.js";
 import type { ClientDeps, InSession } from "../shared.js";
+import type { Bucket, Consistency, SchemaOptions } from "../types/options.js";
+import { shown } from "../values/json.js";
+import { SchemaBucket } from "../values/schema.js";
 import { CookieOfWrites } from "./cookies.js";
 import { isQuorum, warnIfLowered } from "./levels.js";
 import { SessionRequest } from "./request.js";

@@ -5,7 +5,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import * as api from "@opentelemetry/api";
 import { type Attributes, type Span, SpanKind, SpanStatusCode, type TracerProvider, trace } from "@opentelemetry/api";
-import { checkFields } from "../arguments.js";
+import { checkFields } from "../checks/arguments.js";
 import { badRequest, type MurmurError } from "../errors.js";
 import { CALL_END, CALL_RESEND, CALL_START, SEND, TEXT_LENGTH_MAX, TRANSACTION } from "./channels.js";
 import type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction } from "./types.js";

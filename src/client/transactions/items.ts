@@ -6,11 +6,11 @@
 import type { ValueResponse } from "../../api/responses.js";
 import { asBuffer } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
-import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../arguments.js";
+import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../checks/arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
-import { type Expiry, expiryIn } from "../expiry.js";
-import type { KeyOrCell } from "../options.js";
-import { encodeInPlace } from "../values.js";
+import type { KeyOrCell } from "../types/options.js";
+import { type Expiry, expiryIn } from "../values/expiry.js";
+import { encodeInPlace } from "../values/values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
 
 export type SentCheck = Omit<TransactionCheck, "version">;

@@ -3,12 +3,12 @@
  */
 
 import { utf8 } from "../../util/bytes.js";
-import type { CallTurn } from "../call-turns.js";
-import { BULK_CALL, type ClientCall } from "../client-call.js";
+import type { CallTurn } from "../conditional/call-turns.js";
 import { promised } from "../errors.js";
-import { withSentTtls } from "../expiry.js";
-import { begin, type CallBounds } from "../operation.js";
+import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
+import { begin, type CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
+import { withSentTtls } from "../values/expiry.js";
 import type { SentItems } from "./items.js";
 
 /** After so many requests the function runs again, turn or not. So `runsMax` bounds the whole call. */

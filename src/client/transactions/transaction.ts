@@ -4,19 +4,19 @@
  */
 
 import { withFields } from "../../util/with-fields.js";
-import { checkFields } from "../arguments.js";
-import { bucketNameOf } from "../bucket-objects.js";
-import { type CallTurn, withTurn } from "../call-turns.js";
+import { bucketNameOf } from "../buckets/bucket-objects.js";
+import { checkFields } from "../checks/arguments.js";
+import { type CallTurn, withTurn } from "../conditional/call-turns.js";
+import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { badRequest, MurmurError } from "../errors.js";
-import { coveringKeys, FunctionScope } from "../function-scope.js";
-import { shown } from "../json.js";
-import type { CallBounds } from "../operation.js";
-import type { Bucket, KeyOrCell } from "../options.js";
-import { SchemaBucket } from "../schema.js";
+import type { CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
+import { atMost } from "../time/waiting.js";
 import { traceTransaction } from "../tracing/channels.js";
-import { expiryOf, siblingOf } from "../values.js";
-import { atMost } from "../waiting.js";
+import type { Bucket, KeyOrCell } from "../types/options.js";
+import { shown } from "../values/json.js";
+import { SchemaBucket } from "../values/schema.js";
+import { expiryOf, siblingOf } from "../values/values.js";
 import { checkedKey, checkedKeys, encodeWrite, nameOf, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";

@@ -1,8 +1,8 @@
 /**
  * The public types of transactions. Like those of options.ts, they use no library's types.
  */
-import type { Buckets, InBucket, PutInBucket } from "../batch-types.js";
-import type { Abort, Bucket, Expiring, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../options.js";
+import type { Buckets, InBucket, PutInBucket } from "../types/batch-types.js";
+import type { Abort, Bucket, Expiring, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../types/options.js";
 
 /** A key, or a cell, of a bucket with `writes: agreed`. */
 export interface TransactionKey {

@@ -1,5 +1,5 @@
 /**
- * The header `Murmur-Clock`, which corrects a client's copy of the cluster's clock (client/cluster-clock.ts).
+ * The header `Murmur-Clock`, which corrects a client's copy of the cluster's clock (client/cluster/cluster-clock.ts).
  */
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
 import type { Edge } from "../edge/edge.js";

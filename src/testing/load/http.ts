@@ -8,7 +8,7 @@
 
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { parseServerTiming } from "../../client/values.js";
+import { parseServerTiming } from "../../client/values/values.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { isObject } from "../../util/json-value.js";
 import { scanStart } from "./mix.js";

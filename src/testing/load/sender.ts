@@ -2,7 +2,7 @@
  * What the load generator sends its requests through: the client library (client.ts), plain HTTP (http.ts), or the floor
  * of this machine (floor.ts).
  */
-import type { Replica } from "../../client/options.js";
+import type { Replica } from "../../client/types/options.js";
 
 export interface LoadRequest {
   /** The index of the node, for a sender that does not choose one by itself. */

@@ -2,7 +2,7 @@
  * The results of one side of a run, while it runs. All histograms exist from the start, so that a request only adds to
  * numbers.
  */
-import type { Replica } from "../../client/options.js";
+import type { Replica } from "../../client/types/options.js";
 import { type MachineTime, NO_TIME } from "./machine-time.js";
 import { Histogram, type LoadReport } from "./report.js";
 import { type ClientHedges, type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from "./sender.js";

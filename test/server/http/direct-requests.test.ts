@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { parseServerTiming } from "../../../src/client/values.js";
+import { parseServerTiming } from "../../../src/client/values/values.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseServerTiming } from "../../../src/client/values.js";
+import { parseServerTiming } from "../../../src/client/values/values.js";
 import { addTiming } from "../../../src/server/http/headers.js";
 
 test("Server-Timing has its times in their shortest form, and the client reads them", () => {

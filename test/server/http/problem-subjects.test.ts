@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ProblemSubject } from "../../../src/api/problem.js";
-import { problemSubjectOf } from "../../../src/client/earlier-releases.js";
+import { problemSubjectOf } from "../../../src/client/requests/earlier-releases.js";
 import { startEdge } from "./harness.js";
 
 const KEY = "/v1/buckets/users/keys/ada";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
+import { forgetWarnings } from "../../../src/client/checks/option-checks.js";
 import { MurmurClient } from "../../../src/client/client.js";
-import { forgetWarnings } from "../../../src/client/option-checks.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { Deadline, eventually } from "../../eventually.js";

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, test } from "node:test";
-import { parseServerTiming } from "../../../src/client/values.js";
+import { parseServerTiming } from "../../../src/client/values/values.js";
 import { Generator } from "../../../src/testing/load/generator.js";
 import { SCHEDULE_STREAM } from "../../../src/testing/load/metronome.js";
 import { MIXES } from "../../../src/testing/load/mix.js";

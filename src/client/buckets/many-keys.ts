@@ -1,0 +1,141 @@
+/**
+ * `getMany` and `entries`: reads of any number of keys, in batches that keep to the limits of the nodes.
+ */
+
+import { checkOptions } from "../checks/option-checks.js";
+import { badRequest, MurmurError } from "../errors.js";
+import { askAny, countdown, type JsonCall, learnBuckets } from "../requests/cluster-call.js";
+import { isPatient } from "../requests/operation.js";
+import type { PlainBucket } from "../requests/plain-gets.js";
+import { isTransient } from "../requests/retry.js";
+import type { ClientDeps } from "../shared.js";
+import { closable } from "../time/closable.js";
+import { checkedKeys } from "../transactions/items.js";
+import type { BatchOptions, BatchRead, BatchReadResult } from "../types/batch-types.js";
+import type {
+  Abort,
+  EntriesOptions,
+  Entry,
+  GetManyOptions,
+  GetManyResult,
+  GetResult,
+  KeyList,
+} from "../types/options.js";
+import { batchOf, SMALL_BATCH_ITEMS_MAX } from "./batch.js";
+import { allCells, pagesOfKeys, untilAborted } from "./listing.js";
+
+/** Each plain get counts as a call, and a batch as one. So a busy client sends batches, and stays within its limit. */
+const PLAIN_SHARE_OF_LIMIT = 1 / 8;
+
+/** With `plain`, a few keys of registers are read by plain gets, which cost less than a batch and go to their own replicas. */
+export async function getMany<Value>(
+  shared: ClientDeps,
+  bucket: string,
+  keys: KeyList,
+  options: GetManyOptions,
+  plain?: PlainBucket,
+): Promise<GetManyResult<Value>[]> {
+  checkOptions("getMany", options);
+  if (!Array.isArray(keys)) throw badRequest("getMany takes a list of keys, such as ['ada', 'eve']");
+  const addresses = checkedKeys(bucket, keys, "getMany");
+  const room = PLAIN_SHARE_OF_LIMIT * shared.limits.requestsPendingMax - shared.underWay.size;
+  const areFew = keys.length <= Math.min(room, SMALL_BATCH_ITEMS_MAX);
+  const getPlainly = (key: string) => plain && shared.plainGets.begin(plain, key, options);
+  const gets = addresses.map(({ key, sort }) => (areFew && sort === undefined ? getPlainly(key) : undefined));
+  const others = addresses.filter((_, index) => gets[index] === undefined);
+  const [batched, found] = await Promise.all([readInBatches<Value>(shared, others, options), Promise.all(gets)]);
+  // A response may have shown that buckets have changed. Only a batch tells the present type.
+  const mayBeRetyped = shared.learner.isLearning || shared.knownNodes.typeOf(bucket) !== "register";
+  if (others.length < keys.length && mayBeRetyped) return readInBatches(shared, addresses, options);
+  const ofOthers = batched.values();
+  return found.map((result) => {
+    const { replicas: _, ...rest } = result ?? (ofOthers.next().value as GetResult);
+    return rest as GetManyResult<Value>;
+  });
+}
+
+async function readInBatches<Value>(
+  shared: ClientDeps,
+  addresses: readonly BatchRead[],
+  options: GetManyOptions,
+): Promise<GetManyResult<Value>[]> {
+  const { consistency, r, hedge, readRepair, mend, merge, single, signal } = options;
+  const settings = { consistency, r, hedge, readRepair, mend, merge, single, signal };
+  const leftMs = countdown(shared, options.timeoutMs);
+  const results = new Array<GetManyResult<Value>>(addresses.length);
+  const unread = [...addresses.keys()];
+  let itemsMax = Number.POSITIVE_INFINITY;
+  while (unread.length > 0) {
+    const part = unread.splice(0, Math.min(itemsMax, shared.nodeLimits.batchItems));
+    const reads = part.map((index) => addresses[index] as BatchRead);
+    const responses = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(options));
+    for (const [at, index] of part.entries()) {
+      const response = responses[at] as BatchReadResult<Value>;
+      if (response.ok) {
+        const { ok: _, ...result } = response;
+        results[index] = result;
+      } else if (response.error.code === "too-large" && part.length > 1) {
+        unread.push(index);
+        itemsMax = Math.ceil(part.length / 2);
+      } else {
+        throw response.error;
+      }
+    }
+  }
+  return results;
+}
+
+/** Unlike a caller's batch, this one is retried if a single read fails, as a `get` would be. */
+async function readBatch(
+  shared: ClientDeps,
+  options: BatchOptions & { readonly reads: readonly BatchRead[] },
+  isPatient: boolean,
+): Promise<readonly BatchReadResult[]> {
+  const batch = batchOf(shared, options);
+  let results: readonly BatchReadResult[] = [];
+  const refusalIn: JsonCall["refusalIn"] = (answered) => {
+    results = batch.resultOf(answered).reads;
+    const error = results.flatMap((each) => (each.ok ? [] : each.error)).find(isTransient);
+    return error && { ...error, retryAfterMs: undefined };
+  };
+  try {
+    await askAny(shared, { ...batch.call, refusalIn }, { ...options, isPatient });
+    return results;
+  } catch (error) {
+    if (!(error instanceof MurmurError) || error.code !== "too-large") throw error;
+    return options.reads.map(() => ({ ok: false, error }));
+  }
+}
+
+export function entriesOf<Value>(
+  shared: ClientDeps,
+  bucket: string,
+  options: EntriesOptions,
+): AsyncGenerator<Entry<Value>, void, undefined> {
+  return closable(options, (signal) => allEntries(shared, bucket, options, signal));
+}
+
+async function* allEntries<Value>(
+  shared: ClientDeps,
+  bucket: string,
+  options: EntriesOptions,
+  signal: Abort,
+): AsyncGenerator<Entry<Value>, void, undefined> {
+  checkOptions("entries", options);
+  const { prefix, after, limit, consistency, r, timeoutMs, single } = options;
+  const reading = { consistency, r, timeoutMs, single, signal };
+  const { knownNodes } = shared;
+  if (knownNodes.hasCells(bucket) === undefined) await learnBuckets(shared, reading);
+  for await (const keys of pagesOfKeys("entries", shared, bucket, { ...reading, prefix, after, limit })) {
+    if (knownNodes.hasCells(bucket)) {
+      for (const key of keys) {
+        for await (const cell of allCells<Value>(shared, bucket, key, reading)) yield { key, ...cell };
+      }
+    } else {
+      const results = await getMany<Value>(shared, bucket, keys, reading);
+      // A key may have been deleted, or have expired, since it was listed.
+      const entries = results.flatMap(({ found, ...rest }, at) => (found ? { key: keys[at] as string, ...rest } : []));
+      yield* untilAborted(entries, signal);
+    }
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The addresses of the option `nodes`. Only their origins count: a proxy that rewrites paths also decodes the keys in them.
+ */
+
+import { X509Certificate } from "node:crypto";
+import { mayHaveSecret, withoutSecrets } from "../../util/network.js";
+import type { HttpOutcome } from "../connection/messages.js";
+import { badRequest, type ErrorFacts } from "../errors.js";
+import { parsedProblem } from "../requests/foreign-responses.js";
+import { shown } from "../values/json.js";
+import { warnOnce } from "./option-checks.js";
+
+/** The origin of each node's URL, without duplicates. */
+export function checkedUrls(nodes: readonly string[]): string[] {
+  if (!Array.isArray(nodes) || nodes.length === 0)
+    throw badRequest("nodes takes a list of one or more addresses, such as ['http://127.0.0.1:8101']");
+  const urls = [...new Set(nodes.map(originOf))];
+  if (new Set(urls.map((url) => new URL(url).protocol)).size === 1) return urls;
+  throw badRequest("nodes: all addresses begin with https://, or all with http://");
+}
+
+function isSecure([url]: readonly string[]): boolean {
+  return url?.startsWith("https:") === true;
+}
+
+export function checkedCa(
+  ca: string | Uint8Array | undefined,
+  urls: readonly string[],
+): string | Uint8Array | undefined {
+  if (ca === undefined) return undefined;
+  if (!isSecure(urls)) throw badRequest("ca is for TLS, but the addresses of the nodes begin with http://");
+  try {
+    // node:tls takes any text, and then trusts nobody.
+    new X509Certificate(ca);
+    return ca;
+  } catch {
+    throw badRequest("ca takes the content of a PEM file, such as readFileSync('tls/ca.crt')");
+  }
+}
+
+function originOf(node: string): string {
+  const url = URL.canParse(node) ? new URL(node) : undefined;
+  if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") {
+    if (mayHaveSecret(url)) {
+      warnOnce(
+        `the client ignores a token, password or query in the URL of ${url.origin}`,
+        () => "; give a token as the option `token`",
+      );
+    }
+    return url.origin;
+  }
+  // An object may have a password in any of its fields.
+  const found = Object(node) === node ? "this object" : shown(typeof node === "string" ? withoutSecrets(node) : node);
+  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${found}`);
+}
+
+/** The paths that valid addresses have, by their origins. Each gets a warning, since earlier releases took them too. */
+export function droppedPathsOf(nodes: readonly string[]): Map<string, string> {
+  const urls = nodes.map((node) => new URL(node)).filter(({ pathname }) => pathname !== "/");
+  for (const { origin, pathname } of urls) warnOnce(pathNote(origin, pathname), () => "");
+  return new Map(urls.map(({ origin, pathname }) => [origin, pathname]));
+}
+
+function pathNote(origin: string, path: string): string {
+  return `the client ignores the path ${path} of ${origin}${path}, and asks ${origin}/v1/; give each node a host or port of its own`;
+}
+
+/** Names the ignored path as the likely cause, if something else than a node has answered at its origin. */
+export function withPathNote<Facts extends ErrorFacts>(
+  facts: Facts,
+  outcome: HttpOutcome,
+  droppedPaths: ReadonlyMap<string, string>,
+): Facts {
+  const { node = "" } = facts;
+  const path = droppedPaths.get(node);
+  if (path === undefined || outcome.kind !== "answer" || parsedProblem(outcome.body).code !== undefined) return facts;
+  return { ...facts, detail: `${node} answered ${outcome.status}: ${pathNote(node, path)}` };
+}

@@ -1,0 +1,55 @@
+/**
+ * Checks of the options of `new MurmurClient`. Those of the addresses are in addresses.ts.
+ */
+
+import { nearestName } from "../../util/text.js";
+import { checkedPin } from "../cluster/cluster-identity.js";
+import { KnownNodes } from "../cluster/nodes.js";
+import { badRequest } from "../errors.js";
+import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "../limits.js";
+import type { ClientWorld } from "../time/world.js";
+import type { MurmurClientOptions } from "../types/options.js";
+import { shown } from "../values/json.js";
+import { checkedCa } from "./addresses.js";
+import { type Authorize, authorizeWith, checkedTimer } from "./arguments.js";
+
+/** Longer waits would look like a stall to callers. */
+const COALESCE_MS_MAX = 1000;
+
+export function knownNodesOf(
+  options: MurmurClientOptions,
+  urls: readonly string[],
+  world: ClientWorld,
+  limits: ClientLimits,
+): KnownNodes {
+  const { datacenter, onlyGivenNodes, headersFor, cluster } = options;
+  const authorize = withHeaders(authorizeWith(options, urls), headersFor);
+  const ca = checkedCa(options.ca, urls);
+  return new KnownNodes(urls, world, limits, datacenter, authorize, ca, onlyGivenNodes, checkedPin(cluster));
+}
+
+function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {
+  if (headersFor === undefined) return authorize;
+  return (url) => () => [...authorize(url)(), ...Object.entries(headersFor(url)).flat()];
+}
+
+export function checkedWindow(coalesceMs = 0): number {
+  if (coalesceMs >= 0 && coalesceMs <= COALESCE_MS_MAX) return coalesceMs;
+  throw badRequest(`coalesceMs is a number of milliseconds from 0 to ${COALESCE_MS_MAX}, not ${shown(coalesceMs)}`);
+}
+
+export function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits {
+  const given = Object.entries(limits).filter((entry): entry is [string, number] => entry[1] !== undefined);
+  for (const [name, value] of given) {
+    if (!Object.hasOwn(CLIENT_LIMITS, name)) {
+      const nearest = nearestName(name, Object.keys(CLIENT_LIMITS));
+      throw badRequest(`limits: there is no ${name}${nearest === undefined ? "" : `; did you mean ${nearest}?`}`);
+    }
+    const least = AT_LEAST_ONE.has(name) ? 1 : 0;
+    if (!Number.isFinite(value) || value < least) {
+      throw badRequest(`limits.${name} is a number from ${least}, not ${shown(value)}`);
+    }
+    if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
+  }
+  return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
+}

@@ -1,0 +1,382 @@
+/**
+ * Which options each call takes, and what becomes of the others.
+ *
+ * An option is refused if the call's result would be wrong without it, such as a condition of a write or an order of a
+ * listing. Any other is ignored with one warning, because programs pass one object of options to all calls.
+ */
+
+import { withoutSecrets } from "../../util/network.js";
+import { nearestName } from "../../util/text.js";
+import { badRequest } from "../errors.js";
+import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.js";
+import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
+import type { SessionOptions } from "../sessions/types.js";
+import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "../types/batch-types.js";
+import type { EditOptions } from "../types/collection-types.js";
+import type { FindOptions } from "../types/index-types.js";
+import type {
+  AddManyOptions,
+  BucketOptions,
+  CallOptions,
+  CellOptions,
+  CellSelection,
+  ChangeOptions,
+  CompareOptions,
+  CreateOptions,
+  DeleteCellsOptions,
+  DeleteOptions,
+  EntriesOptions,
+  GetManyOptions,
+  GetOptions,
+  KeysOptions,
+  LevelOptions,
+  LockOptions,
+  MurmurClientOptions,
+  PutOptions,
+  RangeOptions,
+  SchemaOptions,
+  UpdateOptions,
+} from "../types/options.js";
+import { type Meaning, meaningOf } from "./option-meanings.js";
+
+/** The names of all options of a type. The compiler reports a missing or an unknown name. */
+type Names<Options> = Readonly<Record<keyof Options, true>>;
+
+const LEVELS: Names<LevelOptions> = { consistency: true, r: true, w: true };
+const CALL: Names<CallOptions> = { ...LEVELS, timeoutMs: true, signal: true };
+const CELL: Names<CellOptions> = { ...CALL, sort: true };
+const CHANGE: Names<ChangeOptions> = { ...CELL, context: true, idempotencyKey: true };
+const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
+const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, ifVersion: true, fence: true };
+const READING = { hedge: true, readRepair: true, mend: true, merge: true, single: true } as const;
+const GET: Names<GetOptions> = { ...CELL, ...READING };
+const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
+const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, expiresAt: true, fence: true };
+const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
+const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...CREATE, version: true, ifVersion: true };
+const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
+const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, expiresAt: true, ifAbsent: true };
+const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
+const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, after: true, limit: true };
+const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
+const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
+const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
+const FIND: Names<FindOptions> = { equal: true, ...RANGE, hedge: true };
+const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
+const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
+const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
+const CHANGES: Names<ChangesOptions> = {
+  ...FOLLOW,
+  after: true,
+  prefix: true,
+  key: true,
+  limit: true,
+  reset: true,
+  follow: true,
+};
+const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
+const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
+const BUCKET: Names<BucketOptions> = { ...LEVELS, coalesceMs: true };
+const BUCKET_WITH_SCHEMA: Names<SchemaOptions> = { ...BUCKET, schema: true };
+const SESSION: Names<SessionOptions> = { ...LEVELS, remember: true, ttl: true, onReset: true };
+const CLIENT: Names<MurmurClientOptions> = {
+  ...BUCKET,
+  nodes: true,
+  cluster: true,
+  ca: true,
+  datacenter: true,
+  timeoutMs: true,
+  hedge: true,
+  limits: true,
+  token: true,
+  allowPlainToken: true,
+  onlyGivenNodes: true,
+  headersFor: true,
+};
+const BATCH: Names<BatchOptions> = { ...CALL, ...READING, reads: true, writes: true, partial: true, return: true };
+const READ_ITEM: Names<BatchRead> = { bucket: true, key: true, sort: true };
+const WRITE_ITEM: Names<BatchPut & BatchDelete & BatchChange> = {
+  ...READ_ITEM,
+  value: true,
+  delete: true,
+  op: true,
+  contentType: true,
+  ttl: true,
+  expiresAt: true,
+  context: true,
+  idempotencyKey: true,
+  stamp: true,
+  ifAbsent: true,
+  version: true,
+  ifVersion: true,
+  fence: true,
+};
+
+const TAKEN = {
+  get: GET,
+  getMany: GET_MANY,
+  exists: GET,
+  put: PUT,
+  delete: DELETE,
+  create: CREATE,
+  compareAndSet: COMPARE,
+  update: CREATE,
+  lock: LOCK,
+  add: CHANGE,
+  addMany: ADD_MANY,
+  editSet: EDIT,
+  editMap: EDIT,
+  keys: KEYS,
+  entries: ENTRIES,
+  find: FIND,
+  range: RANGE,
+  countCells: CELLS,
+  deleteCells: CELL_PAGE,
+  deleteAllCells: CELLS,
+  clearCells: CELLS,
+  changes: CHANGES,
+  watch: WATCH,
+  batch: BATCH,
+  "a read of a batch": READ_ITEM,
+  "a write of a batch": WRITE_ITEM,
+  publish: PUBLISH,
+  subscribe: SUBSCRIBE,
+  bucket: BUCKET_WITH_SCHEMA,
+  session: SESSION,
+  MurmurClient: CLIENT,
+};
+
+type MethodName = keyof typeof TAKEN;
+
+/** The names of the options that each call takes. */
+export const OPTION_NAMES = Object.fromEntries(
+  Object.entries(TAKEN).map(([call, names]): [string, ReadonlySet<string>] => [call, new Set(Object.keys(names))]),
+) as Readonly<Record<MethodName, ReadonlySet<string>>>;
+
+const OUR_NAMES: ReadonlySet<string> = new Set(Object.values(TAKEN).flatMap(Object.keys));
+
+/**
+ * The meanings on which the result of a call depends. `unknown` stands for each name that is not one of ours: a call
+ * that removes something might remove more than was meant. `any` stands for every name that the call does not take: in
+ * a query it may be meant as a field, as in `find({ email })`.
+ */
+export type Concerns = readonly (Meaning | "unknown" | "any")[];
+
+const OF_READS: Concerns = ["level", "readLevel"];
+const OF_WRITES: Concerns = ["level", "writeLevel", "condition", "absence", "fence", "idempotency", "cell"];
+const OF_SELECTIONS: Concerns = ["prefix", "filter", "start", "cursor", "end"];
+const OF_PAGES: Concerns = [...OF_READS, ...OF_SELECTIONS, "order", "limit"];
+const OF_PUTS: Concerns = [...OF_WRITES, "expiry", "stamp", "context", "contentType"];
+/** The condition decides what these calls replace. So a context is harmless, as in the result of a read that is passed on. */
+const OF_CONDITIONAL_PUTS: Concerns = OF_PUTS.filter((meaning) => meaning !== "context");
+const OF_EDITS: Concerns = [...OF_WRITES, "expiry", "stamp"];
+const OF_REMOVALS: Concerns = [...OF_WRITES, ...OF_SELECTIONS, "stamp", "context", "unknown"];
+/** An option of a client or of a bucket looks like a default for all their calls. A version or a fence is for one key only. */
+const OF_DEFAULTS: Concerns = [
+  "level",
+  "readLevel",
+  "writeLevel",
+  "expiry",
+  "absence",
+  "prefix",
+  "contentType",
+  "siblings",
+];
+
+export const CONCERNS = {
+  get: [...OF_READS, "cell"],
+  getMany: [...OF_READS, "cell"],
+  exists: [...OF_READS, "cell"],
+  put: OF_PUTS,
+  delete: OF_REMOVALS,
+  create: OF_CONDITIONAL_PUTS.filter((meaning) => meaning !== "absence"),
+  compareAndSet: OF_CONDITIONAL_PUTS,
+  update: [...OF_CONDITIONAL_PUTS, "readLevel"],
+  lock: ["condition", "fence", "cell", "wait"],
+  add: OF_EDITS,
+  addMany: [...OF_WRITES, "expiry"],
+  editSet: OF_EDITS,
+  editMap: OF_EDITS,
+  keys: [...OF_PAGES, "ascending"],
+  entries: [...OF_PAGES, "ascending", "cell", "siblings"],
+  find: ["any"],
+  range: [...OF_PAGES, "cell"],
+  countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
+  deleteCells: [...OF_REMOVALS, "order", "limit"],
+  deleteAllCells: [...OF_REMOVALS, "order", "limit"],
+  clearCells: [...OF_REMOVALS, "order", "limit"],
+  changes: [...OF_PAGES, "cell"],
+  watch: [...OF_READS, ...OF_SELECTIONS, "cell"],
+  batch: [],
+  "a read of a batch": [...OF_READS, "cell", "siblings"],
+  "a write of a batch": OF_PUTS,
+  publish: ["condition", "absence", "fence", "idempotency"],
+  subscribe: ["prefix", "filter", "start", "cursor"],
+  bucket: [...OF_DEFAULTS, "setting"],
+  session: OF_DEFAULTS,
+  MurmurClient: [...OF_DEFAULTS, "datacenter"],
+} as const satisfies Record<MethodName, Concerns>;
+
+/** What is special about one use of a call. */
+export interface Circumstances {
+  /** The concerns to use in place of those of the call. */
+  readonly concerns?: Concerns;
+  /** The words that begin the error message. Default: the name of the call. */
+  readonly place?: string;
+  /** Whether the call does what this option asks for anyway, because it is also given in the right place. */
+  readonly isMet?: (name: string, value: unknown, meaning: Meaning) => boolean;
+}
+
+const USUAL: Circumstances = {};
+
+/** Options that are on only if they are `true`, so that `1` or `"true"` would be ignored. */
+const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse"]);
+
+/** Throws a BadRequestError for an option that the call can neither follow nor ignore. Warns of those that it ignores. */
+export function checkOptions(call: MethodName, options: object, circumstances: Circumstances = USUAL): void {
+  const { place = call } = circumstances;
+  if (typeof options === "string" || (typeof options === "number" && call === "put")) {
+    // In place of the options of a client, people give an address, which may have a password.
+    const text = String(JSON.stringify(options));
+    const found = call === "MurmurClient" ? withoutSecrets(text) : text;
+    throw badRequest(`${place} takes its options as an object, not ${found}; ${allOf(call)}`);
+  }
+  const taken = OPTION_NAMES[call];
+  for (const name in options) {
+    const value = (options as Readonly<Record<string, unknown>>)[name];
+    if (!taken.has(name)) {
+      // Options may be an instance of a class. Compiled for old engines, its methods are enumerable.
+      const isMethod = typeof value === "function" && !Object.hasOwn(options, name);
+      if (!isMethod) checkOther(call, name, value, circumstances);
+    } else if (value && value !== true && FLAGS.has(name)) {
+      throw badRequest(`${place}: ${name} takes true or false, not ${JSON.stringify(String(value))}`);
+    }
+  }
+}
+
+export function checkBucketOptions(options: object): void {
+  if ("~standard" in Object(options))
+    throw badRequest("bucket takes a schema as an option: db.bucket(name, { schema })");
+  checkOptions("bucket", options);
+}
+
+function checkOther(call: MethodName, name: string, value: unknown, circumstances: Circumstances): void {
+  const { concerns = CONCERNS[call] as Concerns, place = call, isMet } = circumstances;
+  const isOurs = OUR_NAMES.has(name);
+  // When cells are deleted, a misnamed bound without a value is no less dangerous: all cells would be deleted.
+  const isOfCells = call === "deleteCells" || call === "deleteAllCells" || call === "clearCells";
+  const asked = value ?? (isOfCells ? true : undefined);
+  const meaning = asked === undefined ? undefined : meaningOf(name, asked, isOurs);
+  if (meaning !== undefined && isMet?.(name, value, meaning)) return;
+  const isNeeded = meaning !== undefined && concerns.includes(meaning);
+  if (typeof value === "function" && !isNeeded) return;
+  const isGiven = value !== undefined || isOfCells;
+  const isRisky = !isOurs && meaning === undefined && isGiven && concerns.includes("unknown");
+  const unknown = `unknown option ${JSON.stringify(name)}`;
+  if (concerns.includes("any") && (value !== undefined || !isOurs)) {
+    throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name, meaning)}`);
+  }
+  if (isNeeded || isRisky) throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name, meaning)}`);
+  warnOnce(`${call}: the ${unknown} does nothing`, () => `; ${remedyOf(call, name, undefined)}`);
+}
+
+/** Our options for each meaning. A call proposes the first one that it takes. */
+const OUR_OPTIONS: Readonly<Record<Meaning, readonly string[]>> = {
+  level: ["consistency"],
+  readLevel: ["consistency"],
+  writeLevel: ["consistency"],
+  absence: ["ifAbsent"],
+  condition: ["version"],
+  fence: ["fence"],
+  expiry: ["ttl"],
+  stamp: ["stamp"],
+  context: ["context"],
+  idempotency: ["idempotencyKey"],
+  contentType: ["contentType"],
+  cell: ["sort"],
+  order: ["reverse"],
+  ascending: [],
+  prefix: ["prefix", "pattern"],
+  filter: ["equal", "prefix", "pattern"],
+  start: ["from", "after"],
+  cursor: ["after", "from"],
+  end: ["to"],
+  limit: ["limit"],
+  siblings: [],
+  wait: ["waitMs"],
+  datacenter: ["datacenter"],
+  setting: [],
+};
+
+const CONDITIONS = "conditions are for put, delete, create and compareAndSet, in a bucket with `writes: agreed`";
+
+/** What to say where a call has no option of a meaning. */
+const WITHOUT_OPTION: Readonly<Partial<Record<Meaning, string>>> = {
+  absence: "only put and create can ask that a key has no value, in a bucket with `writes: agreed`",
+  condition: `this call takes no such condition: ${CONDITIONS}`,
+  fence: `this call takes no such condition: ${CONDITIONS}`,
+  expiry: "only the values of put, create, compareAndSet and update expire: counters, sets and maps do not",
+  order: "this call has one order, which cannot be changed",
+  ascending: "keys come in the order of their hashes; only the cells of a row are sorted",
+  setting: "the settings of a bucket are made in cluster.yaml, or with `murmur bucket create`",
+};
+
+/** Notes on our options that differ from other libraries' in a way that the name does not tell. */
+const NOTES: Readonly<Record<string, string>> = {
+  ttl: " It takes a duration such as '60s', or milliseconds.",
+  stamp: " It takes microseconds since 1970.",
+  after: " It takes the next of a page.",
+};
+
+function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined): string {
+  const taken = OPTION_NAMES[call];
+  if (meaning === undefined) {
+    const nearest = nearestName(
+      name,
+      [...taken].filter((each) => each.length > 1),
+    );
+    return nearest === undefined ? allOf(call) : `did you mean ${nearest}?`;
+  }
+  const ours = OUR_OPTIONS[meaning];
+  const option = ours.find((each) => taken.has(each));
+  if (option !== undefined) return `did you mean ${option}?${NOTES[option] ?? ""}`;
+  if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
+  if (call === "getMany" && meaning === "cell") return "name each cell in the list, as { key, sort }";
+  if (call === "batch") return `give ${ours[0]} to each item that needs it`;
+  if (call.endsWith("of a batch") && ours[0] === "consistency") return "the whole batch has one consistency";
+  if (call === "a read of a batch" && meaning === "siblings") return "give it to the whole batch";
+  if ((call === "bucket" || call === "MurmurClient") && meaning !== "setting") {
+    return `give ${ours[0] ?? name} to each call that needs it`;
+  }
+  if ((call === "deleteAllCells" || call === "clearCells") && meaning === "limit")
+    return "it deletes all cells, and deleteCells some of them";
+  return (call === "find" ? undefined : WITHOUT_OPTION[meaning]) ?? allOf(call);
+}
+
+function allOf(call: MethodName): string {
+  const fields = call === "find" ? "; the values of the index's fields go into equal, as in { equal: ['ada'] }" : "";
+  return `it takes ${[...OPTION_NAMES[call]].join(", ")}${fields}`;
+}
+
+const warned = new Set<string>();
+/** Option names may come from data: the set must not grow with it. */
+const WARNED_MAX = 100;
+
+/** Emits a warning of the process, once for each text. `remedy` is added to it, and is a function because it is needed only the first time. */
+export function warnOnce(text: string, remedy: () => string): void {
+  if (warned.has(text) || warned.size >= WARNED_MAX) return;
+  warned.add(text);
+  // Browsers have no `process`, and bundlers may add one without `emitWarning`.
+  if (typeof process !== "undefined") process.emitWarning?.(text + remedy(), "MurmurWarning");
+}
+
+/** For tests, which share a process: each warning is printed once more. */
+export function forgetWarnings(): void {
+  warned.clear();
+}
+
+/** The concerns of an edit of a set or a map. One that only removes leaves nothing that could expire. */
+export function concernsOfEdit(removes: boolean, adds: boolean): Concerns {
+  if (!removes) return OF_EDITS;
+  return adds ? [...OF_REMOVALS, "expiry"] : OF_REMOVALS;
+}

@@ -1,0 +1,173 @@
+/**
+ * Lets the calls of `transaction` and `update` take turns if they have a key in common that one of them writes.
+ *
+ * The keys are known only when a function has run, so a call takes its turn before its first write, and keeps it to its
+ * end. If a call before it has changed what it read, it runs again without a request. So the nodes see one call of this
+ * client at a time, and let it take turns with those of other clients (core/agreement/tickets/).
+ */
+import { type LatchedKey, Latches } from "../../util/latches.js";
+import { idempotencyKeyOf } from "../checks/arguments.js";
+import { MurmurError } from "../errors.js";
+import type { ClientCall } from "../requests/client-call.js";
+import type { CallBounds } from "../requests/operation.js";
+import { backoffMs, isTransient } from "../requests/retry.js";
+import type { ClientDeps } from "../shared.js";
+import { abortable, pause } from "../time/waiting.js";
+import type { TransactionKey } from "../transactions/types.js";
+import { FunctionScope } from "./function-scope.js";
+
+/** A run may take twice as long as the last one, and this much more. Then it may be waiting for a call behind it. */
+const RUN_SLACK_MS = 1000;
+/** The most milliseconds that the header `Murmur-Call` takes. */
+const HEADER_MS_MAX = 999_999_999;
+
+interface UsedKey extends LatchedKey {
+  readonly isRead: boolean;
+}
+
+/** The place of one call in the queues of its keys. */
+interface Place {
+  readonly keys: readonly UsedKey[];
+  isOutdated: boolean;
+  wake: (hasTurn: boolean) => void;
+}
+
+export class CallQueue extends Latches<Place> {}
+
+type TurnDeps = Pick<ClientDeps, "world" | "limits" | "callQueue">;
+
+/** Runs a call, with a turn that ends when the call does. */
+export async function withTurn<Result>(
+  deps: TurnDeps,
+  { signal }: CallBounds,
+  call: (turn: CallTurn) => Promise<Result>,
+): Promise<Result> {
+  const turn = new CallTurn(deps, signal);
+  try {
+    return await call(turn);
+  } catch (error) {
+    // In an outage, each call would otherwise wait for the timeouts of all before it.
+    if (error instanceof MurmurError && isTransient(error)) turn.dismissOthers();
+    throw error;
+  } finally {
+    turn.leave();
+  }
+}
+
+export class CallTurn {
+  /** A call in the function of another must not wait for that one. */
+  private readonly isNested = FunctionScope.around().length > 0;
+  private place: Place | undefined;
+  private written: readonly LatchedKey[] = [];
+  private name: string | undefined;
+  private firstSentMs: number | undefined;
+  private runBeganMs: number;
+  private runMs = 0;
+  /** When the next run should begin, as a node has said. Nodes of earlier releases say nothing. */
+  private advice: string | undefined;
+  private cancelLapse: (() => void) | undefined;
+
+  constructor(
+    private readonly deps: TurnDeps,
+    private readonly signal: CallBounds["signal"],
+  ) {
+    this.runBeganMs = deps.world.nowMs();
+  }
+
+  /** Waits for the turn. Returns false if the write would be refused, because this client has changed what was read. */
+  async beforeWrite(read: readonly TransactionKey[], written: readonly TransactionKey[]): Promise<boolean> {
+    const keys = usedKeys(read, written);
+    this.cancelLapse?.();
+    this.runMs = this.deps.world.nowMs() - this.runBeganMs;
+    this.written = keys.filter(({ isShared }) => !isShared);
+    this.advice = "now";
+    if (this.place !== undefined || this.isNested) return true;
+    const place: Place = { keys, isOutdated: false, wake: () => {} };
+    this.place = place;
+    if (!this.deps.callQueue.add(place) && !(await this.wait(place))) {
+      this.place = undefined;
+      return true;
+    }
+    return !place.isOutdated;
+  }
+
+  /** Gives a request the header by which the nodes recognize this call in its next run, and notes their advice. */
+  named(call: ClientCall): ClientCall {
+    return {
+      ...call,
+      request: (timeoutMs, repeatedMs) => {
+        const request = call.request(timeoutMs, repeatedMs);
+        return { ...request, headers: [...request.headers, ...this.header()] };
+      },
+      take: (response, from, isUnknown) => {
+        this.advice = response.headers["murmur-turn"]?.toString();
+        return call.take(response, from, isUnknown);
+      },
+    };
+  }
+
+  private header(): string[] {
+    const { world } = this.deps;
+    const nowMs = world.nowMs();
+    this.name ??= idempotencyKeyOf(true, world.random);
+    this.firstSentMs ??= nowMs;
+    this.advice = undefined;
+    const times = [nowMs - this.firstSentMs, this.runMs].map((ms) => Math.min(Math.ceil(ms), HEADER_MS_MAX));
+    return ["Murmur-Call", [this.name, ...times].join(" ")];
+  }
+
+  /** Whether a node had to answer before the call's turn had come. */
+  get isQueued(): boolean {
+    return this.advice === "later";
+  }
+
+  onCommitted(): void {
+    const names = new Set(this.written.map(({ name }) => name));
+    for (const other of this.deps.callQueue.waitingFor(this.written)) {
+      other.isOutdated ||= other.keys.some(({ name, isRead }) => isRead && names.has(name));
+    }
+  }
+
+  /** Unless it is this call's turn, a random wait lets one client after the other try. */
+  async beforeNextRun(runs: number): Promise<void> {
+    const { world, limits } = this.deps;
+    if (this.advice !== "now") await pause(world, backoffMs(runs, limits, world.random), this.signal);
+    this.advice = undefined;
+    this.written = [];
+    this.runBeganMs = world.nowMs();
+    this.cancelLapse?.();
+    this.cancelLapse = world.after(RUN_SLACK_MS + 2 * this.runMs, () => this.dismissOthers());
+  }
+
+  /** Gives up the turn, and lets all calls that wait for its keys go ahead at once. */
+  dismissOthers(): void {
+    this.leave(this.deps.callQueue.waitingFor(this.place?.keys ?? []));
+  }
+
+  leave(dismissed: readonly Place[] = []): void {
+    const { place } = this;
+    this.cancelLapse?.();
+    this.place = undefined;
+    if (place === undefined) return;
+    for (const other of dismissed) other.wake(false);
+    for (const next of this.deps.callQueue.remove([place, ...dismissed])) next.wake(true);
+  }
+
+  private wait(place: Place): Promise<boolean> {
+    return abortable(this.signal, (end) => {
+      place.wake = end;
+      return () => {};
+    });
+  }
+}
+
+function usedKeys(read: readonly TransactionKey[], written: readonly TransactionKey[]): UsedKey[] {
+  const namesOf = (keys: readonly TransactionKey[]) =>
+    new Set(keys.map(({ bucket, key, sort }) => JSON.stringify([bucket, key, sort])));
+  const [reads, writes] = [namesOf(read), namesOf(written)];
+  return [...new Set([...reads, ...writes])].map((name) => ({
+    name,
+    isShared: !writes.has(name),
+    isRead: reads.has(name),
+  }));
+}

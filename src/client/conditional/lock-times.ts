@@ -1,0 +1,31 @@
+/**
+ * The times of a lock's key that depend on the clocks of the nodes: how long it must be stored, and how old it is.
+ */
+
+import { timeUsOf } from "../buckets/contexts.js";
+import { learnNow } from "../requests/cluster-call.js";
+import type { ClientDeps } from "../shared.js";
+import type { Abort } from "../types/options.js";
+
+/** The default `clockSkewMsMax` of the nodes. Those before release 0.2.0 do not say what theirs is. */
+const CLOCK_SKEW_MS_MAX = 10_000;
+
+/**
+ * The ttl for the key of a lock, if that of its bucket could delete it while it is held. Other locks get none, because
+ * nodes of earlier releases would refuse it.
+ */
+export function ttlOfLockKey(leaseMs: number, bucketTtlMs: number | undefined): number | undefined {
+  const neededMs = Math.ceil(leaseMs) + CLOCK_SKEW_MS_MAX;
+  return (bucketTtlMs ?? neededMs) < neededMs ? neededMs : undefined;
+}
+
+/**
+ * For how long a version has certainly been there. The clock is asked again: one that was read earlier may have been
+ * set.
+ */
+export async function ageMsOf(shared: ClientDeps, version: string, signal: Abort): Promise<number> {
+  const cluster = await learnNow(shared, { signal }).catch(() => undefined);
+  const writtenUs = timeUsOf(version);
+  if (!writtenUs || typeof cluster?.clockMs !== "number" || cluster.refusing) return 0;
+  return Math.max(0, cluster.clockMs - (cluster.clockSkewMsMax ?? CLOCK_SKEW_MS_MAX) - writtenUs / 1000);
+}

@@ -1,0 +1,143 @@
+/**
+ * `update`: reads a key, runs the caller's function, and writes the result under a condition, until that succeeds.
+ */
+import { idempotencyKeyOf } from "../checks/arguments.js";
+import { errorOf, MurmurError } from "../errors.js";
+import type { CallBounds } from "../requests/operation.js";
+import type { ClientDeps } from "../shared.js";
+import { withRetries } from "../time/waiting.js";
+import { spoiledRead } from "../transactions/slips.js";
+import { stayQueued } from "../transactions/stay-queued.js";
+import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
+import { encodeSuccessor, encodeValue } from "../values/values.js";
+import { type CallTurn, withTurn } from "./call-turns.js";
+import { conditionOf, ifMet, isUnmet, readingOf } from "./conditional-writes.js";
+import { coveringKeys, FunctionScope } from "./function-scope.js";
+
+/** What an update needs of its bucket. */
+export interface UpdatedKey<Value> {
+  readonly address: { readonly bucket: string; readonly key: string; readonly sort: string | undefined };
+  read(options: GetOptions): Promise<GetResult<Value>>;
+  write(bytes: Uint8Array, options: PutOptions & CallBounds): Promise<unknown>;
+}
+
+type Change<Value> = (value: Value | undefined) => Value | undefined | Promise<Value | undefined>;
+
+/**
+ * The write of a key that had no value. A node has refused it, but another attempt may still create the key after a
+ * delete. The update goes on with the same idempotency key, so that at most one of its writes is applied.
+ */
+interface UndecidedWrite<Value> {
+  readonly value: Value;
+  readonly idempotencyKey: string | undefined;
+  /** Undefined if all attempts were refused. It rejects if the outcome stays unknown. */
+  readonly outcome: Promise<unknown>;
+  stopWaiting(): void;
+}
+
+export class Update<Value> {
+  private undecided: UndecidedWrite<Value> | undefined;
+
+  constructor(
+    private readonly deps: ClientDeps,
+    private readonly key: UpdatedKey<Value>,
+    private readonly options: UpdateOptions & Pick<PutOptions, "idempotencyKey">,
+  ) {}
+
+  /** Returns the value that was written, or undefined if the function wants no write. */
+  async run(change: Change<Value>): Promise<Value | undefined> {
+    let written: Value | undefined;
+    try {
+      written = await withTurn(this.deps, this.options, (turn) => this.runInTurn(change, turn));
+    } catch (error) {
+      return await this.afterFailure(error);
+    }
+
+    const { undecided } = this;
+    if (undecided === undefined) return written;
+    // No later write has used up the idempotency key, so the call must wait as `create` does.
+    if (written === undefined) return (await undecided.outcome) === undefined ? undefined : undecided.value;
+    undecided.stopWaiting();
+    return written;
+  }
+
+  private async runInTurn(change: Change<Value>, turn: CallTurn): Promise<Value | undefined> {
+    const { deps, key, options } = this;
+    const { address } = key;
+    for (let tries = 1; ; tries++) {
+      const read = await withRetries(deps.world, options.signal, () => key.read(readingOf(options, deps.levels)));
+      const scope = new FunctionScope(deps);
+      try {
+        scope.noteRead(address);
+        const next = await scope.run(async () => change(read.value));
+        if (next === undefined) return undefined;
+        const written = await this.write(next, read, turn);
+        if (written !== undefined) {
+          turn.onCommitted();
+          return written.value;
+        }
+        if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
+      } finally {
+        scope.close();
+      }
+
+      const wait = { writes: [{ ...address, value: "" }], checks: [], onlyWait: "put" } as const;
+      await FunctionScope.noteRequest(stayQueued(deps, wait, options, turn).then(() => turn.beforeNextRun(tries)));
+    }
+  }
+
+  /** Returns what this update has written, or undefined if the function has to run again. */
+  private async write(value: Value, read: GetResult<Value>, turn: CallTurn): Promise<{ value: Value } | undefined> {
+    const { deps, key, options, undecided } = this;
+    const { bytes, contentType } =
+      options.contentType === undefined ? encodeSuccessor(value, read) : encodeValue(value, options.contentType);
+    // All tries of this write have the same idempotency key.
+    const idempotencyKey =
+      undecided?.idempotencyKey ?? idempotencyKeyOf(options.idempotencyKey ?? true, deps.world.random);
+    if (!(await turn.beforeWrite([key.address], [key.address]))) return undefined;
+
+    return await new Promise((resolve, reject) => {
+      // With two undecided writes, nobody could tell which of them was applied.
+      const mayGoOn = read.version === undefined && undecided === undefined;
+      const goOnIfUnmet = (refusal: unknown, stopWaiting: () => void): boolean => {
+        if (!mayGoOn || !isUnmet(refusal)) return false;
+        this.undecided ??= { value, idempotencyKey, outcome, stopWaiting };
+        resolve(undefined);
+        return true;
+      };
+      const condition = conditionOf(read.version);
+      const writing = { ...options, contentType, idempotencyKey, turn, ...condition, onEarlyRefusal: goOnIfUnmet };
+      const sent = withRetries(deps.world, options.signal, () => key.write(bytes, writing));
+      // Unlike `create`, an update that has created its key changes it again when it is repeated.
+      const noted = FunctionScope.noteWrite(deps, sent, () => coveringKeys([key.address]));
+      const outcome = ifMet(noted, read.version !== undefined);
+
+      outcome.then(
+        (result) => resolve(result === undefined ? undefined : { value }),
+        (error) => {
+          if (undecided !== undefined && this.provesApplied(error)) resolve(undecided);
+          else if (!goOnIfUnmet(error, () => {})) reject(error);
+        },
+      );
+    });
+  }
+
+  /** Whether the undecided write has used the idempotency key. One that the caller chose may be that of another call. */
+  private provesApplied(error: unknown): boolean {
+    return (
+      error instanceof MurmurError && error.code === "id-reused" && typeof this.options.idempotencyKey !== "string"
+    );
+  }
+
+  /** An error tells the caller that nothing was written, unless it has `mayHaveApplied`. */
+  private async afterFailure(error: unknown): Promise<Value> {
+    const { undecided } = this;
+    if (undecided === undefined || error === this.options.signal?.reason) throw error;
+    const outcome = await undecided.outcome.catch((refusal) => {
+      if (!(refusal instanceof MurmurError)) throw refusal;
+      throw errorOf(error instanceof MurmurError ? { ...error, mayHaveApplied: true } : { ...refusal, cause: error });
+    });
+    if (outcome === undefined) throw error;
+    return undecided.value;
+  }
+}

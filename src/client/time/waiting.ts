@@ -1,0 +1,81 @@
+/**
+ * Waiting, for calls that consist of many requests: `update` and locks.
+ */
+import { listenForAbort } from "../checks/arguments.js";
+import { errorOf, MurmurError } from "../errors.js";
+import { backoffMs, isTransient } from "../requests/retry.js";
+import type { Abort } from "../types/options.js";
+import type { ClientWorld } from "./world.js";
+
+/**
+ * Waits until the function that `begin` gets is called, which must not be at once. When the signal aborts, the wait
+ * rejects with its reason, and is given up by the function that `begin` has returned.
+ */
+export function abortable<Result = void>(
+  signal: Abort | undefined,
+  begin: (end: (result: Result) => void) => () => void,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted) return reject(signal.reason);
+    const onAbort = () => {
+      giveUp();
+      signal?.removeEventListener("abort", onAbort);
+      reject(signal?.reason);
+    };
+    const giveUp = begin((result) => {
+      signal?.removeEventListener("abort", onAbort);
+      resolve(result);
+    });
+    listenForAbort(signal, onAbort);
+  });
+}
+
+/** Waits for `delayMs`. Rejects with the reason of the signal when that aborts. */
+export function pause(world: ClientWorld, delayMs: number, signal?: Abort): Promise<void> {
+  return abortable(signal, (end) => world.after(delayMs, end));
+}
+
+/** Resolves when `work` has ended, however it did, or after `delayMs`. The work goes on then. */
+export function atMost(world: ClientWorld, delayMs: number, work: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const cancel = world.after(delayMs, resolve);
+    const end = () => {
+      cancel();
+      resolve();
+    };
+    work.then(end, end);
+  });
+}
+
+const OUTAGE_BACKOFF = { backoffMs: 100, backoffMsMax: 1000 };
+
+/** The wait after so many failed requests in a row. Each of them has had its own retries. */
+export function outageMs(failures: number, { random }: ClientWorld): number {
+  return backoffMs(failures, OUTAGE_BACKOFF, random);
+}
+
+const TRIES_MAX = 3;
+/** A busy key of an agreed bucket remembers idempotency keys for 30 s. No try begins later than this after the first. */
+const TRYING_MS_MAX = 10_000;
+
+/** Makes a request again if it fails for a transient reason. It must be a read, or a write that counts once. */
+export async function withRetries<Result>(
+  world: ClientWorld,
+  signal: Abort | undefined,
+  request: () => Promise<Result>,
+): Promise<Result> {
+  const untilMs = world.nowMs() + TRYING_MS_MAX;
+  let mayHaveApplied = false;
+  for (let tries = 1; ; tries++) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!(error instanceof MurmurError) || error === signal?.reason) throw error;
+      mayHaveApplied ||= error.mayHaveApplied;
+      if (!isTransient(error) || tries === TRIES_MAX || world.nowMs() >= untilMs) {
+        throw mayHaveApplied === error.mayHaveApplied ? error : errorOf({ ...error, mayHaveApplied });
+      }
+    }
+    await pause(world, outageMs(tries, world), signal);
+  }
+}

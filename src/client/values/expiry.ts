@@ -1,0 +1,57 @@
+/**
+ * The options `ttl` and `expiresAt` of a write, as nodes get them.
+ *
+ * An `expiresAt` is sent as the time that is left by this machine's clock, which every release understands, and which
+ * is right even if that clock is wrong. The header `Murmur-Ttl-From` says from when it counts, so a node whose clock
+ * agrees stores the exact time (server/http/expiry.ts).
+ */
+
+import { ttlOf } from "../checks/arguments.js";
+import { badRequest } from "../errors.js";
+import type { PutOptions } from "../types/options.js";
+import { shown } from "./json.js";
+
+/** A `ttl` for a node, or the time of an `expiresAt`. */
+export type Expiry = string | Date | undefined;
+
+/** An earlier time is most likely one in seconds, and would let the value expire at once. */
+export const EXPIRY_MS_MIN: number = Date.UTC(1971, 0);
+
+export function expiryIn({ ttl, expiresAt }: Pick<PutOptions, "ttl" | "expiresAt">): Expiry {
+  if ((ttl as unknown) instanceof Date)
+    throw badRequest("ttl takes a duration such as '60s'; give a Date as expiresAt");
+  if (expiresAt === undefined || expiresAt === null) return ttlOf(ttl);
+  if (ttl !== undefined) throw badRequest("ttl and expiresAt both say when the value expires: give one of them");
+
+  // Any other text would be read by the rules and the time zone of this machine.
+  const isLocal = typeof expiresAt === "string" && !/^\d{4}-\d\d-\d\d(T.*(Z|[+-]\d\d:\d\d))?$/.test(expiresAt);
+  const time = new Date(expiresAt);
+  if (time.getTime() >= EXPIRY_MS_MIN && !isLocal) return time;
+  throw badRequest(
+    `expiresAt takes a Date, a text such as '2030-01-01T00:00:00Z', or milliseconds since 1970, not ${shown(expiresAt)}`,
+  );
+}
+
+/** The `ttl` of a single put, and the headers that belong to it. */
+export function sentTtl(expiry: Expiry): { ttl: string | undefined; headers: readonly string[] } {
+  if (!(expiry instanceof Date)) return { ttl: expiry, headers: [] };
+  const nowMs = Date.now();
+  return { ttl: timeLeft(expiry, nowMs), headers: ["Murmur-Ttl-From", String(nowMs)] };
+}
+
+/** The same for the writes of a batch or a transaction. */
+export function withSentTtls<Write extends { readonly ttl?: Expiry }>(
+  writes: readonly Write[],
+): { writes: readonly Write[]; headers: readonly string[] } {
+  if (!writes.some(({ ttl }) => ttl instanceof Date)) return { writes, headers: [] };
+  const nowMs = Date.now();
+  const mask = writes.reduceRight((bits, { ttl }) => 2n * bits + BigInt(ttl instanceof Date), 0n);
+  return {
+    writes: writes.map((write) => (write.ttl instanceof Date ? { ...write, ttl: timeLeft(write.ttl, nowMs) } : write)),
+    headers: ["Murmur-Ttl-From", `${nowMs};writes=${mask.toString(16)}`],
+  };
+}
+
+function timeLeft(time: Date, nowMs: number): string {
+  return `${Math.max(1, time.getTime() - nowMs)}ms`;
+}

@@ -1,0 +1,179 @@
+/**
+ * Writes values as JSON, and refuses those that JSON would change.
+ *
+ * `JSON.stringify` changes some values without an error: NaN becomes null, a Map becomes {}, bytes become an object of
+ * numbers. The client throws an error instead, which names the place:
+ *
+ *     put('17', { items: [{ price: NaN }] })   // value.items[0].price is NaN, which JSON cannot keep
+ *
+ * Looking through a value costs a fraction of `JSON.stringify`: 0.3 µs for an object of ten fields.
+ */
+import { badRequest } from "../errors.js";
+
+/**
+ * The value as JSON. Throws a BadRequestError that names the first part that JSON would change. `what` begins its
+ * place; if it is empty, the place begins with a field.
+ */
+export function jsonOf(value: unknown, what = "value"): string {
+  let json: string | undefined;
+  let loss: string | undefined;
+  try {
+    json = JSON.stringify(value);
+    loss = lossIn(value);
+  } catch (error) {
+    throw badRequest(complaintOf(value, what, error as Error));
+  }
+  if (loss !== undefined) throw badRequest(placed(what, loss));
+  if (json === undefined)
+    throw badRequest(`${what} is ${nameOf(value)}, which cannot be stored; put null, or delete the key`);
+  return json;
+}
+
+/** Why `JSON.stringify` has thrown: a circular reference, a BigInt, too many levels, or an error in the user's code. */
+function complaintOf(value: unknown, what: string, error: Error): string {
+  try {
+    const loss = lossIn(value, []);
+    if (loss !== undefined) return placed(what, loss);
+  } catch {
+    // A getter that throws, or too many levels to look through.
+  }
+  return `${what} cannot be written as JSON: ${error.message}`;
+}
+
+function placed(what: string, loss: string): string {
+  return what === "" ? loss.replace(/^\./, "") : what + loss;
+}
+
+/**
+ * The place of the first part that JSON would change, and why: `.items[0].price is NaN, …`. Undefined if there is none.
+ *
+ * The result of a `toJSON` is not checked, because its class has chosen it. `above`: the objects around the value, to
+ * find circular references. It is given only after `JSON.stringify` has failed, because otherwise there are none.
+ */
+function lossIn(value: unknown, above?: object[]): string | undefined {
+  switch (typeof value) {
+    case "number":
+      return Number.isFinite(value) ? undefined : ` is ${value}, which JSON cannot keep; ${INSTEAD}`;
+    case "object":
+      return value === null ? undefined : lossInObject(value, above);
+    case "bigint":
+      return hasToJson(value) ? undefined : ` is a BigInt, which JSON cannot keep; put it as a string`;
+    case "symbol":
+      return ` is a symbol, which JSON cannot keep; ${INSTEAD}`;
+    default:
+      return undefined;
+  }
+}
+
+const INSTEAD = "put null or a string instead";
+
+function lossInObject(value: object, above?: object[]): string | undefined {
+  if (ArrayBuffer.isView(value)) return refusal(value, "put a Uint8Array alone as the value, or its base64 text");
+  if (hasToJson(value)) return lossInDate(value);
+  if (above?.includes(value)) return " lies in itself, which JSON cannot express";
+  above?.push(value);
+  const loss = Array.isArray(value) ? lossInArray(value, above) : (lossInClass(value) ?? lossInFields(value, above));
+  above?.pop();
+  return loss;
+}
+
+function lossInArray(array: readonly unknown[], above?: object[]): string | undefined {
+  for (let index = 0; index < array.length; index++) {
+    const value = array[index];
+    // In an object, fields of these types are left out. In an array they would become null.
+    const isNothing = value === undefined || typeof value === "function";
+    const loss = isNothing
+      ? ` is ${nameOf(value)}, which JSON cannot keep; put null or leave it out`
+      : lossIn(value, above);
+    if (loss !== undefined) return `[${index}]${loss}`;
+  }
+  return undefined;
+}
+
+function lossInFields(object: object, above?: object[]): string | undefined {
+  for (const name of Object.keys(object)) {
+    const loss = lossIn((object as Readonly<Record<string, unknown>>)[name], above);
+    if (loss !== undefined) return stepTo(name) + loss;
+  }
+  return undefined;
+}
+
+/** The place and class of the first part that is stored, but read back as something else: `.at is of the class Date`. */
+export function instanceIn(value: unknown, seen = new Set<object>()): string | undefined {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) return undefined;
+  seen.add(value);
+  // The plain objects of another realm have another prototype, which is also the last one.
+  const isPlain = Array.isArray(value) || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+  if (!isPlain) return ` is of the class ${value.constructor?.name}`;
+  for (const [name, inner] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+    const found = instanceIn(inner, seen);
+    if (found !== undefined) return stepTo(name) + found;
+  }
+  return undefined;
+}
+
+/** A field or an index as a part of a place: `.price`, `["list price"]` or `[0]`. */
+export function stepTo(name: unknown): string {
+  return typeof name === "string" && /^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(name) ? `.${name}` : `[${shown(name)}]`;
+}
+
+const SHOWN_CHARACTERS_MAX = 200;
+
+/** A wrong argument for the message of an error. It may be anything, such as a bucket in place of its name. */
+export function shown(value: unknown): string {
+  // JSON would show NaN as null.
+  if (typeof value === "number") return String(value);
+  try {
+    const json = String(JSON.stringify(value));
+    if (typeof value === "string" || json.length <= SHOWN_CHARACTERS_MAX) return json;
+  } catch {
+    // JSON has no circular references and no BigInts.
+  }
+  return `this ${kindOf(Object(value))}`;
+}
+
+/** A Date that is not valid would become null. */
+function lossInDate(value: object): string | undefined {
+  const isInvalid = kindOf(value) === "Date" && Number.isNaN(Number(value));
+  return isInvalid ? ` is an invalid Date, which JSON cannot keep; ${INSTEAD}` : undefined;
+}
+
+/** Refuses objects whose content is not in their fields, such as a Map. Other instances are stored by their fields. */
+function lossInClass(value: object): string | undefined {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === null) return undefined;
+  const kind = kindOf(value);
+  if (kind === "Number") return lossIn(Number(value));
+  const isEmptied = !EXPRESSED.has(kind) && Object.keys(value).length === 0;
+  return isEmptied || kind === "Error" ? refusal(value, REMEDIES[kind] ?? "put its content") : undefined;
+}
+
+const EXPRESSED: ReadonlySet<string> = new Set(["Object", "String", "Boolean"]);
+
+const REMEDIES: Readonly<Record<string, string>> = {
+  Map: "put Object.fromEntries(map)",
+  Set: "put an array, such as [...set]",
+  Promise: "await it first",
+  Error: "put its message",
+  ArrayBuffer: "put a Uint8Array alone as the value",
+};
+
+function refusal(value: object, remedy: string): string {
+  const kind = kindOf(value);
+  return ` is ${/^[AEIO]/.test(kind) ? "an" : "a"} ${kind}, which JSON cannot keep; ${remedy}`;
+}
+
+/**
+ * `Map`, `Date`, `Object`: also for objects of another realm, such as that of a test runner, where `instanceof` fails.
+ */
+export function kindOf(value: object): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
+function nameOf(value: unknown): string {
+  return value === undefined ? "undefined" : `a ${typeof value}`;
+}
+
+function hasToJson(value: object | bigint): boolean {
+  return typeof (value as { readonly toJSON?: unknown }).toJSON === "function";
+}

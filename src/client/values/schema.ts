@@ -1,0 +1,110 @@
+/**
+ * Buckets that validate each value with a Standard Schema before they send it.
+ */
+import { ClientBucket } from "../buckets/bucket.js";
+import { warnOnce } from "../checks/option-checks.js";
+import { FunctionScope } from "../conditional/function-scope.js";
+import { BadRequestError, badRequest } from "../errors.js";
+import type { ClientDeps } from "../shared.js";
+import type {
+  CompareOptions,
+  CompareResult,
+  CreateOptions,
+  PutOptions,
+  Schema,
+  SchemaIssue,
+  SchemaResult,
+  UpdateOptions,
+  WriteResult,
+} from "../types/options.js";
+import { instanceIn, shown, stepTo } from "./json.js";
+
+/** A long list may have an issue for each element. The message names the first ones, and the error's `cause` has all. */
+const NAMED_ISSUES_MAX = 5;
+
+export const EDITS_REFUSAL =
+  "a schema cannot validate the changes of counters, sets and maps: call db.bucket without one";
+
+export class SchemaBucket extends ClientBucket {
+  constructor(
+    shared: ClientDeps,
+    name: string,
+    private readonly schema: Schema,
+  ) {
+    super(shared, name, 0);
+    const standard = schema?.["~standard"];
+    if (standard?.version !== 1 || typeof standard.validate !== "function") {
+      throw badRequest(
+        "bucket: schema takes a Standard Schema of version 1, such as z.object({ … }) of zod or v.object({ … }) of valibot",
+      );
+    }
+  }
+
+  /**
+   * Calls `use` with the schema's output for a value, or throws a BadRequestError. That happens at once unless the schema
+   * is asynchronous, so the caller of a write may change its object as soon as the call has returned.
+   */
+  withValid<Result>(key: string, value: unknown, use: (valid: unknown) => Result): Result | Promise<Result> {
+    const goOn = (result: SchemaResult<unknown>): Result => {
+      if (result.issues) throw schemaError(this.name, key, result.issues);
+      const instance = instanceIn(result.value);
+      if (instance !== undefined) {
+        const remedy = `: value${instance}. Reads return plain JSON despite their type, and update passes that to the schema; let the schema output JSON, as z.iso.datetime() does`;
+        warnOnce(`the schema of ${this.name} has an output that JSON cannot keep`, () => remedy);
+      }
+      return use(result.value);
+    };
+    const result = this.schema["~standard"].validate(value);
+    return "then" in result ? FunctionScope.noteRequest(Promise.resolve(result).then(goOn)) : goOn(result);
+  }
+
+  override async put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult> {
+    return await this.asOneCall((begun) => this.withValid(key, value, (valid) => begun.put(key, valid, options)));
+  }
+
+  override async create(key: string, value: unknown, options?: CreateOptions): Promise<boolean> {
+    return await this.asOneCall((begun) => this.withValid(key, value, (valid) => begun.create(key, valid, options)));
+  }
+
+  override async compareAndSet<Value>(
+    key: string,
+    value: Value,
+    options: CompareOptions,
+  ): Promise<CompareResult<Value>> {
+    return await this.asOneCall((begun) =>
+      this.withValid(key, value, (valid) => begun.compareAndSet(key, valid as Value, options)),
+    );
+  }
+
+  override update<Value>(
+    key: string,
+    change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
+    options?: UpdateOptions,
+  ): Promise<Value | undefined> {
+    const validChange = async (value: Value | undefined) => {
+      const next = await change(value);
+      return next === undefined ? undefined : await this.withValid(key, next, (valid) => valid as Value);
+    };
+    return super.update(key, validChange, options);
+  }
+
+  override add = refuseEdit;
+  override addMany = refuseEdit;
+  override editSet = refuseEdit;
+  override editMap = refuseEdit;
+}
+
+/** The client never sees the value that such an edit leads to before it is stored. */
+async function refuseEdit(): Promise<never> {
+  throw badRequest(EDITS_REFUSAL);
+}
+
+function schemaError(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {
+  const named = issues.slice(0, NAMED_ISSUES_MAX).map(({ path, message }) => {
+    const steps = Array.from(path ?? [], (step) => stepTo(typeof step === "object" ? step?.key : step));
+    return `value${steps.join("")}: ${message}`;
+  });
+  const more = issues.length > named.length ? `; and ${issues.length - named.length} more` : "";
+  const detail = `the schema of ${bucket} refuses the value for the key ${shown(key)}: ${named.join("; ")}${more}`;
+  return new BadRequestError({ code: "bad-request", detail, cause: issues });
+}
