@@ -26,6 +26,8 @@ const COPIES_FOR_PAGES: Record<string, string> = {
   "web/parts/trace.ts": "util/trace",
   "web/parts/events.ts": "util/event-parser",
 };
+/** The client's package contains these files of api/, so they may import nothing themselves. */
+const API_FOR_CLIENT = ["api/problem-codes.js", "api/passed-options.js"];
 /** A part of the core may import the parts in the rows above its own. */
 const CORE_ROWS = [
   ["config", "ports"],
@@ -70,17 +72,16 @@ function faultsOf(file: string, text: string): string[] {
   if (allowed === undefined || (top === "core" && rowOf(file) < 0)) return [`${file} is in no layer`];
   const mayImport = (target: string, statement: string): boolean => {
     if (Object.values(COPIES_FOR_PAGES).includes(file.replace(/\.ts$/, ""))) return false;
-    // The client imports this file, so it may import nothing itself.
-    if (file === "api/problem-codes.ts") return false;
+    if (API_FOR_CLIENT.includes(file.replace(/ts$/, "js"))) return false;
     if (target === `../../${COPIES_FOR_PAGES[file]}.js`) return true;
     if (target.startsWith("#built/")) return top === "web" && statement.startsWith("import type ");
     if (!target.startsWith(".")) {
       return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
     }
     const path = posix.join(posix.dirname(file), target);
-    // The client's package has no zod, so it takes only types from the contract, and the codes of problems.
+    // The client's package has no zod, so it takes only types from the rest of the contract.
     if (top === "client" && path.startsWith("api/"))
-      return statement.startsWith("import type ") || path === "api/problem-codes.js";
+      return statement.startsWith("import type ") || API_FOR_CLIENT.includes(path);
     if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
     if (top === "server") return mayImportInServer(file, path);
     return top !== "core" || partOf(path) === partOf(file) || rowOf(path) < rowOf(file);

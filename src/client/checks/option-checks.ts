@@ -5,6 +5,7 @@
  * listing. Any other is ignored with one warning, because programs pass one object of options to all calls.
  */
 
+import { PASSED_OPTIONS } from "../../api/passed-options.js";
 import { withoutSecrets } from "../../util/network.js";
 import { nearestName } from "../../util/text.js";
 import { badRequest } from "../errors.js";
@@ -40,22 +41,28 @@ import type {
 import { type Meaning, meaningOf } from "./option-meanings.js";
 
 /** The names of all options of a type. The compiler reports a missing or an unknown name. */
-type Names<Options> = Readonly<Record<keyof Options, true>>;
+type Names<Options> = Readonly<Record<keyof Options, unknown>>;
 
 const LEVELS: Names<LevelOptions> = { consistency: true, r: true, w: true };
 const CALL: Names<CallOptions> = { ...LEVELS, timeoutMs: true, signal: true };
 const CELL: Names<CellOptions> = { ...CALL, sort: true };
 const CHANGE: Names<ChangeOptions> = { ...CELL, context: true, idempotencyKey: true };
 const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
-const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, ifVersion: true, fence: true };
-const READING = { hedge: true, readRepair: true, mend: true, merge: true, single: true } as const;
+const DELETE: Names<DeleteOptions> = {
+  ...CHANGE,
+  stamp: true,
+  version: true,
+  ifVersion: true,
+  ...PASSED_OPTIONS.delete,
+};
+const READING = { hedge: true, readRepair: true, mend: true, ...PASSED_OPTIONS.read, single: true };
 const GET: Names<GetOptions> = { ...CELL, ...READING };
 const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
-const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, expiresAt: true, fence: true };
+const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, expiresAt: true, ...PASSED_OPTIONS.put };
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
 const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...CREATE, version: true, ifVersion: true };
 const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
-const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, expiresAt: true, ifAbsent: true };
+const PUT: Names<PutOptions> = { ...DELETE, ...UPDATE, ifAbsent: true };
 const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
 const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, after: true, limit: true };
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
