@@ -18,6 +18,7 @@ import { text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { newAuthority, newNodeCertificate } from "../../../src/cli/setup/certificates.js";
+import { CLIENT_LIMITS } from "../../../src/client/limits.js";
 import { eventually } from "../../eventually.js";
 import { MAIN_FILE } from "../../process-cluster.js";
 import type { Question } from "./load.js";
@@ -31,6 +32,7 @@ interface Run {
   readonly log: string[];
 }
 const DAY_MS = 86_400_000;
+const HAS_HINTS = /"hints": *[1-9]/;
 
 const trouble = networkTrouble();
 if (trouble !== undefined) assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", trouble);
@@ -143,16 +145,28 @@ describe("five hosts", { skip: trouble }, () => {
     assert.equal(listed.code, 0, "the authority of the cluster file is trusted for a node that it lists");
   });
 
-  test("while one is cut off, all writes succeed elsewhere; when it is back, it has them", async () => {
+  test("while one is cut off, all writes succeed elsewhere; when it is back, it has them", async (context) => {
+    context.after(() => Promise.all(HOSTS.filter((host) => !running.has(host)).map(start)));
     network.cut("h2");
     await roundsDone(500);
-    network.mend("h2");
     await eventually(
-      () => command("hints", "--json", "--token-file", "admin.token"),
-      ({ code, out }) => code === 0 && !/"hints": *[1-9]/.test(out),
+      () => command("hints", "--json", "--token-file", "admin.token", "--node", "https://h1:8101"),
+      ({ out }) => HAS_HINTS.test(out),
     );
+    network.mend("h2");
+    await roundsDone(100);
     const { faults } = await ask<{ faults: string[] }>({ kind: "end" });
     assert.deepEqual(faults, []);
+
+    // A copy may still wait in a socket for TCP to send it again. It becomes a hint only at the deadline of its write,
+    // so until then an empty list of hints does not show that h2 has everything.
+    const lastDeadlineMs = performance.now() + CLIENT_LIMITS.timeoutMs;
+    await eventually(() => performance.now() > lastDeadlineMs);
+    await eventually(
+      () => command("hints", "--json", "--token-file", "admin.token"),
+      ({ code, out }) => code === 0 && !HAS_HINTS.test(out),
+    );
+
     for (const host of HOSTS) if (host !== "h2") await stop(host, "SIGKILL");
     const { right, unanswered, wrong } = await ask<{ right: number; unanswered: number; wrong: string[] }>({
       kind: "read",
@@ -160,7 +174,6 @@ describe("five hosts", { skip: trouble }, () => {
     });
     assert.deepEqual(wrong, []);
     assert.ok(right > unanswered, `${right} answered, ${unanswered} not`);
-    await Promise.all(HOSTS.map((host) => (host === "h2" ? undefined : start(host))));
   });
 
   test("one that comes back under another address is found by its name", async () => {
