@@ -133,14 +133,14 @@ async function startAll(
 }
 
 /** The same nodes of Cassandra, with a table and a client that are set up for a short tail. */
-function tuned({ name, pids, access }: Running): Running {
+function tuned({ name, pids, access, warmUpMs }: Running): Running {
   return {
     name: `${name}, tuned`,
     about: `${name} has its default speculative_retry, the 99th percentile. Tuned, that is ${TUNED_AFTER_MS} ms, and its driver asks a second coordinator after the same time.`,
     pids,
     access: { ...access, speculatesAfterMs: TUNED_AFTER_MS },
-    // The nodes are warm already.
-    warmUpMs: 15_000,
+    // The nodes are warm only for the first table. Another policy runs other code, which they have yet to compile.
+    warmUpMs,
     hasSlowSpells: true,
     cases: [STALL],
   };
@@ -150,8 +150,8 @@ function withStalls(arm: Arm): Arm {
   return {
     ...arm,
     load: (lastingMs) => stalling(arm.store.pids.at(-1) as number, arm.load(lastingMs)),
-    // A stall alone delays far fewer than half of the reads.
-    isOverloaded: ({ tookMs }) => (merged([tookMs]).quantile(0.5) ?? 0) > STALL_MS / 2,
+    // A stall alone delays far fewer than half of the reads, so it hardly raises the median.
+    isOverloaded: ({ tookMs }) => (merged([tookMs]).quantile(0.5) ?? 0) > STALL_MS / 10,
   };
 }
 
