@@ -16,10 +16,12 @@ const SHARDS = 4;
 export const REDIS = "redis";
 /** These benches fail if a single request does. So no-failed-request.long.ts runs them, with no other test beside it. */
 export const NO_FAILED_REQUEST = ["many-nodes", "sessions"];
+/** `mild-faults` runs the code of this bench, and cli/bench.long.ts its fault. */
+const TAIL = "tail";
 
 /** Declares a test for each bench of a shard. Shards count from 1. */
 export function testBenches(shard: number): void {
-  const elsewhere = [REDIS, ...NO_FAILED_REQUEST];
+  const elsewhere = [REDIS, TAIL, ...NO_FAILED_REQUEST];
   const dealt = [...BENCHES.keys()].filter((name) => !elsewhere.includes(name));
   const names = dealt.filter((_, index) => index % SHARDS === shard - 1);
   for (const name of names) test(`bench ${name}`, () => assertRuns(name));

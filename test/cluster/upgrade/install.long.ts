@@ -147,7 +147,14 @@ async function assertCreatesBucket(node: TestNode): Promise<void> {
   assert.equal(await create(), 200, node.lastLines);
 }
 
-for (const release of RELEASES) {
+/**
+ * Each early release loads other files late, so each is tried. The later ones all keep to their own files by the same
+ * rule, so the first and the last stand for them.
+ */
+const later = RELEASES.filter(({ hasTransactions }) => hasTransactions);
+const tried = RELEASES.filter((release) => !later.slice(1, -1).includes(release));
+
+for (const release of tried) {
   const options = { skip: reasonToSkip(release) ?? false };
 
   test(`a node of ${release.commit} goes on when the packed package is installed over it`, options, async (context) => {
