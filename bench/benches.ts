@@ -20,10 +20,6 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "what hedging gains when a few messages are late, and what it costs without a fault",
       load: () => import("./hedging/mild-faults.js"),
     },
-    "fan-out": {
-      purpose: "one read of 1,000 keys on 100 servers, beside The Tail at Scale (simulated)",
-      load: () => import("./hedging/fan-out.js"),
-    },
     peers: {
       purpose: "requests a second, YCSB and the tail, beside Cassandra, Redis and etcd where they are installed",
       load: () => import("./other-stores/side-by-side.js"),
@@ -72,17 +68,9 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "writes with and without a feed, the delay to its reader, duplicates, and catching up",
       load: () => import("./feed/feed.js"),
     },
-    "big-keys": {
-      purpose: "what very large keys cost beside small ones, their repair, and a timeline beside Cassandra",
-      load: () => import("./big-keys/big-keys.js"),
-    },
     "many-nodes": {
       purpose: "25 processes: their idle CPU, and requests during a join, a removal, a kill and a replaced disk",
       load: () => import("./membership/many-nodes.js"),
-    },
-    start: {
-      purpose: "how long a node takes to start, and its idle memory",
-      load: () => import("./membership/start-time.js"),
     },
     release: {
       purpose: "rate and CPU time of gets and puts, beside the last release (needs git's history)",

@@ -1,5 +1,5 @@
 /** CPU time, written bytes and resident memory of other processes, from /proc; undefined where there is no /proc. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** Linux reports CPU time in hundredths of a second. */
@@ -65,28 +65,10 @@ export function residentMib(pid: number | undefined): number | undefined {
   return kib === undefined ? undefined : Number(kib) / KIB_PER_MIB;
 }
 
-/** The process whose command line has all these words. */
-export function pidOf(words: readonly string[]): number | undefined {
-  const isIt = (name: string) => {
-    const line = /^\d+$/.test(name) ? read(`/proc/${name}/cmdline`)?.split("\0") : undefined;
-    return line !== undefined && words.every((word) => line.includes(word));
-  };
-  const name = names("/proc").find(isIt);
-  return name === undefined ? undefined : Number(name);
-}
-
 function read(path: string): string | undefined {
   try {
     return readFileSync(path, "utf8");
   } catch {
     return undefined;
-  }
-}
-
-function names(folder: string): string[] {
-  try {
-    return readdirSync(folder);
-  } catch {
-    return [];
   }
 }

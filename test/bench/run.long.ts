@@ -33,8 +33,14 @@ test("bench redis, with a profile for each command", { skip }, async () => {
   for (const part of ["SQLite", "system calls", "core/coordinator"]) assert.ok(parts?.includes(part), `${parts}`);
 });
 
-test("Ctrl-C ends a bench that only computes", async () => {
-  const child = spawn(process.execPath, [RUN, "fan-out"]);
+test("Ctrl-C ends a bench while it only computes", async () => {
+  const bench = `
+    import { closingAfter, interruptWith } from "${new URL("../../bench/shared/closing.js", import.meta.url)}";
+    interruptWith(() => {});
+    await closingAfter(async () => {});
+    console.error("computing");
+    for (;;);`;
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", bench]);
   await once(child.stderr, "data");
   child.kill("SIGINT");
   assert.deepEqual(await once(child, "exit"), [null, "SIGINT"]);
