@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { failureBeforeSending, type ReadOutcome, type ReadRequest } from "../../../src/core/coordinator/coordinator.js";
 import type { Edge } from "../../../src/server/edge/edge.js";
-import { keepExpiries } from "../../../src/server/http/expiry.js";
-import { mergeSiblings } from "../../../src/server/http/sibling-responses.js";
+import { keepExpiries } from "../../../src/server/edge/kept-expiry.js";
+import { mergeSiblings } from "../../../src/server/edge/sibling-merges.js";
 
 const ADDRESS = { bucket: "codes", key: new Uint8Array(1) };
 const CONTENT = { contentType: "text/plain", value: new Uint8Array(1) };

@@ -74,7 +74,9 @@ export class Cells {
 
   async read(cell: Cell, isConsistent: boolean, level: Level = "QUORUM"): Promise<View> {
     const request = this.readOf(cell, level, this.edge.limits.requestDeadlineMs);
-    const outcome = await new Promise<ReadOutcome>((done, fail) => this.edge.read(request, done, { fail }));
+    const outcome = await new Promise<ReadOutcome>((done, fail) =>
+      this.edge.reads.read(request, this.edge.counting<ReadOutcome>("read", request, { fail }, done)),
+    );
     const triesOneReplica = !isConsistent && level !== "ONE" && lacksMajority(outcome);
     return triesOneReplica ? this.read(cell, false, "ONE") : viewOf(outcome);
   }
@@ -137,7 +139,9 @@ export class Cells {
     this.requireTable(bucket);
     const level: Level = "QUORUM";
     const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, timeoutMs };
-    const outcome = await new Promise<WriteOutcome>((done, fail) => this.edge.write(request, done, { fail }));
+    const outcome = await new Promise<WriteOutcome>((done, fail) =>
+      this.edge.node.write(request, this.edge.counting<WriteOutcome>("write", request, { fail }, done)),
+    );
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
   }
 

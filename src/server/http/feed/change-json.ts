@@ -10,7 +10,7 @@ import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
-import { type MergedOutcome, mergeReads } from "../sibling-responses.js";
+import { type MergedOutcome, mergeReads } from "../../edge/sibling-merges.js";
 
 /** The changes as JSON. With `merge`, the bucket's merge function makes one value of siblings, as in a read. */
 export async function changesJson(

@@ -19,6 +19,7 @@ import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { DecodedGet } from "../../edge/exchange.js";
 import { problemOf } from "../../edge/failure-problems.js";
+import type { MergedOutcome } from "../../edge/sibling-merges.js";
 import {
   acceptsEnvelope,
   addTiming,
@@ -34,7 +35,7 @@ import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import type { HttpExchange } from "../server/http-exchange.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
-import { type MergedOutcome, siblingsBody, siblingsType, type TypedBody } from "../sibling-responses.js";
+import { siblingsBody, siblingsType, type TypedBody } from "../sibling-responses.js";
 import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, keyResponse } from "./data-route.js";
 
 export const GET_VALUE: DataRoute = {
@@ -125,7 +126,7 @@ export function decodeGet(edge: HttpEdge, { bucket, key, queryText, headers }: K
   const isInParts = part === undefined ? undefined : true;
   const lateNode = headers["murmur-late"] as string | undefined;
   const request = { bucket, key, sort, level, timeoutMs, hedge, readRepair, isInParts, lateNode, seen };
-  return { request, query, read: undefined };
+  return { request, query };
 }
 
 export function answerRead(exchange: HttpExchange, { request, query }: DecodedGet, outcome: MergedOutcome): void {
@@ -136,7 +137,7 @@ export function answerRead(exchange: HttpExchange, { request, query }: DecodedGe
 }
 
 /**
- * Responses with the problem of a failure. If a write's condition has failed, `owner` names its key, so that the
+ * Responds with the problem of a failure. If a write's condition has failed, `owner` names its key, so that the
  * response has the ETag of the present value.
  */
 export function sendFailure(

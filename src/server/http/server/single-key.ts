@@ -8,25 +8,16 @@ import type { ReadOutcome, WriteOutcome, WriteRequest } from "../../../core/coor
 import type { DecodedGet, DecodedPut, KeyCodec } from "../../edge/exchange.js";
 import { answerRead, decodeGet, type KeyHead } from "../routes/read-key.js";
 import { answerWrite, decodePut } from "../routes/write-key.js";
-import { mergeSiblings } from "../sibling-responses.js";
 import { HttpExchange } from "./http-exchange.js";
 
 export class SingleKeyExchange extends HttpExchange implements KeyCodec {
-  decodeGet(): DecodedGet | Problem {
-    const { edge } = this;
-    const head = this.decodeHead();
-    const get = head instanceof Problem ? head : decodeGet(edge, head);
-    if (get instanceof Problem) return get;
+  mayHaveSiblings(): boolean {
+    return true;
+  }
 
-    get.read = (request, done) => {
-      const onRead = (outcome: ReadOutcome) => {
-        if (outcome.ok) edge.siblingWarnings.check(request.bucket, request.key, outcome.view);
-        if (get.query.merge) mergeSiblings(edge.mergers, request, outcome, done);
-        else done(outcome);
-      };
-      edge.reads.read(request, this.guarded(onRead));
-    };
-    return get;
+  decodeGet(): DecodedGet | Problem {
+    const head = this.decodeHead();
+    return head instanceof Problem ? head : decodeGet(this.edge, head);
   }
 
   encodeGet(get: DecodedGet, outcome: ReadOutcome): void {

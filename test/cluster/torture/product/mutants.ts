@@ -19,13 +19,13 @@ export const PRODUCT_MUTANTS: readonly ProductMutant[] = [
   {
     name: "direct-read-at-one",
     defect: "the direct path answers a read at QUORUM from one replica",
-    edits: lowered("this.read", "get.request"),
+    edits: lowered("this.reads.read", "get.request"),
     checks: /^read at QUORUM/,
   },
   {
     name: "direct-write-at-one",
     defect: "the direct path acknowledges a write at QUORUM when one replica has it",
-    edits: lowered("this.write", "request"),
+    edits: lowered("this.node.write", "request"),
     checks: /^read at QUORUM/,
   },
   {

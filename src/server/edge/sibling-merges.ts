@@ -1,0 +1,67 @@
+/**
+ * Applies a bucket's merge function to the siblings that a read has found. The database keeps all versions, and the
+ * application, which knows what they mean, reconciles them (Dynamo 4.4).
+ */
+
+import type { Address } from "../../api/address.js";
+import { lastExpiryMs } from "../../api/value-json.js";
+import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
+import { textOf } from "../../util/bytes.js";
+import type { Mergers } from "./budgeted-reads.js";
+import type { Edge } from "./edge.js";
+
+/** The outcome of a read. `isMerged` is set if a merge function made its value from siblings. */
+export type MergedOutcome = ReadOutcome & { readonly isMerged?: boolean };
+
+/**
+ * Lets the bucket's merge function make one value of siblings. `done` is called once, with the same outcome if it did
+ * not.
+ *
+ * The merged value has the context of all siblings, so that the client's next PUT supersedes them. It is not written
+ * back: that would be one more concurrent write, at each node that is read through.
+ */
+export function mergeSiblings(
+  mergers: Mergers,
+  { bucket, key }: Pick<Address, "bucket" | "key">,
+  outcome: ReadOutcome,
+  done: (result: MergedOutcome) => void,
+): void {
+  if (!outcome.ok || outcome.view.contents.length < 2) return done(outcome);
+  const { contents, context } = outcome.view;
+  mergers.merge(bucket, textOf(key) ?? "", contents, (content) => {
+    if (content === undefined) return done(outcome);
+    const merged = { ...content, expiresAtMs: lastExpiryMs(contents) };
+    done({ ...outcome, view: { contents: [merged], context }, isMerged: true });
+  });
+}
+
+/**
+ * `mergeSiblings` for each read of a batch. Siblings stay as they are if the response has no room for their merged
+ * value.
+ */
+export function mergeReads(
+  { mergers, limits }: Pick<Edge, "mergers" | "limits">,
+  requests: readonly Pick<Address, "bucket" | "key">[],
+  outcomes: readonly ReadOutcome[],
+  done: (results: readonly MergedOutcome[]) => void,
+): void {
+  const results: MergedOutcome[] = [...outcomes];
+  let bytes = outcomes.reduce((sum, outcome) => sum + bytesOf(outcome), 0);
+  let pending = outcomes.length;
+  if (pending === 0) return done(results);
+  for (const [index, outcome] of outcomes.entries()) {
+    mergeSiblings(mergers, requests[index] as Address, outcome, (merged) => {
+      const addedBytes = bytesOf(merged) - bytesOf(outcome);
+      if (bytes + addedBytes <= limits.batchAnswerBytesMax) {
+        results[index] = merged;
+        bytes += addedBytes;
+      }
+      pending--;
+      if (pending === 0) done(results);
+    });
+  }
+}
+
+function bytesOf(outcome: ReadOutcome): number {
+  return outcome.ok ? outcome.view.contents.reduce((sum, { value }) => sum + value.length, 0) : 0;
+}
