@@ -21,6 +21,7 @@ import type { ChangesOutcome } from "../../core/feed/feed-api.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { withFields } from "../../util/with-fields.js";
+import type { Complete } from "./complete.js";
 import { Claim, type FetchPlan, NO_ROOM, type ReadBudget, SMALL_BYTES_MAX } from "./read-budget.js";
 
 const WAITING_SHARE = 0.5;
@@ -232,7 +233,7 @@ export function readWithin(
     seen,
     allowance,
     checkedAtVersion: topologyVersion,
-  };
+  } satisfies Complete<ReadRequest>;
 }
 
 export function noRoom(level: ReadRequest["level"] = "QUORUM"): Failed {

@@ -4,6 +4,7 @@
  * Programs expect to read what they have just written, so all reads ask a majority. One that need not be consistent makes
  * do with one replica when there is no majority.
  */
+
 import { Problem } from "../../../api/problem.js";
 import type {
   ReadTogetherOutcome,
@@ -17,6 +18,7 @@ import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../co
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
+import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
 import { TimeSlices } from "../../edge/queues/time-slices.js";
 import { DynamoError } from "../errors.js";
@@ -139,6 +141,7 @@ export class Cells {
     this.requireTable(bucket);
     const level: Level = "QUORUM";
     const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, timeoutMs };
+    request satisfies Complete<TransactionWrite, "fence">;
     const outcome = await new Promise<WriteOutcome>((done, fail) =>
       this.edge.node.write(request, this.edge.counting<WriteOutcome>("write", request, { fail }, done)),
     );

@@ -12,8 +12,9 @@ import { parseQuery } from "../../../api/query.js";
 import { CHANGE_PAGE, type ChangePageResponse, type ChangeResponse } from "../../../api/responses.js";
 import { wrappedType } from "../../../api/value-json.js";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
-import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/feed/feed-api.js";
+import type { ChangesOutcome, ChangesPage, ChangesRefusal, ChangesRequest } from "../../../core/feed/feed-api.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
+import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { changesJson } from "../feed/change-json.js";
@@ -107,7 +108,8 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
   const socket = request instanceof FramedRequest ? undefined : request.socket.once("end", onLeft);
   const outcome = new Promise<ChangesOutcome>((resolve) => {
-    const endWait = edge.reads.changes({ bucket, after, prefix, key, limit, waitMs, timeoutMs, hedge }, resolve);
+    const asked = { bucket, after, prefix, key, limit, waitMs, timeoutMs, hedge };
+    const endWait = edge.reads.changes(asked satisfies Complete<ChangesRequest, "allowance">, resolve);
     edge.waitingReaders.set(response, endWait);
   });
   return outcome.finally(() => {

@@ -7,11 +7,12 @@ import { base64Decoded } from "../../../api/address.js";
 import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { KEY_PAGE, type KeyPageResponse } from "../../../api/responses.js";
-import type { ListPosition } from "../../../core/coordinator/list.js";
+import type { ListPosition, ListRequest } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
+import type { Complete, SetByBudget } from "../../edge/complete.js";
 import { sendText } from "../server/responses.js";
 import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonResponse } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
@@ -45,6 +46,7 @@ function begin({ exchange, edge, response, address: bucket, queryText }: HttpCal
   const { level, timeoutMs, keysMax, hedge, prefix } = query;
 
   const asked = { bucket, after, prefix, keysMax, level, timeoutMs, hedge };
+  asked satisfies Complete<ListRequest, SetByBudget | "isOfCells">;
   return exchange.run(edge.reads.list, asked, (outcome, startedMs) => {
     edge.recordPage("list", bucket, outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);

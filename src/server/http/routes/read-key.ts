@@ -17,6 +17,7 @@ import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
+import type { Complete, SetByBudget } from "../../edge/complete.js";
 import type { DecodedGet } from "../../edge/exchange.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import type { MergedOutcome } from "../../edge/sibling-merges.js";
@@ -126,7 +127,7 @@ export function decodeGet(edge: HttpEdge, { bucket, key, queryText, headers }: K
   const isInParts = part === undefined ? undefined : true;
   const lateNode = headers["murmur-late"] as string | undefined;
   const request = { bucket, key, sort, level, timeoutMs, hedge, readRepair, isInParts, lateNode, seen };
-  return { request, query };
+  return { request: request satisfies Complete<ReadRequest, SetByBudget>, query };
 }
 
 export function answerRead(exchange: HttpExchange, { request, query }: DecodedGet, outcome: MergedOutcome): void {

@@ -1,0 +1,12 @@
+/**
+ * The type of a request that is built field by field. With `satisfies Complete<…>`, the literal must name the optional
+ * fields too, except those in `LeftOut`. So a new option cannot be dropped in silence on its way to the node.
+ */
+export type Complete<Request, LeftOut extends keyof Request = never> = Request &
+  Record<Exclude<keyof Request, LeftOut | SetByCore>, unknown>;
+
+/** The core fills these fields for itself, so no client can ask for them. */
+type SetByCore = "restarts" | "known" | "found" | "follows" | "further";
+
+/** budgeted-reads.ts adds these fields to every read. */
+export type SetByBudget = "allowance" | "checkedAtVersion";
