@@ -4,18 +4,11 @@
  * work on the same drafts, one after the other.
  */
 
-import {
-  TRANSACTION_BYTES_MAX,
-  TRANSACTION_KEYS_MAX,
-  type TransactionCheck,
-  type TransactionWrite,
-} from "../../core/agreement/transactions/transaction-api.js";
-import { NO_VERSION } from "../../core/crdt/agreed.js";
-import { lastStampOf } from "../../core/crdt/causal-context.js";
+import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../edge/edge.js";
-import { retryConflicts } from "../edge/queues/conflict-retries.js";
+import { DraftCommit, retryConflicts } from "../edge/queues/conflict-retries.js";
 import type { Claim } from "../edge/read-budget.js";
 import { type CommandStep, withReplyLimit } from "./command.js";
 import type { DeferredReply, Draft } from "./draft.js";
@@ -173,27 +166,18 @@ export class AtomicChanges {
 
   /** Stores the drafts. If they are too large together, it tries their tight form: see `KeyChanges.agreedOp`. */
   private async save(keys: readonly OpenKey[], isTight = false): Promise<void> {
-    const writes: TransactionWrite[] = [];
-    const checks: TransactionCheck[] = [];
-    let bytes = 0;
+    const commit = new DraftCommit();
     for (const { target, view, draft } of keys) {
-      const { bucket, key } = target;
-      const version = lastStampOf(view.context) ?? NO_VERSION;
-      const condition = view === UNREAD ? undefined : ({ kind: "unchanged", version } as const);
-      if (draft.changes.length > 0) {
-        const op = this.changes.agreedOp(target, draft, isTight);
-        bytes += op.kind === "put" ? op.value.length : 0;
-        if (bytes > TRANSACTION_BYTES_MAX && !isTight) return this.save(keys, true);
-        if (bytes > TRANSACTION_BYTES_MAX) throw TOO_LARGE;
-        writes.push({ bucket, key, op, condition });
-      } else if (condition !== undefined) checks.push({ bucket, key, condition });
+      const op = draft.changes.length > 0 ? this.changes.agreedOp(target, draft, isTight) : undefined;
+      commit.add(target, view === UNREAD ? undefined : view, op);
+      if (commit.writtenBytes <= TRANSACTION_BYTES_MAX) continue;
+      if (isTight) throw TOO_LARGE;
+      return this.save(keys, true);
     }
-    if (writes.length + checks.length > 0)
-      await this.requests.transact(
-        keys.map(({ target }) => target),
-        writes,
-        checks,
-      );
+
+    const { writes, checks } = commit;
+    const targets = keys.map(({ target }) => target);
+    if (writes.length + checks.length > 0) await this.requests.transact(targets, writes, checks);
   }
 }
 

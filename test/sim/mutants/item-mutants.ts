@@ -3,6 +3,7 @@
 import type { DirectedMutant } from "./mutant.js";
 
 const CHANGES = "server/dynamodb/items/changes.js";
+const COMMIT = "server/edge/queues/conflict-retries.js";
 const WRITES = "server/dynamodb/items/item-writes.test";
 
 export const ITEM_MUTANTS: readonly DirectedMutant[] = [
@@ -10,13 +11,13 @@ export const ITEM_MUTANTS: readonly DirectedMutant[] = [
     name: "item-is-written-unconditionally",
     defect: "an update overwrites what another node has written since its read",
     killedBy: [WRITES, "fifty writers"],
-    edits: [{ file: CHANGES, find: "sort, op, condition }", replace: "sort, op }" }],
+    edits: [{ file: COMMIT, find: "sort, op, condition }", replace: "sort, op }" }],
   },
   {
     name: "checked-item-may-change",
     defect: "a transaction commits although the item of a condition check has changed",
     killedBy: [WRITES, "only checks"],
-    edits: [{ file: CHANGES, find: "condition !== undefined", replace: "false" }],
+    edits: [{ file: COMMIT, find: "condition !== undefined", replace: "false" }],
   },
   {
     name: "unknown-item-write-runs-again",

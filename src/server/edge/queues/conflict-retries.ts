@@ -1,8 +1,33 @@
 /**
- * Repeats an optimistic change of agreed keys whose conditional write has lost to another node's change.
+ * Redis and DynamoDB change agreed keys optimistically: they read the keys, edit drafts, and commit the drafts if no key
+ * has changed since its read. A change that has lost to another node's change is repeated.
  */
+
 import { setTimeout as pause } from "node:timers/promises";
+import type {
+  TransactionCheck,
+  TransactionKey,
+  TransactionWrite,
+} from "../../../core/agreement/transactions/transaction-api.js";
+import { NO_VERSION } from "../../../core/crdt/agreed.js";
+import { lastStampOf } from "../../../core/crdt/causal-context.js";
+import type { View } from "../../../core/crdt/lattice.js";
 import type { KeyTurn } from "./key-turns.js";
+
+/** The writes and checks of a transaction that stores drafts. */
+export class DraftCommit {
+  readonly writes: TransactionWrite[] = [];
+  readonly checks: TransactionCheck[] = [];
+  writtenBytes = 0;
+
+  /** `view` is undefined if the key was not read, and `op` if its draft was not edited. */
+  add({ bucket, key, sort }: TransactionKey, view: View | undefined, op: TransactionWrite["op"] | undefined): void {
+    const condition = view && ({ kind: "unchanged", version: lastStampOf(view.context) ?? NO_VERSION } as const);
+    if (op !== undefined) this.writes.push({ bucket, key, sort, op, condition });
+    else if (condition !== undefined) this.checks.push({ bucket, key, sort, condition });
+    if (op?.kind === "put") this.writtenBytes += op.value.length;
+  }
+}
 
 /** How a protocol's errors express conflicts. */
 export interface ConflictErrors {
