@@ -1,27 +1,32 @@
 /**
- * Measures how long reads wait for the disk.
+ * Measures how long reads wait for the disk, so that a store uses threads to read ahead only while they help.
  *
- * On a busy machine any read may be slow, and a thread that the disk has woken may wait much longer for a core than it
- * did for the disk. More threads would make that worse. So a slow read counts only if the process has read from a disk,
- * and without its time in the run queue, which Linux reports.
+ * A read is slow either because it waits for the disk, or because its thread waits for a CPU on a busy machine. More
+ * threads help in the first case, and do harm in the second. The timer tells the cases apart in two ways:
+ *
+ *   - A slow read counts only if the process has read blocks from a disk since the previous slow read.
+ *   - The time that the thread has spent in the run queue, where it waits for a CPU, is subtracted.
+ *
+ * Sampling the time in the run queue costs a system call before the read, which cached reads should not pay. So the
+ * timer samples only after it has seen a slow read. That first slow read has no sample, and therefore does not count.
  */
 import { openSync, readSync } from "node:fs";
 
-/** What a cached read takes at most: for itself, for each row, and for each byte. */
-const QUICK_MS = 0.25;
-const ROW_MS = 0.02;
-const BYTE_MS = 2e-6;
-/** Asking for the time in the run queue takes a system call, so that is done only for so long after a slow read. */
-const WATCH_MS = 2000;
-/** Quick reads in a row share that call. At worst, a slow read after them then seems shorter by this time. */
-const SHARED_MS = 0.5;
+/** A read from the cache takes at most a base time, plus a time for each entry and each byte that it returns. */
+const CACHED_BASE_MS = 0.25;
+const CACHED_ENTRY_MS = 0.02;
+const CACHED_BYTE_MS = 2e-6;
+/** The timer goes on sampling for this long after the last read that has waited for the disk. */
+const SAMPLING_MS = 2000;
+/** Consecutive reads reuse a sample up to this age. At worst, a wait for the disk then seems shorter by as much. */
+const SAMPLE_AGE_MS_MAX = 0.5;
 
 /** The system's counters, which only rise. */
 export interface Counters {
   nowMs(): number;
   /** The blocks that this process has read from disks. */
   blocksRead(): number;
-  /** How long this thread has waited for a core. It stays 0 where the system does not tell. */
+  /** How long this thread has waited for a CPU. It stays 0 on systems other than Linux. */
   queuedMs(): number;
 }
 
@@ -31,44 +36,52 @@ const SYSTEM: Counters = {
   queuedMs,
 };
 
-/** Times one read after the other. The first slow read after a quiet time does not count: it only begins the watch. */
+/** Times one read at a time: call `start` before the read, and `stop` after it. */
 export class ReadTimer {
   private startedMs = 0;
+  /** The sample of `Counters.queuedMs` from before the read, or undefined while the timer is not sampling. */
   private queuedAtStartMs: number | undefined;
-  private askedMs = 0;
+  private sampledAtMs = 0;
+  private samplingUntilMs = 0;
+  /** The value of `Counters.blocksRead` after the previous slow read. */
   private blocksRead = 0;
-  private watchUntilMs = 0;
 
   constructor(private readonly counters: Counters = SYSTEM) {}
 
   start(): void {
     const { counters } = this;
-    const isWatching = this.startedMs < this.watchUntilMs;
-    if (!isWatching) this.queuedAtStartMs = undefined;
-    else if (this.queuedAtStartMs === undefined || counters.nowMs() - this.askedMs > SHARED_MS) {
-      this.askedMs = counters.nowMs();
+    // The start of the previous read stands in for the present time, which saves a call of the clock.
+    const isSampling = this.startedMs < this.samplingUntilMs;
+    if (!isSampling) this.queuedAtStartMs = undefined;
+    else if (this.queuedAtStartMs === undefined || counters.nowMs() - this.sampledAtMs > SAMPLE_AGE_MS_MAX) {
+      this.sampledAtMs = counters.nowMs();
       this.queuedAtStartMs = counters.queuedMs();
     }
-    // A thread often loses its core at the end of a system call, so the clock is read last here, and first in `stop`.
+
+    // A thread often loses its CPU at the end of a system call, so the clock is read last here, and first in `stop`.
     this.startedMs = counters.nowMs();
   }
 
-  /** Returns how long the read has waited for the disk, given what it has found. */
-  stop(rows: number, bytes: number): number {
-    const { counters, queuedAtStartMs, blocksRead } = this;
+  /** Takes the size of the read's result. Returns how long the read has waited for the disk, or 0 if it does not count. */
+  stop(entries: number, bytes: number): number {
+    const { counters, queuedAtStartMs, blocksRead: blocksBefore } = this;
     const nowMs = counters.nowMs();
     const tookMs = nowMs - this.startedMs;
-    const quickMs = QUICK_MS + rows * ROW_MS + bytes * BYTE_MS;
-    if (tookMs < quickMs) return 0;
-    const waitedMs = queuedAtStartMs === undefined ? tookMs : tookMs - (counters.queuedMs() - queuedAtStartMs);
+    const cachedMsMax = CACHED_BASE_MS + entries * CACHED_ENTRY_MS + bytes * CACHED_BYTE_MS;
+    if (tookMs < cachedMsMax) return 0;
+
+    const hasSample = queuedAtStartMs !== undefined;
+    const diskMs = hasSample ? tookMs - (counters.queuedMs() - queuedAtStartMs) : tookMs;
     this.blocksRead = counters.blocksRead();
-    if (waitedMs < quickMs || this.blocksRead === blocksRead) return 0;
-    this.watchUntilMs = nowMs + WATCH_MS;
-    return queuedAtStartMs === undefined ? 0 : waitedMs;
+    const hasWaitedForDisk = diskMs >= cachedMsMax && this.blocksRead !== blocksBefore;
+    if (!hasWaitedForDisk) return 0;
+
+    this.samplingUntilMs = nowMs + SAMPLING_MS;
+    return hasSample ? diskMs : 0;
   }
 }
 
-/** This file has three numbers, of which the second is the nanoseconds in the run queue. It stays open with its thread. */
+/** The second number in this file of Linux is the thread's time in the run queue, in nanoseconds. The file stays open. */
 const SCHEDULER_FILE = "/proc/thread-self/schedstat";
 const line = Buffer.alloc(64);
 let schedulerFile: number | "missing" | undefined;
