@@ -18,7 +18,7 @@ export function openCommonAbilities(storage: Storage, peerSettings: PeerSettings
   };
   const store = (): void => {
     tell();
-    // The commit leaves with the next turn of the node, so before any row that needs the ability.
+    // The commit leaves with the next turn of the node, so before any record that needs the ability.
     storage.commit([ownRecord(RECORD_KEY, utf8([...noted].join(" ")))], () => {});
   };
   if (noted.size > 0) tell();

@@ -100,7 +100,7 @@ export function putFirstLayout(layout: Layout): Write {
   return { key: RECORD_KEY, value: encodeLayout(layout) };
 }
 
-/** Deletes all that a store without rows has noted under another layout, such as its ready partitions. */
+/** Deletes all that a store without records has noted under another layout, such as its ready partitions. */
 export function forgetLayout(storage: Storage): Write[] {
   const between = (from: Uint8Array, to: Uint8Array) => storage.scan(from, to, Number.MAX_SAFE_INTEGER);
   const all = [
@@ -117,7 +117,7 @@ const SPELLED_KEY = ownKey("names-as-spelled");
 /**
  * The cluster file with the bucket names that this store uses.
  *
- * Releases up to 0.1.0 read the bucket `007` as `7`, and stored its rows under that name. Peers may still run such a
+ * Releases up to 0.1.0 read the bucket `007` as `7`, and stored its records under that name. Peers may still run such a
  * release. So an old store continues with `7` until the file has the name in quotes.
  */
 export function asStored(storage: Pick<Storage, "durable">, config: ClusterConfig): ClusterConfig {
@@ -154,7 +154,7 @@ export function storeMismatch(storage: Readable, file: ClusterConfig): string | 
   );
 }
 
-/** Says where the settings of the whole cluster do not fit the stored rows. */
+/** Says where the settings of the whole cluster do not fit the stored records. */
 function settingMismatches(storage: Readable, file: ClusterConfig, first: Layout): StartRefusal[] {
   if (file.partitions !== first.partitions) {
     const sentence = `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
@@ -187,8 +187,8 @@ export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damag
 const RULES_KEY = ownKey("redis-rules");
 
 /**
- * Stores the rules for Redis clients. Returns a warning if they have changed while there are rows, which the new rules
- * may hide.
+ * Stores the rules for Redis clients. Returns a warning if they have changed while there are records, which the new
+ * rules may hide.
  */
 export function noteRedisRules(storage: Storage, config: ClusterConfig): string | undefined {
   const noted = readOwnRecord(storage, RULES_KEY);

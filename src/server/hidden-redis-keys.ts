@@ -19,7 +19,10 @@ import { presentBuckets } from "./present-buckets.js";
 
 type Readable = Pick<Storage, "durable" | "scan">;
 
-/** A store has this record if its node last ran with exact keys. The check reads all rows, so it runs only at a change. */
+/**
+ * A store has this record if its node last ran with exact keys. The check reads all records, so it runs only at a
+ * change.
+ */
 const EXACT_KEY: Uint8Array = ownKey("redis-exact");
 const SLICE: SliceSize = { rowsMax: 4096, bytesMax: 16 * 1024 * 1024 };
 
@@ -54,7 +57,7 @@ function holdsValues(storage: Readable, bucket: string): boolean {
   const lattice: AnyLattice | undefined = stored && latticeNamed(stored.type);
   if (lattice === undefined) return false;
   const nowMs = Date.now();
-  // A damaged row is left to the checks of its other replicas.
+  // A damaged record is left to the checks of its other replicas.
   const hasValue = ({ key, value }: Row): boolean =>
     bucketOfRow(key) === stored?.storedName &&
     isSoundRecord(key, value) &&

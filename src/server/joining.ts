@@ -55,9 +55,9 @@ function connectedPeersWithState({ world, peerSettings }: JoiningDeps): NodeId[]
 }
 
 /**
- * Asks the peers in turn until one hands over the state. A single request is not enough: new connections lose frames
- * when a dial fails, and so does a peer that is still starting. The node gives up when a request has waited in vain for
- * twice the time after which a silent peer counts as down.
+ * Asks one peer after another until one hands over the state. A single request is not enough: new connections lose
+ * frames when a dial fails, and so does a peer that is still starting. The node gives up when a request has waited in
+ * vain for twice the time after which a silent peer counts as down.
  */
 function fetchState(deps: JoiningDeps, onDone: () => void): void {
   const { world, limits, peerSettings } = deps;

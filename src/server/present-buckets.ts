@@ -1,5 +1,5 @@
 /**
- * The buckets of a store that no node has opened, without the dropped ones whose rows wait for their purge.
+ * The buckets of a store that no node has opened, without the dropped ones whose records wait for their purge.
  */
 
 import { readStateRecord } from "../core/cluster-log/records.js";

@@ -89,7 +89,7 @@ export interface RunningNode {
   onStopRequest(fn: () => void): void;
   /** Calls `fn` at most once, when the node cannot continue. */
   onFatal(fn: (message: string) => void): void;
-  /** @internal For test clusters: how long a peer has left this node's pings unanswered, in milliseconds. */
+  /** @internal For test clusters: how long a peer has left this node's pings without a reply, in milliseconds. */
   unansweredMs(peer: string): number;
 }
 
@@ -308,7 +308,7 @@ class Starting {
   }
 
   /**
-   * A node that was removed, or has wrong settings, must not answer a single client. So it tries each peer first, until
+   * A node that was removed, or has wrong settings, must not serve a single client. So it tries each peer first, until
    * `untilMs` at most. If peers refuse it, it waits until it is clear whether it must stop.
    */
   private awaitPeers(untilMs: number, onAdmitted: () => void): void {
@@ -331,7 +331,7 @@ class Starting {
     const onState = (record: StateRecord) => {
       this.announce(peerSettings, node, record);
       const { departures } = record.state;
-      // A node that has handed over its rows learns of that over its connections, and may be added again.
+      // A node that has handed over its records learns of that over its connections, and may be added again.
       const mayStay = (peer: NodeId) => !departures[peer]?.isDead || !peerSettings.isBarred(peer);
       tcp.setPeers(peersOf(this.config, record.state), mayStay);
     };
@@ -347,7 +347,7 @@ class Starting {
       onRedefined: () => tcp.announce(),
       onFatal: (message: string) => this.onFatal(message),
       storeFacts: () => reports.storeFacts(),
-      answerSurvey: (question) => http.answerSurvey(question),
+      answerSurvey: (question) => http.respondToSurvey(question),
     });
     const { config } = localNode;
     const host = this.host(localNode, peerSettings, () => http.connections);

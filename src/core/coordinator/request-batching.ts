@@ -24,7 +24,11 @@ const MESSAGE_ITEMS_MAX = 32;
 const MESSAGE_BYTES_MAX = 48 * 1024;
 
 export class RequestBatcher {
-  /** The dependencies for a request that begins now. During a batch they share messages and timers. */
+  /**
+   * The dependencies for a request that begins now: `sharing` or `lone` while `beginAll` runs, and otherwise `alone`.
+   * They are not passed to `begin`, because a request may wait for its session or for an earlier read of its key, and
+   * then asks its replicas after the batch is over.
+   */
   deps: CoordinatorDeps;
   /** The dependencies for a request that begins outside a batch. */
   readonly alone: CoordinatorDeps;
@@ -32,6 +36,7 @@ export class RequestBatcher {
   readonly copies: WaitingCopies;
   /** The dependencies for a batch of one request. No other has arrived in this pass, so its messages need not wait. */
   private readonly lone: CoordinatorDeps;
+  /** The dependencies for a batch of several requests, which share messages and timers. */
   private readonly sharing: CoordinatorDeps;
   private waiting: (() => void)[] = [];
 
@@ -61,7 +66,7 @@ export class RequestBatcher {
   }
 
   /**
-   * Whether a read asks peers, and is likely to be quick. A message is answered as a whole, so a large row or one that
+   * Whether a read asks peers, and is likely to be quick. A message has a single reply, so a large record or one that
    * waits for the disk would delay the others.
    */
   takesRead({ bucket, level, allowance }: ReadRequest): boolean {

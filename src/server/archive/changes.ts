@@ -30,7 +30,7 @@ export class Changes {
     }
   }
 
-  /** Returns keys and values in turn, in a buffer of their size. The last value of a key counts. */
+  /** Returns alternating keys and values, in a buffer of their size. The last value of a key counts. */
   finish(): Uint8Array {
     for (const { key, value } of this.large.values()) this.copied.long(key).long(value);
     return new Uint8Array(this.copied.finish());

@@ -139,7 +139,7 @@ export function runsIn(nodeFolder: string): Runs {
   return new Map(runs.map((run) => [run, filesOf(run).sort((a, b) => a.number - b.number)]));
 }
 
-/** `changes` has keys and values in turn. Only the last value of each key is kept. */
+/** `changes` alternates keys and values. Only the last value of each key is kept. */
 export function encodeFile(header: Header, changes: Uint8Array): Uint8Array {
   const last = new Map<string, Row>();
   for (const record of recordsIn(new Reader(changes))) last.set(bytesToMapKey(record.key), record);

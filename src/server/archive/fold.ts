@@ -20,7 +20,7 @@ interface FoldOptions {
   readonly atMs: number;
   /** The file to create. */
   readonly increment: string;
-  /** If this is set, rows that an export of this bucket does not read are skipped. */
+  /** If this is set, records that an export of this bucket does not read are skipped. */
   readonly bucket?: string | undefined;
   /** Is awaited before each file. */
   onProgress(share: number): Promise<void>;

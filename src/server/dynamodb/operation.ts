@@ -25,7 +25,7 @@ export interface OperationCall {
   readonly catalogBucket: string;
 }
 
-/** An operation checks its input, and throws a `DynamoError` to refuse it. Any other error is answered with 500. */
+/** An operation checks its input, and throws a `DynamoError` to refuse it. Any other error gets the status 500. */
 export type Operation = (input: Input, call: OperationCall) => Output | Promise<Output>;
 
 /** Operations by their names in DynamoDB's API. */

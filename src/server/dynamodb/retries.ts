@@ -11,7 +11,7 @@ const GENERATION_BYTES_MAX = 8 * 1024 * 1024;
 /** What an entry takes beside its texts. */
 const ENTRY_BYTES = 160;
 
-/** The name of a call. It covers the request and its token, so a client that reuses an id gets no foreign answer. */
+/** The name of a call. It covers the request and its token, so a client that reuses an id gets no foreign response. */
 export function callKey(invocationId: string, operation: string, tokenId: string, body: Uint8Array): string {
   return [invocationId, operation, tokenId, body.length, crc32(body)].join(" ");
 }

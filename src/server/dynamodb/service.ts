@@ -38,8 +38,8 @@ export class Service {
     this.operations = new Map(Object.entries({ ...itemOperations(edge), ...tableOperations(survey) }));
   }
 
-  /** Answers a request whose body has been read. It rejects only if the node must end. */
-  async answer(
+  /** Responds to a request whose body has been read. It rejects only if the node must end. */
+  async respond(
     request: HttpRequest,
     response: HttpResponse,
     target: Target,

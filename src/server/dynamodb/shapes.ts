@@ -188,7 +188,7 @@ export function structure<M extends Members>(members: M): Shape<Structure<M>> {
   };
 }
 
-/** Makes a shape of a check that throws. Its `ValidationException` waits until the constraints have had their turn. */
+/** Makes a shape of a check that throws. Its `ValidationException` waits until the constraints have been checked. */
 export function checkedBy<T>(check: (json: unknown) => T): Shape<T> {
   return (json, _path, findings) => {
     if (findings.runCheck !== undefined) return findings.runCheck(check, json) as T;

@@ -152,7 +152,7 @@ export class BudgetedReads {
     const account = this.budget.open();
     new Claim(account).fetch(plan, (outcome) => {
       done(outcome);
-      // The response may wait for the end of this turn of the event loop; see `ResponseBatch`.
+      // The response may wait for the end of this pass of the event loop; see `ResponseBatch`.
       if (account.bytes > SMALL_BYTES_MAX) setImmediate(() => account.close());
       else account.close();
     });

@@ -43,7 +43,7 @@ export const NO_ROOM: NoRoom = {
     "this node has no memory for more large reads at present (readBytesPendingMax); try again, with fewer at once",
 };
 
-/** A connection that answers its requests in their order. */
+/** A connection that responds to its requests in their order. */
 export interface PipelinedClient {
   /** The bytes of its responses that wait for the client, or for the responses before them. */
   readonly writableLength: number;
@@ -112,7 +112,7 @@ export interface FetchPlan<Outcome> {
   readonly waitMs: number;
   /** How long the work may first wait for something to fetch. That time does not count. */
   readonly idleMs?: number;
-  /** The most bytes that the work may fetch, if it can answer with a part of what was asked. */
+  /** The most bytes that the work may fetch, if it can respond with a part of what was asked. */
   readonly bytesMax?: number | undefined;
   run(allowance: Allowance, waitedMs: number, done: (outcome: Outcome) => void): void;
   /** The bytes of an outcome, or undefined if the work has failed. */
@@ -213,11 +213,11 @@ class Attempt implements Allowance {
   private covers(bytes: number, when: "arrived" | "expected"): boolean {
     const { budget, claim } = this;
     if (bytes <= claim.bytes) return true;
-    // A fetch that has had its turn does not go behind the others again.
-    const hasHadTurn = this.reservedBytes > 0 || claim.bytes > SMALL_BYTES_MAX;
+    // A fetch that was given room once does not go behind the others again.
+    const wasGivenRoom = this.reservedBytes > 0 || claim.bytes > SMALL_BYTES_MAX;
     this.wasRefused ||= !(
       budget.isSmall(claim.account, bytes - claim.bytes) ||
-      ((hasHadTurn || budget.isNext(claim, when)) && budget.hasRoom(claim))
+      ((wasGivenRoom || budget.isNext(claim, when)) && budget.hasRoom(claim))
     );
     if (!this.wasRefused) this.growTo(bytes);
     return !this.wasRefused;
@@ -301,8 +301,8 @@ export class ReadBudget {
   }
 
   /**
-   * A fetch from this node's own replica ends at once. A large one counts until the end of this turn of the event loop,
-   * so that turns stay short, and other clients are served in between.
+   * A fetch from this node's own replica ends at once. A large one counts until the end of this pass of the event loop,
+   * so that passes stay short, and other clients are served in between.
    */
   endFetch(bytes: number): void {
     if (bytes <= SMALL_BYTES_MAX) this.fetchingBytes -= bytes;
@@ -330,9 +330,10 @@ export class ReadBudget {
    *
    * With a budget of 128 MiB, two MGETs of 100 values of 1 MiB may have 64 MiB each. The budget is then full, and
    * neither frees a byte before it has all its values. So the older one overdraws, and 164 MiB are in use until it has
-   * answered. An MGET of 200 such values stops at 128 MiB (`OLDEST_BYTES_MAX`). A request whose client does not read
+   * responded. An MGET of 200 such values stops at 128 MiB (`OLDEST_BYTES_MAX`). A request whose client does not read
    * counts as older than nobody, so one request after the other could overdraw. That ends when the others hold 256 MiB
-   * (`OVERDRAFT_FACTOR`). Nobody overdraws while answers that are being read fill the budget, since those free it soon.
+   * (`OVERDRAFT_FACTOR`). Nobody overdraws while responses that are being read fill the budget, since those free it
+   * soon.
    */
   hasRoom(claim: Claim): boolean {
     const { readBytesPendingMax } = this.limits;

@@ -36,7 +36,7 @@ export interface Sample {
   /** The rates of hedged reads by their outcome. */
   readonly hedges: Rates;
   readonly readRepairs: number;
-  /** How many requests were answered and, if there were any, how long they took. */
+  /** How many requests got a response and, if there were any, how long they took. */
   readonly durations: {
     readonly answered: number;
     readonly p50Ms?: number;

@@ -1,7 +1,7 @@
 /**
  * Which role a request needs, when requests need a token. For administrative routes, their declarations say it.
  *
- * The path of no route is answered with 404. A method that a path does not have needs the role admin, so that only
+ * A path without a route gets a 404. A method that a path does not have needs the role admin, so that only
  * administrators learn more from the response 405.
  */
 

@@ -1,5 +1,5 @@
 /**
- * JSON values inside the JSON of requests and answers: the field `json`, in place of `value` in base64.
+ * JSON values inside the JSON of requests and responses: the field `json`, in place of `value` in base64.
  *
  * A value travels as text in both directions, because JavaScript would round a number such as another language's 64-bit id.
  */

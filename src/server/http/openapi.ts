@@ -1,6 +1,6 @@
 /**
- * The description of the HTTP API, in OpenAPI 3.1. It is made of the declarations by which the server answers, so that it
- * cannot promise what the server refuses.
+ * The description of the HTTP API, in OpenAPI 3.1. It is made of the declarations by which the server responds, so that
+ * it cannot promise what the server refuses.
  */
 
 import { ZodType } from "zod";
@@ -109,7 +109,7 @@ function dataOperation(route: DataRoute<unknown>, limits: Limits): Json {
     }),
   );
   const body = route.body?.(limits);
-  const responses = Object.entries(route.answers).map(([status, response]) => [status, responseOf(response)]);
+  const responses = Object.entries(route.responses).map(([status, response]) => [status, responseOf(response)]);
   return {
     summary,
     parameters: [...parameters, ...headers],
@@ -127,7 +127,7 @@ function responseOf({ description, types, hasKeyHeaders }: DataResponse): Json {
   };
 }
 
-/** The error answers, by status. The description has all codes of a status. */
+/** The error responses, by status. The description has all codes of a status. */
 function problems(codes: readonly ProblemCode[]): Json {
   const content = contentOf({ [PROBLEM_TYPE]: PROBLEM });
   const texts = new Map<number, string[]>();
@@ -151,7 +151,7 @@ function adminPaths(): Json {
 
 function adminOperation(route: Route): Json {
   const { summary, description, problems: codes = ["unknown-host"] } = route;
-  const { schema, contentType = JSON_TYPE, failure, description: answered = "The report." } = route.answer;
+  const { schema, contentType = JSON_TYPE, failure, description: ofResponse = "The report." } = route.response;
   const content = contentOf({ [essenceOf(contentType)]: schema ?? { type: "string" } });
   const parameters = parametersOf(route).map(([name, { parse: _, ...parameter }]) => ({
     name,
@@ -166,7 +166,7 @@ function adminOperation(route: Route): Json {
       requestBody: { description: route.body, content: contentOf({ [UNKNOWN_TYPE]: BYTES_SCHEMA }) },
     }),
     responses: {
-      200: { description: answered, content },
+      200: { description: ofResponse, content },
       ...(failure && { 503: { description: failure.description, content } }),
       ...problems(codes),
     },

@@ -101,7 +101,7 @@ export function commandName({ PATH = "", npm_lifecycle_event }: NodeJS.ProcessEn
 }
 
 /**
- * The response with a file. `headers` are names and values in turn. A browser asks each time whether its copy is good.
+ * The response with a file. `headers` alternates names and values. A browser asks each time whether its copy is good.
  */
 export function webResponse(
   { type, body, etag }: WebFile,

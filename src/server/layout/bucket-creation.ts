@@ -53,9 +53,9 @@ export function creation(
   }
   if (!isKnown) {
     const command = { kind: "bucket", name, settings } as const;
-    const keepsRows = kindOfRows(present) === kindOfRows(settings) && was === wanted;
-    // A dropped bucket has had no defaults, so its rows would be those of a line that this node lacks.
-    return keepsRows && (holder || !wasDropped) ? command : withoutKeys(edge, view, command);
+    const keepsRecords = kindOfRows(present) === kindOfRows(settings) && was === wanted;
+    // A dropped bucket has had no defaults, so its records would be those of a line that this node lacks.
+    return keepsRecords && (holder || !wasDropped) ? command : withoutKeys(edge, view, command);
   }
   // A program that creates its buckets at each start must not fail because an operator has changed one since.
   const differing = differences(present, settings);
@@ -75,8 +75,9 @@ export function creation(
 /**
  * The creation of a bucket that must have no keys.
  *
- * Until its creation, requests take a bucket for one with the default settings. If those would store other rows, the bucket
- * begins in a generation of its own, as after a drop, so that the requests which are under way never meet its rows.
+ * Until its creation, requests take a bucket for one with the default settings. If those would store other records, the
+ * bucket begins in a generation of its own, as after a drop, so that the requests which are under way never meet its
+ * records.
  */
 function withoutKeys(edge: Edge, view: ClusterView, command: Extract<Command, { kind: "bucket" }>): Command | Problem {
   const unknown = unknownReplicas(view, command.name);

@@ -28,7 +28,7 @@ export class ChangeQueue {
     return result;
   }
 
-  /** Answers all changes that wait now with this problem, so that they do not run into it one after the other. */
+  /** Refuses all changes that wait now with this problem, so that they do not run into it one after the other. */
   refuseWaiting(problem: Problem): void {
     this.refusal = { upTo: this.added, problem };
   }

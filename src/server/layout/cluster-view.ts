@@ -11,7 +11,7 @@ import type { MissingCopies } from "../../core/ring/missing-copies.js";
 
 export interface ClusterView {
   readonly self: NodeId;
-  /** When the nodes were asked for their reports, by this node's clock. `nowMs` is when all had answered. */
+  /** When the nodes were asked for their reports, by this node's clock. `nowMs` is when all had replied. */
   readonly askedMs: number;
   readonly nowMs: number;
   readonly state: ClusterState;

@@ -90,8 +90,8 @@ export async function freshViewOf(call: AtNode): Promise<ClusterView | Problem> 
 }
 
 /**
- * Gives new nodes that do not answer a moment. One that has just started fetches the cluster's state, and then connects
- * again, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
+ * Waits a moment for new nodes that do not reply. One that has just started fetches the cluster's state, and then
+ * connects again, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
  */
 export async function awaitNewNodes(call: AtNode, ids: readonly NodeId[] = []): Promise<void> {
   const untilMs = performance.now() + call.edge.config.limits.startSettleMs;
@@ -119,7 +119,7 @@ export function decide(call: Decider, choose: Choice): Promise<ClusterView | Pro
 
 /**
  * `decide` for a change of a bucket, whose caller may send its next request to any node. It also waits until the members
- * that answer obey the change, but not for long, since the change is made anyway.
+ * that reply obey the change, but not for long, since the change is made anyway.
  */
 export async function decideForAll(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
   const decided = await decide(call, choose);

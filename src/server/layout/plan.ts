@@ -23,7 +23,7 @@ export interface Plan {
   readonly layout: Layout | undefined;
 }
 
-/** A store takes more room than its rows: for their tree, and for pages that are not full. */
+/** A store takes more room than its records: for their tree, and for pages that are not full. */
 const ROOM_PER_BYTE = 1.5;
 
 export function planOf(view: ClusterView): Plan {
@@ -76,7 +76,7 @@ export function planOf(view: ClusterView): Plan {
   return { report, layout };
 }
 
-/** The members that leave, and do not answer. Nobody waits for them to hand over what they have. */
+/** The members that leave, and do not reply. Nobody waits for them to hand over what they have. */
 export function deadOf({ state, reports }: ClusterView, { members }: Layout): NodeId[] {
   const isDead = (id: NodeId) => !reports.has(id) && !members.some((member) => member.id === id);
   return state.topology.old.members.map(({ id }) => id).filter(isDead);

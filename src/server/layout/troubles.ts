@@ -84,8 +84,8 @@ export function fullDisks(view: ClusterView, nodes: readonly NodeId[]): string[]
 }
 
 /**
- * Reports nodes that answer this node, but not each other. Both sides must say so: one alone may only be late to notice
- * that a node is up.
+ * Reports nodes that reply to this node, but not to each other. Both sides must say so: one alone may only be late to
+ * notice that a node is up.
  */
 export function cutLinks(view: ClusterView, nodes: readonly NodeId[]): string[] {
   const down = new Map(nodes.map((id) => [id, factsOf(view, id).down ?? []]));

@@ -87,9 +87,9 @@ export class AtomicChanges {
    */
   make(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
     if (!changes.some(mayWrite)) return this.tryOnce(changes, claims);
-    const turn = this.changes.turns.begin(keysOfAll(changes).map(({ id }) => id));
+    const place = this.changes.tickets.begin(keysOfAll(changes).map(({ id }) => id));
     const timeoutMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
+    return retryConflicts({ place, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
       this.tryOnce(changes, claims),
     );
   }

@@ -21,7 +21,7 @@ import type { Session } from "./session.js";
 
 /** How a command uses its key. */
 export interface KeyUse {
-  /** Whether the command needs the key's value before it can answer or edit. */
+  /** Whether the command needs the key's value before it can reply or edit. */
   readonly readsValue: boolean;
   /** Set for a blind write: not even the reply depends on the old value, so a register need not be read. */
   readonly isBlind?: true;

@@ -28,7 +28,7 @@ export class Draft implements Editable {
    * One response for each edit. They are first computed here, and later replaced by those of the replica that has
    * applied the edits.
    */
-  answers: readonly EditResponse[];
+  responses: readonly EditResponse[];
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
   /**
@@ -51,7 +51,7 @@ export class Draft implements Editable {
     readonly valueBytesMax: number,
     private readonly replicaLooks: boolean,
   ) {
-    this.answers = this.ownResponses;
+    this.responses = this.ownResponses;
   }
 
   /** The entries of the value, which are empty if the key has none. Throws a refusal if the value has another type. */
@@ -130,7 +130,7 @@ export class Draft implements Editable {
     const index = this.edits.push(edit) - 1;
     this.ownResponses.push(own);
     return () => {
-      const { status, text } = this.answers[index] as EditResponse;
+      const { status, text } = this.responses[index] as EditResponse;
       return status === "done" ? toReply(text) : editRefusal(status, edit);
     };
   }

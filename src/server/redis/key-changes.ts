@@ -1,7 +1,7 @@
 /**
  * Runs the commands of one key against its bucket: reads it if they look at it, lets them work on a draft, and stores that.
  *
- *   redis      the edits go to a replica, which makes them and answers each. A plain SET is a put
+ *   redis      the edits go to a replica, which makes them and responds to each. A plain SET is a put
  *   agreed     the new value is written if the key is still as it was read; otherwise all begins again
  *   register   the new value is written; a new expiry alone loses to any newer value
  */
@@ -16,7 +16,7 @@ import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from ".
 import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
 import type { Edge } from "../edge/edge.js";
 import { retryConflicts } from "../edge/queues/conflict-retries.js";
-import { KeyTurns } from "../edge/queues/key-turns.js";
+import { KeyTickets } from "../edge/queues/key-tickets.js";
 import { TimeSlices } from "../edge/queues/time-slices.js";
 import type { Claim } from "../edge/read-budget.js";
 import type { CommandStep } from "./command.js";
@@ -53,7 +53,10 @@ const PAUSE_MS = 2;
 const CONFLICTS = conflictErrors("this key");
 /** The commands on a collection with more bytes than this run in time slices. */
 const LARGE_BYTES = 16 * 1024;
-/** No further job on a large collection joins those whose replies have so many bytes, since all are encoded in one turn. */
+/**
+ * No further job on a large collection joins those whose replies have so many bytes, since all are encoded without a
+ * pause.
+ */
 export const REPLIES_BYTES_MAX: number = 1024 * 1024;
 /** No further script joins jobs that have taken so long, since all run again if another node changes the key meanwhile. */
 export const SCRIPTS_MS_MAX = 50;
@@ -65,7 +68,7 @@ interface Worked {
 }
 
 export class KeyChanges {
-  readonly turns: KeyTurns;
+  readonly tickets: KeyTickets;
   readonly slices: TimeSlices = new TimeSlices();
   private readonly largeKeys: LargeKeyWarnings;
 
@@ -75,7 +78,7 @@ export class KeyChanges {
     private readonly counts: Pick<Statistics, "countReads">,
   ) {
     const { meter, log } = edge;
-    this.turns = new KeyTurns(edge.node.pubsub, edge.limits, "turns on keys");
+    this.tickets = new KeyTickets(edge.node.pubsub, edge.limits, "turns on keys");
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
   }
 
@@ -85,9 +88,9 @@ export class KeyChanges {
    */
   make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
     if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryOnce(target, jobs);
-    const turn = this.turns.begin([target.id]);
+    const place = this.tickets.begin([target.id]);
     const timeoutMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
+    return retryConflicts({ place, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
   }
 
   private async tryOnce(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
@@ -163,13 +166,12 @@ export class KeyChanges {
       isPlain && last?.kind === "set"
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
-    const { answers: responses = draft.answers } = await this.requests.write(target, level, {
+    const { answers: responses = draft.responses } = await this.requests.write(target, level, {
       op,
       context: EMPTY_CONTEXT,
     });
-    if (responses.length !== edits.length)
-      throw new Refusal("INCOMPLETE a replica has answered other edits than these");
-    draft.answers = withRepeats(edits, responses);
+    if (responses.length !== edits.length) throw new Refusal("INCOMPLETE a replica has answered other edits than these");
+    draft.responses = withRepeats(edits, responses);
   }
 
   /** Writes an agreed key if it is still as it was read. */

@@ -2,7 +2,7 @@
  * The endpoint for Redis' clients, which shares the port for HTTP. A command passes these files:
  *
  *   parser.ts        bytes become words
- *   connection.ts    it waits for its turn in the pipeline, and is admitted
+ *   connection.ts    it waits for earlier commands of the pipeline, and is admitted
  *   session.ts       its entry in commands/ plans a step for each key; keyspace.ts finds their buckets
  *   key-queue.ts     steps on one key come together
  *   key-changes.ts   they work on a draft of the key, which node-requests.ts reads and writes

@@ -21,7 +21,7 @@ export class JobRefusal extends Refusal {}
 
 /**
  * The code for what Redis would have done, and MurmurDB does not do. It must not be `ERR`: PHP's client turns that into
- * `false`, and frameworks then go on as if the command had been answered. No client repeats a command after this code.
+ * `false`, and frameworks then go on as if the command had succeeded. No client repeats a command after this code.
  */
 export const UNSUPPORTED = "UNSUPPORTED";
 
@@ -118,7 +118,7 @@ export function alreadyEncoded(text: string): Reply {
 
 export const OK: Reply = status("OK");
 
-/** What EXEC answers when a watched key has changed. */
+/** The reply to EXEC when a watched key has changed. */
 export const NO_ARRAY: Reply = new ProtocolReply((protocol) => (protocol === 2 ? "*-1\r\n" : "_\r\n"));
 
 /** A map, set or push of RESP3. In RESP2 it is sent as an array. */

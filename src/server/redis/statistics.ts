@@ -16,7 +16,7 @@ export class Statistics {
   /** The reads that have found their key, and those that have not. */
   hits = 0;
   misses = 0;
-  /** How often each command was answered, and the time from its beginning to its reply, by its name. */
+  /** How often each command was served, and the time from its beginning to its reply, by its name. */
   readonly byCommand = new Map<string, { calls: number; totalMs: number }>();
 
   /** Counts the reads among the steps that have run on a draft. */

@@ -2,7 +2,7 @@
  * The folder of backups.
  *
  *     <dir>/2026-12-20T13-57-29Z/backup.json   what is in it, see `Backup`
- *     <dir>/2026-12-20T13-57-29Z/n1.db         the changed rows of a node, see backup-rows.ts
+ *     <dir>/2026-12-20T13-57-29Z/n1.db         the changed records of a node, see backup-rows.ts
  *     <dir>/unfinished/                        the backup that is being written
  *     <dir>/lock.db                            locked meanwhile
  *
@@ -24,14 +24,14 @@ export interface ChainLink {
 }
 
 export interface NodeBackup {
-  /** The number of rows that the node had at this time. */
+  /** The number of records that the node had at this time. */
   readonly rows: number;
-  /** The number of rows in this backup; the others are in earlier ones. */
+  /** The number of records in this backup; the others are in earlier ones. */
   readonly written: number;
   readonly gone: number;
   readonly damaged: number;
   readonly bytes: number;
-  /** The backups that give the node's rows together, the oldest first. The last one is this backup. */
+  /** The backups that give the node's records together, the oldest first. The last one is this backup. */
   readonly chain: readonly ChainLink[];
   /** Backups of releases up to 0.4.0 lack this. */
   readonly incarnation?: BackedUpIncarnation | undefined;

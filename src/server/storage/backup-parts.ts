@@ -3,8 +3,8 @@
  *
  * A restored cluster goes on with the newest state of the cluster log among its parts, and reads each partition from
  * the replicas that this state names. If the part of such a replica is from a time at which it did not own the
- * partition, it lacks the rows, and the former replicas may have dropped them. Only replicas are compared, because many
- * steps of the cluster log move no row.
+ * partition, it lacks the records, and the former replicas may have dropped them. Only replicas are compared, because
+ * many steps of the cluster log move no record.
  */
 import { readStateRecord, type StateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/state.js";
@@ -23,13 +23,13 @@ export interface Part {
   readonly time: string;
   /** The node's state of the cluster log, or undefined if there was no cluster log yet. */
   readonly record: StateRecord | undefined;
-  /** The layout by which the node answered reads, or undefined if it had none. */
+  /** The layout by which the node served reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
   /** The abilities that a release needs to use the store. */
   readonly abilities: readonly Ability[];
 }
 
-/** The partitions that a node would own after a restore, and whose rows its part may lack. */
+/** The partitions that a node would own after a restore, and whose records its part may lack. */
 export interface MissingRows {
   readonly node: NodeId;
   readonly time: string;
@@ -70,8 +70,8 @@ export function newestPart(parts: readonly Part[]): (Part & { readonly record: S
 }
 
 /**
- * Lists the rows that the parts may lack; the list is empty if they fit together. Replicas that have no part among them
- * are not judged.
+ * Lists the records that the parts may lack; the list is empty if they fit together. Replicas that have no part among
+ * them are not judged.
  */
 export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
   const state = newestPart(parts)?.record.state;
@@ -83,8 +83,8 @@ export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
     const missing = new Set<number>();
     for (const [placement, partitions] of replicas.entries()) {
       for (const [partition, nodes] of partitions.entries()) {
-        const hadRows = layout !== undefined && replicasIn(layout, placement, partition).includes(node);
-        if (nodes.includes(node) && !hadRows) missing.add(partition);
+        const hadRecords = layout !== undefined && replicasIn(layout, placement, partition).includes(node);
+        if (nodes.includes(node) && !hadRecords) missing.add(partition);
       }
     }
     return missing.size === 0 ? [] : { node, time, partitions: [...missing].sort((a, b) => a - b) };

@@ -1,8 +1,8 @@
 /**
- * The rows of a backup: what has changed in a store since earlier backups, and the store that they give together.
+ * The entries of a backup: what has changed in a store since earlier backups, and the store that they give together.
  *
- * A backup file is a store.db with some of the rows. An increment has those that are new or changed; a row that is gone
- * is there with an empty value. The state at a time is the newest value of each row in the files up to then:
+ * A backup file is a store.db with some of the entries. An increment has those that are new or changed; an entry that
+ * is gone is there with an empty value. The state at a time is the newest value of each entry in the files up to then:
  *
  *     full        a=1 b=2 c=3
  *     increment       b=5 c=    d=4
@@ -12,8 +12,8 @@
  * digests are compared. Hash trees are left out, because a node builds them again. So are the records of the store's
  * identity: a restored store must begin a new incarnation, and may belong to another cluster.
  *
- * Records of agreement are in a backup, because an acknowledged change of an agreed bucket may be in no row yet. They
- * are restored as records: only a majority of the replicas can tell whether their state was decided
+ * Records of agreement are in a backup, because an acknowledged change of an agreed bucket may not be in its key's
+ * record yet. They are restored as they are: only a majority of the replicas can tell whether their state was decided
  * (core/replica/acceptor.ts).
  */
 import { type Row, type Storage, StorageDamage } from "../../core/ports.js";
@@ -26,27 +26,30 @@ import { type Connection, connectReader, writeStore } from "./open.js";
 import { WalkAhead } from "./read-ahead/walk-ahead.js";
 import { Table } from "./table.js";
 
-/** A damaged row. The key is in base64, because it may be any bytes. */
-export interface DamagedRow {
+/** A damaged record. The key is in base64, because it may be any bytes. */
+export interface DamagedRecord {
   readonly bucket: string;
   readonly key: string;
 }
 
 export interface CopyCounts {
-  /** Rows of the store, or of the restored one. Hints and records of agreement are copied too, but not counted. */
+  /**
+   * The records of buckets in the store, or in the restored one. Hints and records of agreement are copied too, but not
+   * counted.
+   */
   readonly rows: number;
-  /** How many of these rows were written into the new file. */
+  /** How many of these records were written into the new file. */
   readonly written: number;
-  /** The number of rows that were removed since the earlier backup. */
+  /** The number of records that were removed since the earlier backup. */
   readonly gone: number;
-  /** The number of damaged rows, which were left out, and the first of them. */
+  /** The number of damaged records, which were left out, and the first of them. */
   readonly damaged: number;
-  readonly firstDamaged: readonly DamagedRow[];
-  /** How many parts of a file could not be read. The number of their rows is unknown. */
+  readonly firstDamaged: readonly DamagedRecord[];
+  /** How many parts of a file could not be read. The number of their entries is unknown. */
   readonly gaps: number;
 }
 
-/** A part of a file in which rows may be missing, because it cannot be read. */
+/** A part of a file in which entries may be missing, because it cannot be read. */
 interface Gap {
   readonly from: Uint8Array;
   readonly to: Uint8Array;
@@ -66,7 +69,9 @@ const SPACES = BACKED_UP_SPACES.map((space) => ({ from: Uint8Array.of(space), to
 const END = Uint8Array.of(SPACE.agreements + 1);
 /** The records of the store's identity: the name of its cluster, and its clock with the actor of the incarnation. */
 const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
-/** The digest of a row. The node's own records are few, and some have no digest, so their whole values are compared. */
+/**
+ * The digest of an entry. The node's own records are few, and some have no digest, so their whole values are compared.
+ */
 const DIGEST = `CASE WHEN key < x'0${SPACE.rows}' THEN value ELSE coalesce(substr(value, 1, ${DIGEST_BYTES}), x'') END`;
 
 /** The files that a copy reads and writes. */
@@ -99,14 +104,14 @@ function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, targ
   const isFull = earlier.length === 0;
   return withReaders(earlier, (files) => {
     const table = new Table(from, isFull ? "value" : DIGEST);
-    const known = new Cursor(newest(files.map((file) => rowsIn(new Table(file, DIGEST)))));
+    const known = new Cursor(newest(files.map((file) => entriesIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
       const copy = new CheckedWriter(to);
       for (const item of walk(table, ahead)) {
         if ("to" in item) {
           copy.gaps++;
           known.passTo(item.from, (key) => copy.remove(key));
-          // The rows in the gap cannot be read. So their values in earlier backups stay valid.
+          // The entries in the gap cannot be read. So their values in earlier backups stay valid.
           known.passTo(item.to, () => {});
           continue;
         }
@@ -131,7 +136,7 @@ export function copyState(files: readonly string[], target: string): CopyCounts 
       const onGap = () => {
         copy.gaps++;
       };
-      for (const { key, value } of newest(readers.map((file) => rowsIn(new Table(file), onGap)))) {
+      for (const { key, value } of newest(readers.map((file) => entriesIn(new Table(file), onGap)))) {
         // An increment that was folded from the archive has these records.
         if (OF_THIS_STORE.some((own) => equalBytes(own, key))) continue;
         copy.count(key);
@@ -155,8 +160,8 @@ export function withBackup<Result>(
         return value?.length === 0 ? undefined : value;
       },
       scan: (from, to, rowsMax) => {
-        const rows = tables.map((table) => table.scan(from, to, rowsMax, Number.POSITIVE_INFINITY).values());
-        return [...newest(rows)].slice(0, rowsMax);
+        const entries = tables.map((table) => table.scan(from, to, rowsMax, Number.POSITIVE_INFINITY).values());
+        return [...newest(entries)].slice(0, rowsMax);
       },
     });
   });
@@ -180,7 +185,7 @@ export class OpenChain {
 
   /** The records with `from` <= key < `to`. Throws StorageDamage, since an older file must not fill a newer one's gap. */
   records(from: Uint8Array, to: Uint8Array): Generator<Row> {
-    return newest(this.tables.map((table) => rowsBetween(table, from, to)));
+    return newest(this.tables.map((table) => entriesBetween(table, from, to)));
   }
 
   close(): void {
@@ -188,12 +193,12 @@ export class OpenChain {
   }
 }
 
-function* rowsBetween(table: Table, from: Uint8Array, to: Uint8Array): Generator<Row> {
+function* entriesBetween(table: Table, from: Uint8Array, to: Uint8Array): Generator<Row> {
   for (let next = from; ; ) {
-    const rows = table.scan(next, to, STEP.rowsMax, SHORT_STEP_BYTES);
-    const last = rows.at(-1);
+    const entries = table.scan(next, to, STEP.rowsMax, SHORT_STEP_BYTES);
+    const last = entries.at(-1);
     if (last === undefined) return;
-    yield* rows;
+    yield* entries;
     next = positionAfter(last.key);
   }
 }
@@ -220,7 +225,7 @@ function openReader(file: string): Connection {
   }
 }
 
-/** All rows but those of the hash trees, in order, and the gaps between them. */
+/** All entries but those of the hash trees, in order, and the gaps between them. */
 function* walk(table: Table, ahead?: WalkAhead): Generator<Row | Gap> {
   for (const { from, to } of SPACES) {
     for (let next: Uint8Array | undefined = from; next !== undefined; ) {
@@ -233,14 +238,14 @@ function* walk(table: Table, ahead?: WalkAhead): Generator<Row | Gap> {
   }
 }
 
-function* rowsIn(table: Table, onGap: () => void = () => {}): Generator<Row> {
+function* entriesIn(table: Table, onGap: () => void = () => {}): Generator<Row> {
   for (const item of walk(table)) {
     if ("to" in item) onGap();
     else yield item;
   }
 }
 
-/** The newest value of each row that is not gone. The newest file comes last. */
+/** The newest value of each entry that is not gone. The newest file comes last. */
 function* newest(files: readonly Iterator<Row>[]): Generator<Row> {
   const next = (file: Iterator<Row>) => file.next().value as Row | undefined;
   const heads = files.map(next);
@@ -257,43 +262,43 @@ function* newest(files: readonly Iterator<Row>[]): Generator<Row> {
   }
 }
 
-/** A position in a sequence of rows, which are in the order of their keys. */
+/** A position in a sequence of entries, which are in the order of their keys. */
 class Cursor {
-  private row: Row | undefined;
+  private entry: Row | undefined;
 
-  constructor(private readonly rows: Iterator<Row>) {
+  constructor(private readonly entries: Iterator<Row>) {
     this.step();
   }
 
-  /** Passes all rows before `key`. */
+  /** Passes all entries before `key`. */
   passTo(key: Uint8Array, onPassed: (key: Uint8Array) => void): void {
-    while (this.row !== undefined && compareBytes(this.row.key, key) < 0) {
-      onPassed(this.row.key);
+    while (this.entry !== undefined && compareBytes(this.entry.key, key) < 0) {
+      onPassed(this.entry.key);
       this.step();
     }
   }
 
-  /** The value of the row at this position, if it has this key. */
+  /** The value of the entry at this position, if it has this key. */
   take(key: Uint8Array): Uint8Array | undefined {
-    if (this.row === undefined || !equalBytes(this.row.key, key)) return undefined;
-    const { value } = this.row;
+    if (this.entry === undefined || !equalBytes(this.entry.key, key)) return undefined;
+    const { value } = this.entry;
     this.step();
     return value;
   }
 
   private step(): void {
-    this.row = this.rows.next().value as Row | undefined;
+    this.entry = this.entries.next().value as Row | undefined;
   }
 }
 
-/** Writes rows into a new file, and checks each against its digest. Only rows of buckets are counted. */
+/** Writes entries into a new file, and checks each against its digest. Only records of buckets are counted. */
 class CheckedWriter {
   gaps = 0;
   private rows = 0;
   private written = 0;
   private gone = 0;
   private damaged = 0;
-  private readonly firstDamaged: DamagedRow[] = [];
+  private readonly firstDamaged: DamagedRecord[] = [];
   private readonly table: Table;
   private readonly insertGone;
 
@@ -306,7 +311,7 @@ class CheckedWriter {
     if (isOfBucket(key)) this.rows++;
   }
 
-  /** Writes a row, or counts it as damaged. `value` is undefined if it could not be read. */
+  /** Writes an entry, or counts it as damaged. `value` is undefined if it could not be read. */
   put(key: Uint8Array, value: Uint8Array | undefined): void {
     if (value !== undefined && (key[0] === SPACE.self || isSoundRecord(key, value))) {
       this.table.put(key, value);
@@ -331,7 +336,7 @@ class CheckedWriter {
   }
 }
 
-/** Whether a key is that of a row, and not of a hint or a record. */
+/** Whether a key is the storage key of a bucket's record, and not that of a hint or another entry. */
 function isOfBucket(key: Uint8Array): boolean {
   return key[0] === SPACE.rows;
 }

@@ -1,8 +1,9 @@
 /**
  * Runs the copies of several nodes side by side, each in a thread, and as many at a time as there are processors.
  *
- * The snapshots of all stores are opened before the first row is copied. Rows move between nodes when the layout
- * changes, so a store that was opened only in its turn could have dropped rows that an earlier one did not have yet.
+ * The snapshots of all stores are opened before the first record is copied. Records move between nodes when the layout
+ * changes, so a store that was opened only for its own copy could have dropped records that an earlier one did not have
+ * yet.
  */
 import { rmSync } from "node:fs";
 import { availableParallelism, constants, getPriority, setPriority } from "node:os";
@@ -19,6 +20,7 @@ export type JobResult = (CopyCounts & Pick<NodeBackup, "bytes" | "incarnation" |
 export interface ThreadData {
   /** The store to back up, or undefined if the files are to be restored. */
   readonly store: string | undefined;
+  /** What the thread may do. The field keeps its name, because the thread may be of a later release. */
   readonly turn: Int32Array;
 }
 
@@ -51,7 +53,7 @@ export class Snapshots {
   }
 }
 
-/** Writes a store for each plan. A restore has no snapshot to open, so its thread is started only in its turn. */
+/** Writes a store for each plan. A restore has no snapshot to open, so its thread is started only for its copy. */
 export function restoreAll(plans: readonly CopyPlan[]): Promise<JobResult[]> {
   return runJobs(plans, async (plan) => (await startThread(undefined, WORKER_FILE)).copy(plan));
 }
@@ -74,7 +76,7 @@ async function runJobs(
 }
 
 /** The values of `ThreadData.turn`. */
-export const TURN = { none: 0, open: 1, copy: 2 } as const;
+export const ALLOWED = { none: 0, open: 1, copy: 2 } as const;
 
 interface Thread {
   open(): Promise<unknown>;
@@ -84,10 +86,10 @@ interface Thread {
 
 /** Resolves when the thread has loaded its code, or has failed. */
 async function startThread(store: string | undefined, workerFile: URL): Promise<Thread> {
-  const turn = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  const allowed = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   let worker: Worker;
   try {
-    worker = new Worker(workerFile, { workerData: { store, turn } satisfies ThreadData });
+    worker = new Worker(workerFile, { workerData: { store, turn: allowed } satisfies ThreadData });
   } catch (error) {
     const fail = async () => threadFailure(`cannot start (${(error as Error).message})`);
     return { open: fail, copy: fail };
@@ -104,18 +106,18 @@ async function startThread(store: string | undefined, workerFile: URL): Promise<
   });
   const nextMessage = () => Promise.race([ended, new Promise((resolve) => worker.once("message", resolve))]);
   const allow = (next: number) => {
-    Atomics.store(turn, 0, next);
-    Atomics.notify(turn, 0);
+    Atomics.store(allowed, 0, next);
+    Atomics.notify(allowed, 0);
   };
   await nextMessage();
   return {
     open() {
-      allow(TURN.open);
+      allow(ALLOWED.open);
       return nextMessage();
     },
     copy(plan) {
       worker.postMessage(plan);
-      allow(TURN.copy);
+      allow(ALLOWED.copy);
       return ended;
     },
   };

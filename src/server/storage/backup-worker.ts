@@ -12,20 +12,20 @@ import { assert } from "../../util/assert.js";
 import { type Mark, markIn } from "../archive/files.js";
 import type { BackedUpIncarnation, NodeBackup } from "./backup-folder.js";
 import { type CopyCounts, type CopyPlan, copyChanges, copyState } from "./backup-rows.js";
-import { type JobResult, lowerPriority, type ThreadData, TURN, WAITING } from "./backup-threads.js";
+import { ALLOWED, type JobResult, lowerPriority, type ThreadData, WAITING } from "./backup-threads.js";
 import { cacheOpenFile } from "./cache-file.js";
 import { errorCode, hasNoRoom, isOutOfRoom } from "./errors.js";
 import { identityOf } from "./files.js";
 
 assert(parentPort !== null, "this file runs as a worker thread of a backup");
 const port = parentPort;
-const { store, turn } = workerData as ThreadData;
+const { store, turn: allowed } = workerData as ThreadData;
 /** The file that this thread writes, once it has its plan. */
 let target: string | undefined;
 
 function waitWhile(present: number): void {
   port.postMessage(WAITING);
-  Atomics.wait(turn, 0, present);
+  Atomics.wait(allowed, 0, present);
 }
 
 function receivePlan(): CopyPlan {
@@ -54,7 +54,7 @@ function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "ma
   let mark: Mark | undefined;
   try {
     const counts = copyChanges(file, (snapshot) => {
-      waitWhile(TURN.open);
+      waitWhile(ALLOWED.open);
       incarnation = incarnationOf(snapshot, file);
       mark = markIn(snapshot, identityOf(file));
       const plan = receivePlan();
@@ -71,7 +71,7 @@ function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "ma
 }
 
 function run(): JobResult {
-  waitWhile(TURN.none);
+  waitWhile(ALLOWED.none);
   try {
     const copied = store === undefined ? restore() : backUp(store);
     return { ...copied, bytes: statSync(target as string).size };

@@ -1,5 +1,5 @@
 /**
- * The size of each bucket in a store: its rows, with tombstones, and the bytes of their keys and values.
+ * The size of each bucket in a store: its records, with tombstones, and the bytes of their keys and values.
  *
  * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
  */
@@ -22,7 +22,8 @@ export function bucketSizesIn(store: string): BucketSize[] {
         "(SELECT key, value FROM rows WHERE typeof(value) = 'blob' UNION ALL SELECT key, value FROM large)",
       );
     } catch {
-      // A damaged page stays in `large` after its rows were repaired. The slower way through the keys does not meet it.
+      // A damaged page stays in `large` after its records were repaired. The slower way through the keys does not meet
+      // it.
       return sizesOf(reader, JOINED);
     }
   } finally {

@@ -1,12 +1,12 @@
 /**
  * The free room of a store, and the reserve of it that is kept for deletes.
  *
- * A delete needs room before it gives any back: for its tombstone, and for the WAL. So rows may grow only while more
+ * A delete needs room before it gives any back: for its tombstone, and for the WAL. So records may grow only while more
  * than the reserve is free. Deletes, and the records that the node itself needs, go on into the reserve, and a full
  * disk can be emptied.
  *
  * Free room is what the file system has, and the free pages in store.db, less what the files take even without new
- * rows: the database grows when the WAL is copied into it, and the WAL grows up to its limit.
+ * records: the database grows when the WAL is copied into it, and the WAL grows up to its limit.
  */
 import { existsSync, type StatsFs, statfsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -21,15 +21,15 @@ const WAL_SHARE = 1 / 40;
 const LOW_SHARE = 1 / 10;
 const LOW_BYTES_MAX = 1024 * MIB;
 /**
- * A row that grows by no more than this may use half of the reserve. Some removals need it: one from a set may add an
- * actor to the row, and counters grow by a byte now and then.
+ * A record that grows by no more than this may use half of the reserve. Some removals need it: one from a set may add
+ * an actor to the record, and counters grow by a byte now and then.
  */
 const SMALL_GROWTH_BYTES = 64;
 /**
  * The shortest time between two measurements of a full disk. Each takes some microseconds, and refusals may be many.
  */
 const UPDATE_PAUSE_MS = 5;
-/** After rows have grown by this share of the reserve, the disk is measured again: other programs may use it too. */
+/** After records have grown by this share of the reserve, the disk is measured again: other programs may use it too. */
 const CLAIMED_SHARE = 1 / 8;
 /** A batch that has this share of the room for the WAL may grow no further. */
 const BATCH_SHARE = 1 / 4;
@@ -40,7 +40,7 @@ export interface StoreSizes {
   readonly walBytes: number;
   /** The size of the free pages in the database. */
   readonly freeBytes: number;
-  /** How much the files will grow even without new writes. It includes the rows that wait for the disk. */
+  /** How much the files will grow even without new writes. It includes the records that wait for the disk. */
   readonly growthBytes: number;
 }
 
@@ -63,13 +63,13 @@ export function limitsOnDisk(dir: string, limits: Limits, stores: number): Limit
 }
 
 export class DiskRoom {
-  /** The free room at the last measurement, less the growth of rows since then. */
+  /** The free room at the last measurement, less the growth of records since then. */
   private freeBytes = Number.POSITIVE_INFINITY;
   /** The free room at the last measurement without the database's free pages, which the WAL cannot use. */
   private walRoomBytes = Number.POSITIVE_INFINITY;
   private reserveBytes = 0;
   private updatedMs = 0;
-  /** The growth of rows since the last measurement. */
+  /** The growth of records since the last measurement. */
   private claimedBytes = 0;
   /** The growth that was granted to a batch which is not committed yet, so that no measurement shows it. */
   private batchBytes = 0;
@@ -78,7 +78,7 @@ export class DiskRoom {
   private isLow = false;
   private isFull = false;
 
-  /** `othersBytes` is how much other stores on this disk may grow without new rows. */
+  /** `othersBytes` is how much other stores on this disk may grow without new records. */
   constructor(
     private readonly dir: string,
     private readonly limits: Pick<Limits, "diskReserveBytes">,
@@ -91,7 +91,7 @@ export class DiskRoom {
     return this.isFull ? "full" : this.isLow ? "low" : "ok";
   }
 
-  /** By how many bytes rows may still grow, or undefined if the file system does not tell its size. */
+  /** By how many bytes records may still grow, or undefined if the file system does not tell its size. */
   get roomBytes(): number | undefined {
     return Number.isFinite(this.freeBytes) ? Math.max(0, Math.floor(this.freeBytes - this.reserveBytes)) : undefined;
   }

@@ -39,8 +39,8 @@ export function raiseFormat(connection: Sqlite.Database, format: number): void {
   if (format > formatOf(connection)) connection.pragma(`user_version = ${format}`);
 }
 
-/** Gives a file a format from 4 on if the rows that were copied into it require an ability. */
-export function raiseFormatForRows(connection: Sqlite.Database): void {
+/** Gives a file a format from 4 on if the entries that were copied into it require an ability. */
+export function raiseFormatForEntries(connection: Sqlite.Database): void {
   const { from, to } = REQUIREMENTS;
   const notes = connection.prepare("SELECT key FROM rows WHERE key >= ? AND key < ?").pluck().all(from, to) as Buffer[];
   for (const key of notes) raiseFormat(connection, formatFor(key.subarray(from.length).toString()));

@@ -1,7 +1,7 @@
 /**
  * Opening a data directory: creates it if it is missing, locks it, and checks that its files are MurmurDB's.
  *
- *     <dir>/store.db       the rows, in WAL mode: see format.ts
+ *     <dir>/store.db       the entries, in WAL mode: see format.ts
  *     <dir>/store.db-wal   the write-ahead log: commits since the last checkpoint
  *     <dir>/store.db-shm   the index of the WAL
  *     <dir>/lock.db        an empty database, locked while the process runs; its size is a mark: see suspect-mark.ts
@@ -38,7 +38,7 @@ import {
   formatOf,
   NEW_STORE_FORMAT,
   NEWEST_FORMAT,
-  raiseFormatForRows,
+  raiseFormatForEntries,
   schemaOf,
   tableFormatOf,
 } from "./format.js";
@@ -247,7 +247,7 @@ export function writeStore<Result>(
     createTables(to, format);
     to.exec("BEGIN IMMEDIATE");
     const result = write(to);
-    raiseFormatForRows(to);
+    raiseFormatForEntries(to);
     to.exec("COMMIT");
     to.pragma(`journal_mode = ${mode}`);
     return result;

@@ -71,7 +71,7 @@ function pageBytesOf(file: string): number {
 interface CopyOptions {
   readonly pageBytes: number;
   /**
-   * Replaces an unreadable page with an empty one. In the database the store finds that as damage, and gets the rows
+   * Replaces an unreadable page with an empty one. In the database the store finds that as damage, and gets the records
    * from other replicas. In the WAL it would look like the end, so there an unreadable page is an error.
    */
   readonly mayLackPages: boolean;

@@ -1,7 +1,7 @@
 /**
  * Copies the store of a stopped node into a file with the tables of a new store.
  *
- * The copy has every row and record, so it keeps the identity of the old file: the node is ready at its next start as
+ * The copy has every entry, so it keeps the identity of the old file: the node is ready at its next start as
  * after any other, and needs no other replica. A crash leaves the old file or the new one (files.ts).
  */
 import { existsSync, statSync } from "node:fs";

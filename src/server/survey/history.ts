@@ -11,8 +11,8 @@ import { type ReadableMeter, RequestSampler, toThousandths } from "../edge/reque
 
 export const SECONDS_KEPT = 180;
 const MS_PER_SECOND = 1000;
-/** Results that are answers, not failures. */
-const ANSWERS: readonly string[] = ["ok", "not-found", "unmet", "fenced"];
+/** These results do not count as failures. */
+const REGULAR_RESULTS: readonly string[] = ["ok", "not-found", "unmet", "fenced"];
 
 export class History {
   private seconds: readonly Second[] = [];
@@ -65,7 +65,7 @@ export class History {
       at,
       reads: sumOf([reads]),
       writes: sumOf([writes]),
-      failed: sumOf([reads, writes], ANSWERS),
+      failed: sumOf([reads, writes], REGULAR_RESULTS),
       readRepairs,
       hedges: hedges.sent ?? 0,
       hedgesWon: hedges.won ?? 0,

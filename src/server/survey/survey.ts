@@ -53,7 +53,7 @@ export class Survey {
   }
 
   /** This node's response to the question of a peer, as JSON. */
-  answerPeer(question: PeerQuestion): string {
+  replyToPeer(question: PeerQuestion): string {
     return JSON.stringify(this.own(question)) ?? "";
   }
 

@@ -86,7 +86,7 @@ const WARNING_DAYS = { certificate: 21, authority: 60 };
 const NAMED_MAX = 6;
 
 /**
- * Judges the `reports` of all nodes that have answered. The first report tells what is known of the other nodes.
+ * Judges the `reports` of all nodes that have replied. The first report tells what is known of the other nodes.
  * `placements` are as in `/v1/ring`. Without them the verdict does not say how nodes that are down affect requests.
  * `others` are findings that the caller has from elsewhere.
  */

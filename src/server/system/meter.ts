@@ -92,7 +92,7 @@ const NO_LABELS: Labels = {};
  * Every combination of label values, if the table names the values of each label; otherwise none.
  *
  * These series exist with 0 from the start. Prometheus sees no increase in a counter that appears with 1, so an alert
- * on the first damaged row would stay silent.
+ * on the first damaged record would stay silent.
  */
 function closedSeries(labels: Labels): readonly Labels[] {
   let all: readonly Labels[] = [NO_LABELS];

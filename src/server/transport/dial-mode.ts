@@ -15,7 +15,7 @@ const FIELDS_OF_DIAL_MODE: ReadonlySet<string> = new Set(["secret", "TLS", "cert
 export class DialModeChooser {
   /** The index of the current mode in `PeerSecurity.dialModes`. */
   private index = 0;
-  /** How many modes in a row the peer has refused. */
+  /** How many consecutive modes the peer has refused. */
   private refused = 0;
   private trouble: string | undefined;
 

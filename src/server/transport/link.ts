@@ -29,7 +29,7 @@ import type { PeerVerdicts } from "./peer-verdicts.js";
 /**
  * A DNS lookup for one peer that runs only once at a time.
  *
- * A name server that does not answer blocks one of the few threads that Node has for lookups, and for longer than a
+ * A name server that does not respond blocks one of the few threads that Node has for lookups, and for longer than a
  * dial waits. If each dial began a new lookup, those for one peer would soon block the lookups for all others. So a
  * dial takes over the running lookup of the one before it, and a result that comes between two dials is kept for the
  * next one.
@@ -99,7 +99,7 @@ export class Link {
   private isClosed = false;
   private readonly queue: LaneQueue;
   private readonly labels: { readonly datacenter: string };
-  /** The address that the peer itself has told, if any, then that of the cluster file. They are tried in turn. */
+  /** The address that the peer itself has told, if any, then that of the cluster file. They are tried in rotation. */
   private addresses: readonly Pick<PeerAddress, "host" | "port">[];
   private nextAddress = 0;
   private failingSinceMs: number | undefined;

@@ -110,7 +110,7 @@ test("murmur slow finds a peer's request by its id, and names the nodes that can
   const [one, other] = [await started(context), await started(context)];
   one.store.peers.members = () => ["n1", "n2", "n3"].map((node) => ({ node, isUp: true }));
   one.store.peers.ask = (node, question, _, done) =>
-    done({ json: node === "n2" ? other.server.answerSurvey(question).replaceAll('"n1"', '"n2"') : "" });
+    done({ json: node === "n2" ? other.server.respondToSurvey(question).replaceAll('"n1"', '"n2"') : "" });
   other.store.waitedFor = () => [{ node: "n3", ms: 1200.04, answered: false }];
   await other.ask("GET", `${ADA}?r=ALL`, { headers: { traceparent: `00-${TRACE}-0123456789abcdef-01` } });
   await other.ask("GET", `${ADA}%1B`, { headers: { "x-request-id": "x".repeat(1000) } });

@@ -31,7 +31,7 @@ async function startPair(context: TestContext): Promise<readonly [TestEdge, Test
   const { peers } = one.store;
   peers.members = () => ["n1", "n2", ...Object.keys(OTHERS)].map((node) => ({ node, isUp: node !== "n3" }));
   peers.ask = (node, question, _, done) =>
-    done(OTHERS[node] ?? { json: other.server.answerSurvey(question).replaceAll('"n1"', '"n2"') });
+    done(OTHERS[node] ?? { json: other.server.respondToSurvey(question).replaceAll('"n1"', '"n2"') });
   return [one, other];
 }
 

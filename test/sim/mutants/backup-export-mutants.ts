@@ -10,8 +10,8 @@ const TESTS = "cli/export-backup.test";
 export const BACKUP_EXPORT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "export-without-accepted-states",
-    defect: "an acknowledged change that is in no row yet is lost",
-    edits: [{ file: PART, find: "[ROWS, AGREEMENTS]", replace: "[ROWS]" }],
+    defect: "an acknowledged change that is in no key's record yet is lost",
+    edits: [{ file: PART, find: "[RECORDS, AGREEMENTS]", replace: "[RECORDS]" }],
     killedBy: [TESTS, "accepted states"],
   },
   {

@@ -2,7 +2,7 @@
  * One page of a Query or a Scan. It ends at the `Limit` or at 1 MB, both counted before the filter. The node's own pages
  * may be shorter, or even empty, so several of them make one.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPass } from "node:timers/promises";
 import type { View } from "../../../core/crdt/lattice.js";
 import { parseMembers } from "../../../util/json-members.js";
 import type { Edge } from "../../edge/edge.js";
@@ -37,17 +37,17 @@ export async function readPage({ limits, readBudget }: Edge, selection: Selectio
       const { views, hasMore } = await source(Math.min(page.wanted, limits.listKeysMax, limits.rangeItemsMax));
       for (const view of views) {
         page.add(view);
-        if (page.isFull) return page.answer(true);
+        if (page.isFull) return page.responseText(true);
       }
-      if (!hasMore) return page.answer(false);
+      if (!hasMore) return page.responseText(false);
       claim.hold(page.responseBytes);
       const timeShare = (performance.now() - startedMs) / limits.requestDeadlineMsMax;
       const lacksRoom = readBudget.usedBytes >= limits.readBytesPendingMax;
       // Only the key of an item can tell the client where to go on.
-      if (page.scanned > 0 && (timeShare > TIME_SHARE || lacksRoom)) return page.answer(true);
+      if (page.scanned > 0 && (timeShare > TIME_SHARE || lacksRoom)) return page.responseText(true);
       if (timeShare > 1) throw throttled("The request has found no item within its time (requestDeadlineMsMax)");
-      // A node that has all the data answers at once, and would serve nobody else meanwhile.
-      await nextTurn();
+      // A node that has all the data responds at once, and would serve nobody else meanwhile.
+      await nextPass();
     }
   } finally {
     claim.account.close();
@@ -122,7 +122,7 @@ class Page {
     this.responseBytes += text.length;
   }
 
-  answer(isCut: boolean): string {
+  responseText(isCut: boolean): string {
     const { request, table, index, isConsistent } = this.selection;
     const keyNames = keyAttributesOf(table, index).map(({ name }) => name);
     const capacity = capacityFor(request)?.addRead(table, this.entryBytes, isConsistent, index);

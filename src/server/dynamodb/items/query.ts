@@ -81,7 +81,7 @@ function checkFilter({ request, filter }: Selection, key: readonly KeyAttribute[
   throw invalid(`${member} can only contain non-primary key attributes: Primary key attribute: ${name}`);
 }
 
-/** A global index would answer with an empty page, which hides the mistake. A local one filters whole items. */
+/** A global index would return an empty page, which hides the mistake. A local one filters whole items. */
 function checkFilterIsProjected({ table, index, filter }: Selection): void {
   if (filter === undefined || !index?.isGlobal || index.projection.type === "ALL") return;
   const shown = namesProjectedBy(table, index);

@@ -23,7 +23,7 @@ export interface SortBounds {
   readonly prefix?: string;
 }
 
-/** The tokens with `from` <= token < `to`, in the order of rows. */
+/** The tokens with `from` <= token < `to`, in the order of records. */
 export interface TokenRange {
   readonly from: bigint;
   readonly to: bigint;

@@ -1,6 +1,6 @@
 /**
  * Which indexes of a table count as built. A node with a new disk builds its part of each index again, but DynamoDB's
- * statuses never go back, and waiters would wait for an index that answers all the time.
+ * statuses never go back, and waiters would wait for an index that serves queries all the time.
  */
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import type { Edge } from "../../edge/edge.js";
@@ -26,14 +26,14 @@ export class BuiltIndexes {
     const note = async (name: string) => {
       // The nodes that are silent may be those that build, so the report alone is not remembered.
       const isSure = built.includes(name) && report.missing.length === 0;
-      if (isSure || (await answers(edge, bucket, name))) this.known.set(name, bucket);
+      if (isSure || (await servesQueries(edge, bucket, name))) this.known.set(name, bucket);
     };
     await Promise.all(unknown.map(note));
     return unknown.filter((name) => !this.known.has(name) && !built.includes(name));
   }
 }
 
-async function answers(edge: Edge, bucket: string, index: string): Promise<boolean> {
+async function servesQueries(edge: Edge, bucket: string, index: string): Promise<boolean> {
   const options = {
     level: "QUORUM",
     hedge: edge.bucket(bucket).hedge,

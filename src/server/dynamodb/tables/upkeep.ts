@@ -1,8 +1,8 @@
 /**
  * The background work for tables: it finishes the changes that a dead node has left, and deletes expired items.
  *
- * The nodes that are up take turns by the clock, so none has to be elected, and one that cannot work stops nothing. Two
- * nodes at once do no harm.
+ * The nodes that are up work in rotation, one in each time slot, so none has to be elected, and one that cannot work
+ * stops nothing. Two nodes at once do no harm.
  */
 import { OnceAMinute } from "../../../util/once-a-minute.js";
 import type { Edge } from "../../edge/edge.js";
@@ -23,16 +23,16 @@ export class Upkeep {
 
   constructor(private readonly edge: Edge) {}
 
-  /** Works for about `turnMs` at most, if it is this node's turn. It never rejects. */
-  async run(turnMs: number): Promise<void> {
+  /** Works for about `slotMs` at most, if the present time slot is this node's. It never rejects. */
+  async run(slotMs: number): Promise<void> {
     const { node, wallMs } = this.edge;
     const up = node.peers.members().flatMap((member) => (member.isUp ? member.node : []));
     const catalog = Catalog.known(this.edge);
-    const isOwnTurn = up.sort()[Math.floor(wallMs() / turnMs) % up.length] === node.self;
-    if (!isOwnTurn || this.isRunning || catalog === undefined) return;
+    const isOwnSlot = up.sort()[Math.floor(wallMs() / slotMs) % up.length] === node.self;
+    if (!isOwnSlot || this.isRunning || catalog === undefined) return;
     this.isRunning = true;
     await this.review(catalog).catch(this.warn);
-    await this.sweep(performance.now() + turnMs);
+    await this.sweep(performance.now() + slotMs);
     this.isRunning = false;
   }
 
@@ -51,7 +51,7 @@ export class Upkeep {
     this.reviewed = now;
   }
 
-  /** Takes one page of each table in turn, so that a large backlog does not hold up the other tables. */
+  /** Takes one page of each table, round robin, so that a large backlog does not hold up the other tables. */
   private async sweep(untilMs: number): Promise<void> {
     const queue = [...this.sweeps.values()];
     for (const sweep of queue) {

@@ -1,6 +1,6 @@
 /**
- * Redis and DynamoDB change agreed keys optimistically: they read the keys, edit drafts, and commit the drafts if no key
- * has changed since its read. A change that has lost to another node's change is repeated.
+ * Redis and DynamoDB change agreed keys optimistically: they read the keys, edit drafts, and commit the drafts if no
+ * key has changed since its read. A change that has lost to another node's change is repeated.
  */
 
 import { setTimeout as pause } from "node:timers/promises";
@@ -12,7 +12,7 @@ import type {
 import { NO_VERSION } from "../../../core/crdt/agreed.js";
 import { lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
-import type { KeyTurn } from "./key-turns.js";
+import type { QueuePlace } from "./key-tickets.js";
 
 /** The writes and checks of a transaction that stores drafts. */
 export class DraftCommit {
@@ -37,7 +37,7 @@ export interface ConflictErrors {
 }
 
 interface ConflictRetries {
-  readonly turn: KeyTurn;
+  readonly place: QueuePlace;
   readonly timeoutMs: number;
   /** The longest pause before the first retry. It grows with each try, up to `GROWTH_MAX` times. */
   readonly pauseMs: number;
@@ -47,13 +47,13 @@ interface ConflictRetries {
 const GROWTH_MAX = 8;
 
 export async function retryConflicts<Result>(
-  { turn, timeoutMs, pauseMs, errors }: ConflictRetries,
+  { place, timeoutMs, pauseMs, errors }: ConflictRetries,
   tryOnce: () => Promise<Result>,
 ): Promise<Result> {
   const untilMs = performance.now() + timeoutMs;
   try {
     for (let tries = 1; ; tries++) {
-      await turn.wait(tries > 1);
+      await place.wait(tries > 1);
       try {
         return await tryOnce();
       } catch (thrown) {
@@ -63,6 +63,6 @@ export async function retryConflicts<Result>(
       }
     }
   } finally {
-    turn.end();
+    place.end();
   }
 }

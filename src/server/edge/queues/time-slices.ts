@@ -1,23 +1,23 @@
 /**
  * Time slices for the parts of large requests, such as the commands of a pipeline on large collections, or the items of a
- * batch. Each is quick, but all in one turn of the event loop would keep the node from its other clients and its peers.
+ * batch. Each is quick, but all in one pass of the event loop would keep the node from its other clients and its peers.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextPass } from "node:timers/promises";
 
-/** No further part begins in a turn that has spent so long on them. */
+/** No further part begins in a pass that has spent so long on them. */
 const SLICE_MS = 10;
 
 export class TimeSlices {
-  /** When the first work of this turn began, or undefined if there was none. */
+  /** When the first work of this pass began, or undefined if there was none. */
   private begunMs: number | undefined;
-  private turnEnded: Promise<void> = Promise.resolve();
+  private passEnded: Promise<void> = Promise.resolve();
 
-  /** Does `work` at once if this turn has time left, and otherwise in a later one. */
+  /** Does `work` at once if this pass has time left, and otherwise in a later one. */
   async run<Result>(work: () => Result): Promise<Result> {
-    while (this.begunMs !== undefined && performance.now() - this.begunMs > SLICE_MS) await this.turnEnded;
+    while (this.begunMs !== undefined && performance.now() - this.begunMs > SLICE_MS) await this.passEnded;
     if (this.begunMs === undefined) {
       this.begunMs = performance.now();
-      this.turnEnded = nextTurn().then(() => {
+      this.passEnded = nextPass().then(() => {
         this.begunMs = undefined;
       });
     }

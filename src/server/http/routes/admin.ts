@@ -22,7 +22,7 @@ import { JOBS_ROUTE } from "./jobs.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
-import { ANSWERED, bucketParameter, flagParameter, LIMIT, type Route, route } from "./route.js";
+import { bucketParameter, flagParameter, LIMIT, RESPONDED, type Route, route } from "./route.js";
 import { SHELF_ROUTES } from "./shelf.js";
 import { SURVEY_ROUTES } from "./survey.js";
 import { TOKEN_ROUTES } from "./tokens.js";
@@ -41,7 +41,7 @@ export const ROUTES: readonly Route[] = [
     role: "token",
     name: "getIndex",
     summary: "The name of this node and links to the other paths.",
-    answer: { schema: reports.INDEX },
+    response: { schema: reports.INDEX },
     handle({ edge }) {
       const { cluster, version, self } = edge.reports.cluster();
       return {
@@ -73,7 +73,7 @@ export const ROUTES: readonly Route[] = [
       },
     },
     ignoresOtherParameters: true,
-    answer: { schema: reports.CLUSTER },
+    response: { schema: reports.CLUSTER },
     handle: ({ edge, query }) => edge.reports.cluster(query.known),
   }),
   route({
@@ -82,7 +82,7 @@ export const ROUTES: readonly Route[] = [
     role: "token",
     name: "getRing",
     summary: "The replicas of every partition.",
-    answer: { schema: reports.RING },
+    response: { schema: reports.RING },
     handle: ({ edge }) => edge.reports.ring(),
   }),
   // `murmur status` needs this, and works with any token.
@@ -92,7 +92,7 @@ export const ROUTES: readonly Route[] = [
     role: "token",
     name: "getSettings",
     summary: "The settings of the cluster file with which this node has started.",
-    answer: { schema: SETTINGS },
+    response: { schema: SETTINGS },
     handle: ({ edge }) => edge.reports.settings(),
   }),
   ...OWNER_ROUTES,
@@ -111,7 +111,7 @@ export const ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getLatency",
     summary: "How long peers take to answer this node's reads, and after how long a read is hedged.",
-    answer: { schema: reports.LATENCY },
+    response: { schema: reports.LATENCY },
     handle: ({ edge }) => edge.reports.latency(),
   }),
   route({
@@ -120,7 +120,7 @@ export const ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getHints",
     summary: "The hints that this node keeps, by replica: how many, how large, how old, and how their delivery goes.",
-    answer: { schema: reports.HINTS },
+    response: { schema: reports.HINTS },
     handle: ({ edge: { node } }) => ({ node: node.self, targets: node.hints() }),
   }),
   route({
@@ -137,7 +137,7 @@ export const ROUTES: readonly Route[] = [
         parse: ([text], limits) => (text === undefined ? limits.requestDeadlineMsMax : timeoutMsOf(text, limits)),
       },
     },
-    answer: {
+    response: {
       schema: reports.FLUSHED,
       description: "How many hints there were, how many are left, and whether that is none.",
     },
@@ -156,7 +156,7 @@ export const ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getRepair",
     summary: "The progress of this node's repair, or the result of its last one.",
-    answer: { schema: reports.REPAIR },
+    response: { schema: reports.REPAIR },
     handle: ({ edge: { node } }) => ({ node: node.self, ...node.repairStatus() }),
   }),
   route({
@@ -170,7 +170,7 @@ export const ROUTES: readonly Route[] = [
       check: flagParameter("check", "true: only count differences and damage, and repair nothing."),
       bucket: bucketParameter("Only the records of this bucket."),
     },
-    answer: {
+    response: {
       schema: reports.REPAIR,
       description: "The status, as from GET. `begun` is false if another repair is under way.",
     },
@@ -186,7 +186,7 @@ export const ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getLogLevel",
     summary: "What this node logs.",
-    answer: { schema: reports.LOG_LEVEL },
+    response: { schema: reports.LOG_LEVEL },
     handle: ({ edge, log }) => ({ node: edge.node.self, level: log.level ?? null }),
   }),
   route({
@@ -205,7 +205,7 @@ export const ROUTES: readonly Route[] = [
           badRequest(`level takes ${LOG_LEVELS.join(", ")}, not ${quoted(text)}`),
       },
     },
-    answer: { schema: reports.LOG_LEVEL, description: "The new level." },
+    response: { schema: reports.LOG_LEVEL, description: "The new level." },
     problems: ["bad-request", "forbidden"],
     handle: ({ edge, log, query: { level } }) => setLevel(log, level) ?? { node: edge.node.self, level },
   }),
@@ -216,7 +216,7 @@ export const ROUTES: readonly Route[] = [
     role: "read",
     name: "getTop",
     summary: "The hot keys of this node, with their rates and how far those may be off.",
-    answer: { schema: reports.TOP },
+    response: { schema: reports.TOP },
     handle: ({ edge }) => edge.reports.top(),
   }),
   route({
@@ -229,7 +229,7 @@ export const ROUTES: readonly Route[] = [
       bucket: bucketParameter("Only conflicts in this bucket."),
       limit: LIMIT,
     },
-    answer: { schema: reports.CONFLICTS },
+    response: { schema: reports.CONFLICTS },
     problems: ["bad-request"],
     handle: ({ edge, query }) => edge.reports.conflicts(query.bucket, query.limit),
   }),
@@ -249,13 +249,13 @@ export const ROUTES: readonly Route[] = [
           text === undefined || text === "never" ? text : badRequest(`stats takes only never, not ${quoted(text)}`),
       },
     },
-    answer: {
+    response: {
       contentType: "text/event-stream",
       description: "The events hello (first, once), member, stats (each second), bye (last, when the node stops).",
     },
     problems: ["bad-request", "overloaded"],
     handle: ({ events, request, response, query }) =>
-      events.answer(request, response, query.stats === "never" ? undefined : "stats") ?? ANSWERED,
+      events.respond(request, response, query.stats === "never" ? undefined : "stats") ?? RESPONDED,
   }),
   route({
     method: "POST",
@@ -265,7 +265,7 @@ export const ROUTES: readonly Route[] = [
     destroys: true,
     summary:
       "Accepts that data are lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
-    answer: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
+    response: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
     problems: ["bad-request", "forbidden", "unavailable"],
     handle: ({ edge: { node } }) => ({ node: node.self, accepted: node.acceptLoss() }),
   }),
@@ -275,7 +275,7 @@ export const ROUTES: readonly Route[] = [
     role: "admin",
     name: "drain",
     summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process exits.",
-    answer: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
+    response: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
     problems: ["forbidden"],
     handle({ edge, response }) {
       const stop = edge.reports.stopper();
@@ -290,7 +290,7 @@ export const ROUTES: readonly Route[] = [
     role: "anyone",
     name: "getLiveness",
     summary: "Whether the process is alive.",
-    answer: { schema: reports.LIVENESS },
+    response: { schema: reports.LIVENESS },
     handle: () => ({ live: true }),
   }),
   // Restarts and upgrades wait for this check. It stays 200 when peers go down, or one outage would restart all nodes.
@@ -300,7 +300,7 @@ export const ROUTES: readonly Route[] = [
     role: "anyone",
     name: "getReadiness",
     summary: "Whether this node takes requests, and its replica is ready in all partitions that it owns.",
-    answer: {
+    response: {
       schema: reports.READINESS,
       description: "It is ready.",
       failure: { description: "Not yet, or no longer. `waitsFor` says what is missing.", when: ({ ready }) => !ready },
@@ -313,7 +313,7 @@ export const ROUTES: readonly Route[] = [
     role: "anyone",
     name: "getServing",
     summary: "For load balancers: whether this node is ready, and reaches a quorum in at least half of the partitions.",
-    answer: {
+    response: {
       schema: reports.SERVING,
       description: "It serves.",
       failure: { description: "Send requests to other nodes. `waitsFor` says why.", when: ({ serving }) => !serving },
@@ -330,7 +330,7 @@ export const ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getMetrics",
     summary: "Metrics for Prometheus.",
-    answer: { contentType: "text/plain; version=0.0.4; charset=utf-8", description: "Text format." },
+    response: { contentType: "text/plain; version=0.0.4; charset=utf-8", description: "Text format." },
     handle: ({ metrics }) => metrics(),
   }),
   route({
@@ -339,7 +339,7 @@ export const ROUTES: readonly Route[] = [
     role: "token",
     name: "getDescription",
     summary: "This description.",
-    answer: { schema: withJsonSchema<object>({ type: "object" }) },
+    response: { schema: withJsonSchema<object>({ type: "object" }) },
     handle: ({ openApi }) => openApi(),
   }),
   ...SURVEY_ROUTES,

@@ -22,7 +22,7 @@ const HOLDER: Parameter<string> = {
 const COMMON = {
   path: "/v1/backup-hold",
   role: "admin",
-  answer: { schema: HOLD },
+  response: { schema: HOLD },
   problems: ["bad-request", "forbidden"],
 } as const;
 

@@ -2,7 +2,7 @@
  * `GET /v1/buckets/{bucket}/changes`: one page of a bucket's feed. With `wait`, a response without changes is held back
  * until there is one (long polling).
  *
- * A request that waits does no work. So it does not count as under way, and a node that stops answers it at once.
+ * A request that waits does no work. So it does not count as under way, and a node that stops responds to it at once.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -39,12 +39,12 @@ export const GET_CHANGES: DataRoute<string> = {
   name: "getChanges",
   summary: "The changes of a bucket that has a feed, a page at a time. After 410, begin again with `after=start`.",
   query: "changes",
-  answers: { 200: jsonResponse("One page.", CHANGE_PAGE) },
+  responses: { 200: jsonResponse("One page.", CHANGE_PAGE) },
   problems: [...DATA_PROBLEMS, "no-feed", "cursor-expired"],
   begin({ edge, request, response, address: bucket, queryText }) {
     const query = queryOf(edge, bucket, queryText);
     if (query instanceof Problem) return query;
-    answer({ edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
+    respond({ edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
     return undefined;
   },
 };
@@ -58,13 +58,13 @@ function queryOf(edge: Edge, bucket: string, queryText: string): KeyQuery | Prob
   return edge.unknownBucket(bucket) ?? query;
 }
 
-async function answer(call: ChangesCall): Promise<void> {
+async function respond(call: ChangesCall): Promise<void> {
   const { edge, request, response, bucket } = call;
   const page = (await missingFeed(call)) ?? (await pageOf(call));
   // The token may have been revoked while the request waited.
-  const answered = edge.access?.rolesRefusal(request.headers, [{ role: "read", bucket }]) ?? page;
-  if (answered instanceof Problem) sendProblem(edge, response, answered);
-  else sendText(edge, response, 200, JSON_TYPE, responseText(answered, call.query.values));
+  const result = edge.access?.rolesRefusal(request.headers, [{ role: "read", bucket }]) ?? page;
+  if (result instanceof Problem) sendProblem(edge, response, result);
+  else sendText(edge, response, 200, JSON_TYPE, responseText(result, call.query.values));
 }
 
 /** Why the bucket has no feed, or undefined if it has one. It may have been switched on just now, at another node. */

@@ -46,7 +46,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     name: "getLog",
     summary: "What was done to the cluster, when and by whom.",
     parameters: { limit: LIMIT },
-    answer: { schema: CLUSTER_LOG },
+    response: { schema: CLUSTER_LOG },
     problems: ["bad-request", "unavailable"],
     handle(call) {
       const log = clusterLogOf(call);
@@ -60,7 +60,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     name: "recoverLog",
     destroys: true,
     summary: "Begins a new cluster log from the newest that survives. Refused while most voters answer.",
-    answer: { schema: CLUSTER_LOG, description: "The new cluster log." },
+    response: { schema: CLUSTER_LOG, description: "The new cluster log." },
     problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
       const log = clusterLogOf(call);
@@ -89,7 +89,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       feed: flagParameter("feed", "true: the bucket has a feed of its changes."),
       checkIndexes: CHECK_INDEXES,
     },
-    answer: { schema: CREATED_BUCKET, description: "It is there." },
+    response: { schema: CREATED_BUCKET, description: "It is there." },
     problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
       const { name, read, write, hedge, hedgeBudget, ttl, feed, checkIndexes, ...others } = call.query;

@@ -37,7 +37,7 @@ export interface DataResponse {
 }
 
 export interface DataRoute<Place = Address> {
-  /** A route for GET answers HEAD too. */
+  /** A route for GET serves HEAD too. */
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
   /** The name of the operation in generated clients. */
   readonly name: string;
@@ -47,7 +47,7 @@ export interface DataRoute<Place = Address> {
   readonly headers?: readonly Json[];
   body?(limits: Limits): { readonly description: string; readonly types: BodyTypes };
   /** The responses by their status, beside those of `problems`. */
-  readonly answers: Readonly<Record<number, DataResponse>>;
+  readonly responses: Readonly<Record<number, DataResponse>>;
   readonly problems: readonly ProblemCode[];
   /** Begins the request, or returns the refusal. `Edge.get` and `Edge.put` serve the routes without this. */
   begin?(call: HttpCall<Place>): Problem | undefined;

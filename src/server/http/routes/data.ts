@@ -65,7 +65,7 @@ export const DATA_PATHS: readonly DataPath[] = [
   dataPath({ path: "/v1/buckets/{bucket}/changes", locate: changesAddress, routes: [GET_CHANGES] }),
 ];
 
-/** Answers a request for data, now or later. Returns false if the request has another path. */
+/** Responds to a request for data, now or later. Returns false if the request has another path. */
 export function serveData(exchange: HttpExchange): boolean {
   const { edge, request, response } = exchange;
   const { path, queryText } = splitTarget(request.url as string);

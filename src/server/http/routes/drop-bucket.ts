@@ -27,7 +27,7 @@ export const DROP_BUCKET_ROUTE: Route = route({
   subject: "the drop of a whole bucket",
   parameters: DROP_PARAMETERS,
   destroys: true,
-  answer: { schema: DROPPED_BUCKET },
+  response: { schema: DROPPED_BUCKET },
   problems: ["bad-request", "forbidden", "not-found", "conflict", "unavailable"],
   handle: (call) => dropBucket(call, call.path.slice("/v1/buckets/".length)),
 });
@@ -62,7 +62,7 @@ function isVacantIn({ topology, buckets }: ClusterState, bucket: string): boolea
   return topology.drops?.generations.has(bucket) === true && !buckets.has(bucket);
 }
 
-/** Waits until no node that answers serves the old keys any more, and each of them can serve new ones. */
+/** Waits until no reachable node serves the old keys any more, and each of them can serve new ones. */
 async function spread(call: Decider, bucket: string): Promise<void> {
   let awaited: Position | undefined;
   for (const untilMs = performance.now() + SPREAD_MS_MAX; performance.now() < untilMs; await sleep(SPREAD_RETRY_MS)) {

@@ -105,7 +105,7 @@ const HEADERS = [
   "no",
 ];
 
-/** Begins a stream of Server-Sent Events. Returns false if the request was a HEAD, which is then answered in full. */
+/** Begins a stream of Server-Sent Events. Returns false if the request was a HEAD, whose response is then complete. */
 export function beginEvents(request: IncomingMessage, response: ServerResponse): boolean {
   // The connection ends with the stream.
   response.shouldKeepAlive = false;
@@ -134,8 +134,8 @@ export class Events {
     });
   }
 
-  /** Answers a GET with a stream of events, and a HEAD with its headers. Returns why it does not. */
-  answer(request: IncomingMessage, response: ServerResponse, wants: Periodic | undefined): Problem | undefined {
+  /** Responds to a GET with a stream of events, and to a HEAD with its headers. Returns why it does not. */
+  respond(request: IncomingMessage, response: ServerResponse, wants: Periodic | undefined): Problem | undefined {
     if (response.destroyed) return undefined;
     const refusal = this.refusal();
     if (refusal !== undefined) return refusal;

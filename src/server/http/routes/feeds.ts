@@ -13,7 +13,7 @@ import { type Route, type RouteCall, route } from "./route.js";
 const SWITCH = {
   path: "/v1/feeds/{bucket}",
   role: "admin",
-  answer: { schema: SWITCHED_FEED },
+  response: { schema: SWITCHED_FEED },
   problems: ["bad-request", "forbidden", "conflict", "bucket-dropped", "unavailable"],
 } as const;
 

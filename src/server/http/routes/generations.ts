@@ -44,7 +44,7 @@ export const GENERATIONS_ROUTE: Route = route({
   role: "admin",
   name: "getGenerations",
   summary: "The present generations of a bucket, its feed and its indexes, which a drop can name.",
-  answer: { schema: GENERATIONS },
+  response: { schema: GENERATIONS },
   problems: ["bad-request", "forbidden", "unavailable"],
   async handle(call) {
     const bucket = call.path.slice(call.path.lastIndexOf("/") + 1);

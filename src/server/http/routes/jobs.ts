@@ -10,6 +10,6 @@ export const JOBS_ROUTE: Route = route({
   role: "metrics",
   name: "getJobs",
   summary: "The background jobs of this node: the progress of each, and its last complete pass.",
-  answer: { schema: JOBS },
+  response: { schema: JOBS },
   handle: ({ edge: { node } }) => ({ node: node.self, jobs: node.jobs() }),
 });

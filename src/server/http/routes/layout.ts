@@ -26,7 +26,7 @@ import { type Route, type RouteCall, route } from "./route.js";
 const CHANGING = {
   method: "POST",
   role: "admin",
-  answer: { schema: LAYOUT, description: "The status afterwards." },
+  response: { schema: LAYOUT, description: "The status afterwards." },
   problems: ["bad-request", "forbidden", "conflict", "unavailable"],
 } as const;
 
@@ -37,7 +37,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     role: "token",
     name: "getMembers",
     summary: "The addresses of the present members.",
-    answer: { schema: MEMBERS },
+    response: { schema: MEMBERS },
     handle({ edge }) {
       const { step: topologyVersion = 1, nodes } = edge.reports.cluster();
       return { step: topologyVersion, nodes: nodes.map(({ node, host, http }) => ({ node, host, http })) };
@@ -49,7 +49,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getLayout",
     summary: "The members, what is staged, how far a change has come, and whom it waits for.",
-    answer: { schema: LAYOUT },
+    response: { schema: LAYOUT },
     problems: ["unavailable"],
     handle: (call) => reported(localViewOf(call)),
   }),
@@ -148,7 +148,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getPlan",
     summary: "Who would gain and lose what by the staged changes, and why they cannot be committed.",
-    answer: { schema: PLAN },
+    response: { schema: PLAN },
     problems: ["unavailable"],
     async handle(call) {
       await awaitNewNodes(call);

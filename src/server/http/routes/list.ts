@@ -31,7 +31,7 @@ export const LIST_KEYS: DataRoute<string> = {
   name: "listKeys",
   summary: "The keys of a bucket, a page at a time.",
   query: "list",
-  answers: { 200: jsonResponse("One page.", KEY_PAGE) },
+  responses: { 200: jsonResponse("One page.", KEY_PAGE) },
   problems: DATA_PROBLEMS,
   begin,
 };

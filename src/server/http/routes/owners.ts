@@ -20,7 +20,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
     role: "read",
     name: `getOwners${form}`,
     summary: "The replicas of a key in preference order.",
-    answer: { schema: OWNERS, description: "The key's token, its partition, and its replicas." },
+    response: { schema: OWNERS, description: "The key's token, its partition, and its replicas." },
     problems: ["bad-request"],
     handle({ edge, path }) {
       const address = reportAddress(path, edge.limits.keyBytesMax);
@@ -43,7 +43,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
         parse: ([text], limits) => (text === undefined ? limits.requestDeadlineMs : timeoutMsOf(text, limits)),
       },
     },
-    answer: { schema: REPLICAS },
+    response: { schema: REPLICAS },
     problems: ["bad-request", "unavailable", "overloaded"],
     handle({ edge, path, query }) {
       const address = reportAddress(path, edge.limits.keyBytesMax);

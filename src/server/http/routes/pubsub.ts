@@ -8,7 +8,7 @@ import { CHANGED_STREAM, PUBLISHED } from "../../../api/reports/pubsub-reports.j
 import { scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { utf8 } from "../../../util/bytes.js";
 import { expectedBytes, readBody } from "../server/body.js";
-import { ANSWERED, type Parameter, type Route, type RouteCall, route } from "./route.js";
+import { type Parameter, RESPONDED, type Route, type RouteCall, route } from "./route.js";
 import { topicsRefusal } from "./subscriptions.js";
 
 function nameRefusal(what: string, name: string, bytesMax: number): Problem | undefined {
@@ -43,7 +43,7 @@ function changeRoute(method: "PUT" | "DELETE", name: string, summary: string): R
     name,
     summary,
     parameters: TOPICS,
-    answer: {
+    response: {
       schema: CHANGED_STREAM,
       description:
         "The change is effective. If the stream is at another node, which refuses it, the stream ends with `bye`.",
@@ -63,9 +63,9 @@ async function publish({ edge, request, response, query: { channel } }: RouteCal
   const bytesMax = edge.limits.valueBytesMax;
   const refusal = edge.access?.rolesRefusal(request.headers, [{ role: "write", bucket: scopeOf(channel) }]);
   if (refusal instanceof Problem) return refusal;
-  const receiveAndPublish = (resolve: (result: z.infer<typeof PUBLISHED> | typeof ANSWERED) => void) =>
+  const receiveAndPublish = (resolve: (result: z.infer<typeof PUBLISHED> | typeof RESPONDED) => void) =>
     readBody(edge, request, response, { what: "a message", bytesMax }, (bytes) => {
-      if (bytes === undefined) return resolve(ANSWERED);
+      if (bytes === undefined) return resolve(RESPONDED);
       edge.node.pubsub.publish([{ channel, bytes }], ({ receivers: [receivers = 0], unreached }) => {
         const cutOff = unreached.length > 0 && edge.reports.cutOff() !== undefined;
         resolve({ receivers, unreached: [...unreached], cutOff });
@@ -90,7 +90,7 @@ export const PUBSUB_ROUTES: readonly Route[] = [
       },
     },
     body: "The message: any bytes.",
-    answer: { schema: PUBLISHED, description: "Who got it." },
+    response: { schema: PUBLISHED, description: "Who got it." },
     problems: ["bad-request", "forbidden", "too-large", "overloaded"],
     handle: publish,
   }),
@@ -101,13 +101,13 @@ export const PUBSUB_ROUTES: readonly Route[] = [
     name: "subscribe",
     summary: "A stream of published messages, as Server-Sent Events. It needs the role read.",
     parameters: TOPICS,
-    answer: {
+    response: {
       contentType: "text/event-stream",
       description: "The events hello (first, with the id of the stream), message, gap, heartbeat and bye (last).",
     },
     problems: ["bad-request", "forbidden", "overloaded"],
     handle: ({ subscriptions, request, response, query }) =>
-      subscriptions.open(request, response, topicsOf(query)) ?? ANSWERED,
+      subscriptions.open(request, response, topicsOf(query)) ?? RESPONDED,
   }),
   changeRoute("PUT", "addSubscriptions", "Adds channels or patterns to an open stream, through any node."),
   changeRoute("DELETE", "removeSubscriptions", "Removes channels or patterns from an open stream, through any node."),

@@ -49,7 +49,7 @@ export const GET_VALUE: DataRoute = {
     headerParameter("If-Match", "ETags: the answer is 412 if none of them is that of the value."),
     headerParameter("Murmur-Late", "A node whose answer the caller has waited for in vain. It is asked last."),
   ],
-  answers: {
+  responses: {
     // Generated clients send the first JSON type of this list in Accept, and expect what the first entry says.
     200: keyResponse(`The value, with its own Content-Type. With \`Accept: ${ENVELOPE_TYPE}\`, its envelope.`, {
       "*/*": BYTES_SCHEMA,
@@ -130,11 +130,11 @@ export function decodeGet(edge: HttpEdge, { bucket, key, queryText, headers }: K
   return { request: request satisfies Complete<ReadRequest, SetByBudget>, query };
 }
 
-export function answerRead(exchange: HttpExchange, { request, query }: DecodedGet, outcome: MergedOutcome): void {
+export function respondToRead(exchange: HttpExchange, { request, query }: DecodedGet, outcome: MergedOutcome): void {
   if (!outcome.ok) return sendFailure(exchange.edge, exchange.response, outcome.failure);
 
   const found = query.part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, query.part) };
-  answer(exchange, request, found, sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset));
+  sendFound(exchange, request, found, sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset));
 }
 
 /**
@@ -154,7 +154,7 @@ export function sendFailure(
   sendProblem(edge, response, problemOf(failure, [...headers, ...more]));
 }
 
-function answer(exchange: HttpExchange, read: ReadRequest, outcome: Found, more: readonly string[]): void {
+function sendFound(exchange: HttpExchange, read: ReadRequest, outcome: Found, more: readonly string[]): void {
   const { edge, request, response } = exchange;
   const { contents, context } = outcome.view;
   const [content] = contents;
@@ -167,7 +167,7 @@ function answer(exchange: HttpExchange, read: ReadRequest, outcome: Found, more:
   const expiresAt = expiryText(contents);
   if (expiresAt !== undefined) list.push("Murmur-Expires", expiresAt);
 
-  // Preconditions apply only to what would be answered by 200 (RFC 9110, 13.2.1).
+  // Preconditions apply only to a response whose status would be 200 (RFC 9110, 13.2.1).
   const unmet = contents.length === 1 ? unmetStatus(request.headers, etag) : undefined;
   if (unmet === 304) {
     sendTogether(edge, response, 304, [...list, ...REVALIDATE]);

@@ -6,7 +6,7 @@
  *     route({
  *       method: "GET", path: "/v1/hints", role: "metrics",
  *       name: "getHints", summary: "The hints that this node keeps.",
- *       answer: { schema: HINTS },
+ *       response: { schema: HINTS },
  *       handle: ({ edge }) => edge.reports.hints(),
  *     })
  */
@@ -66,7 +66,7 @@ export interface RouteCall<Query = unknown> extends Services {
 }
 
 export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
-  /** A route for GET answers HEAD too. */
+  /** A route for GET serves HEAD too. */
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
   /** The path as in OpenAPI, such as `/v1/tokens/{id}`. openapi.ts describes the names in braces. */
   readonly path: string;
@@ -89,7 +89,7 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly subject?: string;
   /** A description of the request's body, if the handler reads one. */
   readonly body?: string;
-  readonly answer: ResponseDeclaration<Schema>;
+  readonly response: ResponseDeclaration<Schema>;
   /** The refusals that the description names. Default: only that of an unknown host. */
   readonly problems?: readonly ProblemCode[];
   /** Why this node does not have the route at all. It is asked before the parameters are. */
@@ -108,9 +108,9 @@ interface ResponseDeclaration<Schema extends ZodType> {
 }
 
 /** What a handler returns if it has begun the response itself, as for a stream. */
-export const ANSWERED: unique symbol = Symbol("answered");
+export const RESPONDED: unique symbol = Symbol("responded");
 
-type Handled<Schema extends ZodType> = TypeOf<Schema> | Problem | typeof ANSWERED;
+type Handled<Schema extends ZodType> = TypeOf<Schema> | Problem | typeof RESPONDED;
 
 /** Checks a declaration: the handler gets the values of these parameters, and has to return this response. */
 export function route<Query, Schema extends ZodType = ZodType<string>>(declared: Route<Query, Schema>): Route {

@@ -30,7 +30,7 @@ export const SHELF_ROUTES: readonly Route[] = [
     role: "metrics",
     name: "getShelf",
     summary: "How many records of each bucket this node has taken out of service and kept on its shelf.",
-    answer: { schema: SHELF },
+    response: { schema: SHELF },
     handle: ({ edge: { node } }) => ({
       node: node.self,
       buckets: [...node.shelf.counts()].map(([bucket, records]) => ({ bucket, records })),
@@ -43,7 +43,7 @@ export const SHELF_ROUTES: readonly Route[] = [
     name: "readShelf",
     summary: "A page of the records of a bucket on this node's shelf.",
     parameters: { after: AFTER },
-    answer: { schema: SHELF_PAGE },
+    response: { schema: SHELF_PAGE },
     problems: ["bad-request", "forbidden", "unavailable"],
     handle(call) {
       const page = readPage(call);
@@ -63,7 +63,7 @@ export const SHELF_ROUTES: readonly Route[] = [
     summary: "Deletes a page of the records of a bucket from this node's shelf.",
     parameters: { key: KEY },
     destroys: true,
-    answer: { schema: DISCARDED_RECORDS },
+    response: { schema: DISCARDED_RECORDS },
     problems: ["bad-request", "forbidden", "unavailable"],
     async handle(call) {
       const { node } = call.edge;

@@ -28,7 +28,7 @@ export const SLOW_ROUTE: Route = route({
   summary: "The latest slow requests of all nodes.",
   description: "The role metrics shows all requests, without their keys. The role read shows those of its buckets.",
   parameters: { bucket: bucketParameter("Only requests for this bucket."), id: ID, limit: LIMIT },
-  answer: { schema: SLOW },
+  response: { schema: SLOW },
   problems: ["bad-request"],
   handle: slowRequests,
 });

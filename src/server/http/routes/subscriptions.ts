@@ -36,7 +36,7 @@ export class Subscriptions {
 
   constructor(private readonly edge: Edge) {}
 
-  /** Answers a GET with a stream, and a HEAD with its headers. Returns why it does not. */
+  /** Responds to a GET with a stream, and to a HEAD with its headers. Returns why it does not. */
   open(request: IncomingMessage, response: ServerResponse, topics: readonly Topic[]): Problem | undefined {
     const { edge, streams } = this;
     if (response.destroyed) return undefined;

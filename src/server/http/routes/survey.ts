@@ -2,7 +2,7 @@
  * Routes about all nodes at once, for which the node asks its peers. The dashboard uses them.
  */
 import { CLUSTER_CONFLICTS, CLUSTER_SIZES, CLUSTER_TOP } from "../../../api/reports/survey-reports.js";
-import { ANSWERED, bucketParameter, LIMIT, type Route, route } from "./route.js";
+import { bucketParameter, LIMIT, RESPONDED, type Route, route } from "./route.js";
 import { SLOW_ROUTE } from "./slow.js";
 
 export const SURVEY_ROUTES: readonly Route[] = [
@@ -13,12 +13,12 @@ export const SURVEY_ROUTES: readonly Route[] = [
     name: "getClusterEvents",
     summary: "A live stream of the state of all nodes, as Server-Sent Events.",
     description: "As /v1/events, but with OverviewEvent in the place of StatsEvent.",
-    answer: {
+    response: {
       contentType: "text/event-stream",
       description: "The events hello, member, overview (at once, then each second), and bye.",
     },
     problems: ["overloaded"],
-    handle: ({ events, request, response }) => events.answer(request, response, "overview") ?? ANSWERED,
+    handle: ({ events, request, response }) => events.respond(request, response, "overview") ?? RESPONDED,
   }),
   route({
     method: "GET",
@@ -26,7 +26,7 @@ export const SURVEY_ROUTES: readonly Route[] = [
     role: "read",
     name: "getClusterTop",
     summary: "The hot keys of all nodes together.",
-    answer: { schema: CLUSTER_TOP },
+    response: { schema: CLUSTER_TOP },
     handle: ({ survey }) => survey.top(),
   }),
   route({
@@ -36,7 +36,7 @@ export const SURVEY_ROUTES: readonly Route[] = [
     name: "getClusterConflicts",
     summary: "The last lost updates through all nodes.",
     parameters: { bucket: bucketParameter("Only conflicts in this bucket."), limit: LIMIT },
-    answer: { schema: CLUSTER_CONFLICTS },
+    response: { schema: CLUSTER_CONFLICTS },
     problems: ["bad-request"],
     handle: ({ survey, query }) => survey.conflicts(query.bucket, query.limit),
   }),
@@ -47,7 +47,7 @@ export const SURVEY_ROUTES: readonly Route[] = [
     name: "getClusterSizes",
     summary: "How much all nodes together store of each bucket.",
     description: "The first request makes the nodes count, so repeat it until `counting` is empty.",
-    answer: { schema: CLUSTER_SIZES },
+    response: { schema: CLUSTER_SIZES },
     handle: ({ survey }) => survey.sizes(),
   }),
   SLOW_ROUTE,

@@ -47,7 +47,7 @@ export const TOKEN_ROUTES: readonly Route[] = [
     path: "/v1/tokens",
     name: "getTokens",
     summary: "The access tokens, without the tokens themselves.",
-    answer: { schema: TOKENS, description: "All." },
+    response: { schema: TOKENS, description: "All." },
     handle({ edge: { node, access } }) {
       const tokens = (access?.tokens ?? []).map(({ id, grants, expiresAtMs, source }) => {
         const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
@@ -78,7 +78,7 @@ export const TOKEN_ROUTES: readonly Route[] = [
       },
       ttl: { description: "After how long it expires. Default: never.", schema: DURATION_SCHEMA, parse: ttlMsOf },
     },
-    answer: { schema: CREATED_TOKEN, description: "The token." },
+    response: { schema: CREATED_TOKEN, description: "The token." },
     handle({ edge, query: { id, role: grants, ttl: ttlMs } }) {
       const refusal = takenRefusal(edge, id);
       if (refusal !== undefined) return refusal;
@@ -99,7 +99,7 @@ export const TOKEN_ROUTES: readonly Route[] = [
     name: "revokeToken",
     destroys: true,
     summary: "Revokes an access token for ever.",
-    answer: { schema: REVOKED_TOKEN, description: "Revoked." },
+    response: { schema: REVOKED_TOKEN, description: "Revoked." },
     handle({ edge, path }) {
       const id = path.slice(path.lastIndexOf("/") + 1);
       if (takenRefusal(edge, id) === undefined) return new Problem("not-found", `there is no token ${quoted(id)}`);

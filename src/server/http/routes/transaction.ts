@@ -35,7 +35,7 @@ import { bodyEncodingRefusal, withItems } from "../server/body.js";
 import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { sendProblem, sendText } from "../server/responses.js";
-import { callerOf, turnHeader } from "../turn-headers.js";
+import { callerOf, ticketHeader } from "../ticket-headers.js";
 import { type DataRoute, type HttpCall, jsonResponse, WRITE_PROBLEMS } from "./data-route.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
 
@@ -58,7 +58,7 @@ export const TRANSACT: DataRoute<true> = {
     description: `At most ${limits.batchBytesMax} bytes.`,
     types: { [JSON_TYPE]: transactionSchema(limits) },
   }),
-  answers: {
+  responses: {
     200: jsonResponse("The new version of each write, or the value of each read.", TRANSACTION),
     412: {
       description: "precondition-failed: A condition does not hold. fenced: A higher fencing token was here before.",
@@ -123,15 +123,15 @@ function run({ exchange, edge, response }: HttpCall<unknown>, transaction: Parse
       }),
     );
   }
-  const answer = exchange.ending((outcome: TransactOutcome, startedMs) => {
+  const respond = exchange.ending((outcome: TransactOutcome, startedMs) => {
     edge.recordTogether(usesOf(transaction), outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results } satisfies TransactionResponse));
   });
   const checkedAtVersion = edge.node.topologyVersion;
-  keepExpiries(edge, transaction, answer, (kept, leftMs) =>
-    edge.reads.transact({ ...transaction, writes: kept, timeoutMs: leftMs, checkedAtVersion }, answer),
+  keepExpiries(edge, transaction, respond, (kept, leftMs) =>
+    edge.reads.transact({ ...transaction, writes: kept, timeoutMs: leftMs, checkedAtVersion }, respond),
   );
 }
 
@@ -164,10 +164,10 @@ function sendFailure(
   items: readonly FailedItem[],
 ): void {
   const attempt = beganMs === undefined ? undefined : { begunUs: beganMs * US_PER_MS, repeatedMs: undefined };
-  const problem = problemOf(failure, [...clockHeader(edge, attempt, true), ...turnHeader(failure)]);
+  const problem = problemOf(failure, [...clockHeader(edge, attempt, true), ...ticketHeader(failure)]);
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;
   const body = JSON.stringify({ ...problem.answer, failed, remembered } satisfies TransactionRefusalResponse);
-  sendText(edge, response, problem.status, PROBLEM_TYPE, body, turnHeader(failure));
+  sendText(edge, response, problem.status, PROBLEM_TYPE, body, ticketHeader(failure));
 }

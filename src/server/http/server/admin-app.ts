@@ -15,7 +15,15 @@ import { watchCaller } from "../../edge/caller-watch.js";
 import { permissionFor } from "../access-rules.js";
 import { openApi } from "../openapi.js";
 import { ROUTES } from "../routes/admin.js";
-import { ANSWERED, patternOf, queryOf, type Route, type RouteCall, type Services, subjectOf } from "../routes/route.js";
+import {
+  patternOf,
+  queryOf,
+  RESPONDED,
+  type Route,
+  type RouteCall,
+  type Services,
+  subjectOf,
+} from "../routes/route.js";
 import { hasBody, readBody, saysNothing, UNWANTED_BODY } from "./body.js";
 import type { HttpEdge } from "./http-edge.js";
 import { refuse, sendJson, sendText } from "./responses.js";
@@ -31,7 +39,7 @@ export function createAdmin(
     logAction(services, request);
     application ??= createApplication(services);
     const onEnd = (error?: unknown) => onUnserved(services, request, response, error);
-    // Express calls the third argument for a request that no route has answered. Its types do not know it.
+    // Express calls the third argument for a request that no route has served. Its types do not know it.
     (application as unknown as Serve)(request, response, onEnd);
   };
 }
@@ -76,8 +84,8 @@ async function serve(
   if (query instanceof Problem) return refuse(edge, request, response, query);
   const call = { ...services, request, response, path: splitTarget(target).path, query };
   const handled = await (route.destroys ? handleDestructive(route, call) : route.handle(call));
-  if (handled === ANSWERED) return;
-  const { contentType, failure } = route.answer;
+  if (handled === RESPONDED) return;
+  const { contentType, failure } = route.response;
   if (handled instanceof Problem) refuse(edge, request, response, handled);
   else if (contentType !== undefined) sendText(edge, response, 200, contentType, handled as string);
   else sendJson(edge, response, failure?.when(handled) ? 503 : 200, handled);
@@ -92,7 +100,7 @@ async function handleDestructive(route: Route, call: RouteCall<{ readonly deadli
     const body = await new Promise<Uint8Array | undefined>((done) =>
       readBody(edge, request, response, UNWANTED_BODY, done),
     );
-    if (body === undefined) return ANSWERED;
+    if (body === undefined) return RESPONDED;
     if (!saysNothing(body)) return badRequest(`${subjectOf(route)} takes no body, and nothing was done`);
   }
   // The end of a connection is read after the request that came before it.

@@ -21,10 +21,10 @@ export function onParseError(edge: HttpEdge, error: ParseError, socket: Socket):
   const due = dueResponse(socket);
   // The client would take this problem for the response that is due. That is right only while the body of its request
   // arrives.
-  const mayAnswer = due === undefined || (edge.readingBody.has(due) && !due.headersSent);
+  const mayRespond = due === undefined || (edge.readingBody.has(due) && !due.headersSent);
   // A client that has sent nothing may speak Redis' protocol, and would take a response in HTTP for its first reply.
   const isSilent = socket.bytesRead === 0;
-  if (!socket.writable || error.code === "ECONNRESET" || !mayAnswer || isSilent) socket.destroy();
+  if (!socket.writable || error.code === "ECONNRESET" || !mayRespond || isSilent) socket.destroy();
   else refuseRaw(edge, socket, problemOfParse(error, edge.limits.headerBytesMax));
 }
 
@@ -90,7 +90,7 @@ export function endRaw(edge: HttpEdge, socket: Socket, problem: Problem): void {
 
 /** The pipelined requests of a connection: those behind the response that is due. */
 interface Pipeline {
-  readonly answers: Set<ServerResponse>;
+  readonly responses: Set<ServerResponse>;
   /** The requests that are not begun yet. */
   readonly waiting: WaitingRequest[];
 }
@@ -129,8 +129,8 @@ export class Pipelining {
     // No response follows the last one of a connection, such as a stream of events: the request is dropped.
     if (dueResponse(socket)?.shouldKeepAlive === false) return void request.resume();
     const pipeline = this.pipelines.get(socket) ?? this.open(socket);
-    pipeline.answers.add(response);
-    response.once("close", () => pipeline.answers.delete(response));
+    pipeline.responses.add(response);
+    response.once("close", () => pipeline.responses.delete(response));
     // A change begins only when its response is due. So it is enough to look at the request whose response is due now.
     const mayBegin = pipeline.waiting.length === 0 && isSafe(request) && isSafe(dueResponse(socket)?.req);
     if (mayBegin) serve(request, response);
@@ -162,15 +162,15 @@ export class Pipelining {
   }
 
   private open(socket: Socket): Pipeline {
-    const pipeline: Pipeline = { answers: new Set(), waiting: [] };
+    const pipeline: Pipeline = { responses: new Set(), waiting: [] };
     this.pipelines.set(socket, pipeline);
     // A client that ends its side may still read one response. With more of them due it has most likely left.
     socket.once("end", () => {
-      if ([...pipeline.answers].some((response) => response.socket === null)) socket.destroy();
+      if ([...pipeline.responses].some((response) => response.socket === null)) socket.destroy();
     });
     socket.once("close", () => {
       this.waiting -= pipeline.waiting.splice(0).length;
-      for (const response of pipeline.answers) if (response.socket === null) close(response);
+      for (const response of pipeline.responses) if (response.socket === null) close(response);
     });
     return pipeline;
   }

@@ -16,7 +16,7 @@ import type { HttpEdge } from "./http-edge.js";
 const SPARE_CONNECTIONS = 32;
 /** A spare connection without a request is closed after this. */
 const SPARE_IDLE_MS = 1_000;
-/** The paths that monitors request. They are answered even when all connections are in use. */
+/** The paths that monitors request. They are served even when all connections are in use. */
 const MONITORED = /^\/(health\/|metrics(\?|$))/;
 
 export const DRAINING = new Problem("draining", "this node is stopping and did nothing; use another node");
@@ -31,7 +31,7 @@ export const DRAINING = new Problem("draining", "this node is stopping and did n
  * allows for 408. Then it ends the connection, and reads on for a while. A request that arrives now has that 503 as its
  * response, and it was indeed not served.
  *
- * Requests under way are answered, and then their connections end. The port stays open for a moment, because some
+ * Requests under way are served, and then their connections end. The port stays open for a moment, because some
  * clients do not know yet that the node stops. Each new connection gets one response.
  */
 export class Connections {

@@ -1,5 +1,5 @@
 /**
- * Requests and answers as the routes about data see them: those of node:http, and those of a connection with frames
+ * Requests and responses as the routes about data see them: those of node:http, and those of a connection with frames
  * (frame-connection.ts).
  */
 

@@ -1,5 +1,5 @@
 /**
- * Batching of responses: those of one turn of the event loop are written together, in its check phase.
+ * Batching of responses: those of one pass of the event loop are written together, in its check phase.
  *
  * The loop first polls all sockets, then comes the check phase. To write each response as soon as it is known would
  * switch between reading and writing for each request. This way the node reads many requests, then writes many
@@ -20,7 +20,7 @@ export class ResponseBatch {
 
   constructor(private readonly backPressure: BackPressure) {}
 
-  /** Ends the response within this turn of the loop. */
+  /** Ends the response within this pass of the loop. */
   end(response: HttpResponse, body: Uint8Array | string | undefined): void {
     if (this.responses.length === 0) setImmediate(() => this.release());
     this.responses.push({ response, body });

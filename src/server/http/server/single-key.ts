@@ -6,8 +6,8 @@ import { type Address, keyAddress, splitTarget } from "../../../api/address.js";
 import { Problem } from "../../../api/problem.js";
 import type { ReadOutcome, WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import type { DecodedGet, DecodedPut, KeyCodec } from "../../edge/exchange.js";
-import { answerRead, decodeGet, type KeyHead } from "../routes/read-key.js";
-import { answerWrite, decodePut } from "../routes/write-key.js";
+import { decodeGet, type KeyHead, respondToRead } from "../routes/read-key.js";
+import { decodePut, respondToWrite } from "../routes/write-key.js";
 import { HttpExchange } from "./http-exchange.js";
 
 export class SingleKeyExchange extends HttpExchange implements KeyCodec {
@@ -21,7 +21,7 @@ export class SingleKeyExchange extends HttpExchange implements KeyCodec {
   }
 
   encodeGet(get: DecodedGet, outcome: ReadOutcome): void {
-    answerRead(this, get, outcome);
+    respondToRead(this, get, outcome);
   }
 
   decodePut(): DecodedPut | Problem {
@@ -30,7 +30,7 @@ export class SingleKeyExchange extends HttpExchange implements KeyCodec {
   }
 
   encodePut(request: WriteRequest, outcome: WriteOutcome): void {
-    answerWrite(this, request, outcome);
+    respondToWrite(this, request, outcome);
   }
 
   private decodeHead(): KeyHead | Problem {

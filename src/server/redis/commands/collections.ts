@@ -68,7 +68,7 @@ function sampleWithRepeats(entries: Pairs, count: number): Pairs {
 }
 
 /**
- * Declares a command that answers random entries, which may repeat if the count is negative. With `option` the reply
+ * Declares a command that returns random entries, which may repeat if the count is negative. With `option` the reply
  * has their values too.
  */
 export function randomOf(type: Collection, option?: { name: string; reply: (entries: Pairs) => Reply }): KeyCommand {

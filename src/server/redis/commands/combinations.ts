@@ -100,7 +100,8 @@ function countedKeys(
 }
 
 /**
- * Declares a command whose first argument is the number of its keys. If it has the option LIMIT, it answers a count.
+ * Declares a command whose first argument is the number of its keys. If it has the option LIMIT, it replies with a
+ * count.
  */
 const counted = (operation: Operation, takesSorted: boolean, known: readonly string[]): KeyCommand => ({
   arity: -3,
@@ -116,7 +117,7 @@ const counted = (operation: Operation, takesSorted: boolean, known: readonly str
   },
 });
 
-/** Plans a command that stores the combination of `keys` in `destination`, and answers its size. */
+/** Plans a command that stores the combination of `keys` in `destination`, and replies with its size. */
 function planStore(
   type: "set" | "zset",
   destination: string,

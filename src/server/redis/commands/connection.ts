@@ -44,8 +44,8 @@ function select(session: Session, [text]: Args): Reply {
 }
 
 /**
- * Answers MURMUR.LEVEL, which sets the consistency levels, or tells them if it has no arguments. `default` stands for
- * the level of each bucket.
+ * Replies to MURMUR.LEVEL, which sets the consistency levels, or tells them if it has no arguments. `default` stands
+ * for the level of each bucket.
  */
 function level(session: Session, args: readonly string[]): Reply {
   const { read = "default", write = "default" } = session.levels;
@@ -57,7 +57,7 @@ function level(session: Session, args: readonly string[]): Reply {
 }
 
 /**
- * Answers WAIT at once. A write is acknowledged when its level is met, and the node learns of no further replicas
+ * Replies to WAIT at once. A write is acknowledged when its level is met, and the node learns of no further replicas
  * later, so there is nothing to wait for.
  */
 function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
@@ -75,7 +75,7 @@ function time({ node }: Session): Reply {
   return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
 }
 
-/** A command that changes the session, and answers OK. */
+/** A command that changes the session, and replies OK. */
 const doing =
   (change: (session: Session) => void) =>
   (session: Session): Reply => {

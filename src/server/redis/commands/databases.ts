@@ -115,7 +115,9 @@ async function deleteAll(session: Session, db: number, names: readonly string[])
   }
 }
 
-/** Deletes all keys of these databases. Even with ASYNC it answers only at the end, since the keys must be gone by then. */
+/**
+ * Deletes all keys of these databases. Even with ASYNC it replies only at the end, since the keys must be gone by then.
+ */
 async function flush(session: Session, databases: readonly number[], args: readonly string[]): Promise<Reply> {
   if (args.length > 1 || !/^A?SYNC$/i.test(args[0] ?? "SYNC")) throw SYNTAX;
   const buckets = bucketsOf(session, databases, "");

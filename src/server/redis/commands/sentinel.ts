@@ -15,8 +15,8 @@ import type { Session } from "../session.js";
 /** The master's name in Redis' own examples, and so in many programs. */
 const USUAL_NAME = "mymaster";
 /**
- * For this name, all nodes name the same master. Redisson asks a random sentinel every second, and takes each new answer
- * for a failover, in which it misses messages.
+ * For this name, all nodes name the same master. Redisson asks a random sentinel every second, and takes each new
+ * address for a failover, in which it misses messages.
  */
 const COMMON_NAME = "onemaster";
 
@@ -35,7 +35,10 @@ export function leaveIfCutOff({ node, client }: Session, { text }: Refusal): voi
   if (LACKS_REPLICAS.test(text) && isCutOff(node.edge)) client.leave();
 }
 
-/** Answers ROLE, by which a client checks a sentinel's word. A node that is cut off answers as a replica without a master. */
+/**
+ * Replies to ROLE, by which a client checks a sentinel's word. A node that is cut off replies as a replica without a
+ * master.
+ */
 export function role({ node: { edge } }: Session): Reply {
   const { host, http } = ownAddress(edge);
   return isCutOff(edge) ? ["slave", host, http, "connect", -1] : ["master", 0, []];
@@ -93,12 +96,12 @@ function sentinel({ node: { edge } }: Session, [subcommand, ...args]: Args): Rep
   const name = subcommand.toUpperCase();
   if (name === "MASTERS")
     return [...new Set([edge.config.cluster, USUAL_NAME, COMMON_NAME])].map((each) => master(edge, each));
-  const answer = BY_NAME.get(name);
-  if (answer === undefined) {
+  const replyOf = BY_NAME.get(name);
+  if (replyOf === undefined) {
     throw unsupported(`SENTINEL has only MASTERS, ${[...BY_NAME.keys()].join(", ")} here, not ${quoted(subcommand)}`);
   }
   if (args.length !== 1) throw wrongCount(`SENTINEL|${name}`);
-  return answer(edge, args[0]);
+  return replyOf(edge, args[0]);
 }
 
 export const SENTINEL: SessionCommand = { arity: -2, run: sentinel };

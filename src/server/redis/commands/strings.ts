@@ -109,7 +109,7 @@ function planSetAllIfAbsent(args: Args, name: string): Plan {
   return { steps: [...looks, ...writes], isAtomic: true, join: () => Number(maySet) };
 }
 
-/** Replaces the string, keeps its expiry, and answers the new length. */
+/** Replaces the string, keeps its expiry, and replies with the new length. */
 function rewrite(draft: Draft, text: string): DeferredReply {
   set(draft, text, { ...PLAIN, keepsExpiry: true });
   return text.length;

@@ -45,7 +45,7 @@ const COMMANDS: ReadonlyMap<string, Command | VaryingCommand> = new Map(
   Object.values(COMMAND_GROUPS).flatMap((group) => Object.entries(group)),
 );
 
-/** Answers COMMAND. Clients take an empty response for "no descriptions", and go on. */
+/** Replies to COMMAND. Clients take an empty reply for "no descriptions", and go on. */
 function describe([subcommand = ""]: readonly string[]): Reply {
   const name = subcommand.toUpperCase();
   if (name.startsWith("GETKEYS")) throw unsupported("COMMAND GETKEYS is not supported: commands have no descriptions");

@@ -15,7 +15,7 @@ import { CHANGED_TABLES, PRELUDE } from "./prelude.js";
 export interface Invocation {
   readonly source: string;
   readonly sha: string;
-  /** `compile` only checks the syntax, and answers with the SHA-1. `read` allows no writes. */
+  /** `compile` only checks the syntax, and returns the SHA-1. `read` allows no writes. */
   readonly mode: "compile" | "read" | "write";
   readonly keys: readonly string[];
   readonly args: readonly string[];

@@ -21,7 +21,7 @@ export type ScriptMessage = readonly [channel: string, text: string];
 export interface ScriptRequest extends Invocation {
   /** The value of each key, and the time by which it expires. */
   readonly values: ReadonlyMap<string, SentKey & { readonly nowMs: number }>;
-  /** What TIME answers. */
+  /** What TIME returns. */
   readonly nowUs: number;
   /** See `Outbox.receivers`. */
   readonly receivers: ReadonlyMap<string, number>;
@@ -39,7 +39,7 @@ export interface ScriptResult {
   readonly warning: string | undefined;
 }
 
-/** The thread says `ready` or `missing` once, and then answers the requests in their order. */
+/** The thread says `ready` or `missing` once, and then responds to the requests in their order. */
 export type ThreadMessage =
   | { readonly kind: "ready" }
   | { readonly kind: "missing"; readonly reason: string }

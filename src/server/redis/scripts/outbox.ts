@@ -13,7 +13,7 @@ import { undone } from "./script-thread.js";
 const FRAMING_BYTES = 32;
 
 export class Outbox {
-  /** What PUBLISH answers for each channel that has been counted. For any other it answers 0. */
+  /** What PUBLISH returns for each channel that has been counted. For any other it returns 0. */
   readonly receivers: Map<string, number> = new Map();
   private messages: readonly ScriptMessage[] = [];
 

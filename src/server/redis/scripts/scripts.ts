@@ -4,7 +4,7 @@
  *   commands.ts        EVAL plans a step for each key, like any other command
  *   scripts.ts         when the keys are read, copies of their drafts go to the thread, and the changed ones come back
  *   script-thread.ts   it waits for the thread, which has a deadline
- *   interpreter.ts     it runs, and script-run.ts answers its commands
+ *   interpreter.ts     it runs, and script-run.ts replies to its commands
  *   outbox.ts          its messages wait until the drafts are written
  *
  * The drafts are written only if the keys are still as they were read. Otherwise the script runs again on new drafts.
@@ -66,7 +66,7 @@ export class Scripts {
 
   /**
    * Scripts act on the response of PUBLISH: Redisson's stop at the first message without a receiver. The thread cannot
-   * wait for other nodes, so it answers 0, and the script runs again if that was wrong.
+   * wait for other nodes, so it returns 0, and the script runs again if that was wrong.
    */
   private async runWithReceivers(request: ScriptRequest, outbox: Outbox): Promise<ScriptResult> {
     for (let runs = 0; runs < RUNS_MAX; runs++) {

@@ -17,19 +17,19 @@ import { BackupError } from "../backup-folder.js";
 import type { Coverage } from "./coverage.js";
 
 export interface BackedUpBucket {
-  /** The name in the addresses of its rows. */
+  /** The name in the storage keys of its records. */
   readonly storedName: string;
   readonly placement: number;
   readonly lattice: AnyLattice;
   readonly kind: Pick<BucketConfig, "type" | "cells" | "isAgreed">;
-  /** False if the backup does not mention the name, so that the bucket has the defaults and probably no rows. */
+  /** False if the backup does not mention the name, so that the bucket has the defaults and probably no records. */
   readonly isKnown: boolean;
 }
 
 /**
- * Finds a bucket by the backup's cluster log, and by what its stores have noted with their first rows. The notes come first:
- * old backups have no log, and a file may have given an empty bucket another type than the log has.
- * A name that no bucket has may be that of a DynamoDB table.
+ * Finds a bucket by the backup's cluster log, and by what its stores have noted with their first records. The notes
+ * come first: old backups have no log, and a file may have given an empty bucket another type than the log has. A name
+ * that no bucket has may be that of a DynamoDB table.
  */
 export function bucketInBackup(
   name: string,

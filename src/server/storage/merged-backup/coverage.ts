@@ -1,5 +1,5 @@
 /**
- * Which parts of a backup have the rows of a partition.
+ * Which parts of a backup have the records of a partition.
  *
  * The newest topology among the parts names the replicas, as after a restore. The parts of former replicas are left
  * out: they may have values whose tombstones the others have collected since.
@@ -14,11 +14,11 @@ import { isRefused, newestPart, type Part } from "../backup-parts.js";
 import type { OpenPart } from "./part.js";
 
 export interface Cover {
-  /** The nodes that answered reads. */
+  /** The nodes that served reads. */
   readonly replicas: readonly NodeId[];
   /** The parts that have all that a replica has. Without one the partition is not covered. */
   readonly whole: readonly OpenPart[];
-  /** The parts whose rows are merged. A replica that was rebuilding is among them, since it took writes. */
+  /** The parts whose records are merged. A replica that was rebuilding is among them, since it took writes. */
   readonly merged: readonly OpenPart[];
   /** The parts among `whole` whose stores were no old copies. */
   readonly ready: readonly OpenPart[];
@@ -29,7 +29,7 @@ export class Coverage {
   readonly partitions: number;
   /** The parts of the nodes that were members. */
   readonly members: readonly OpenPart[];
-  /** The layout by which the cluster answered reads. */
+  /** The layout by which the cluster served reads. */
   readonly layout: Layout;
   /** The least time for which the cluster kept its tombstones. */
   readonly carrierAgeMaxMs: number;

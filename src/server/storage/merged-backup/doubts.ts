@@ -1,12 +1,13 @@
 /**
- * Which rows of a partition may be deleted ones, and who decides about them. A running node follows the same rules:
+ * Which records of a partition may be deleted ones, and who decides about them. A running node follows the same rules:
  * see core/repair/restored-rows.ts.
  *
  * **A part is stale** if its store was not ready or was an old copy, or if a ready replica's part is so much later that
- * a tombstone can have been written and collected in between. Its rows are *doubtful* if they are old enough for that.
+ * a tombstone can have been written and collected in between. Its records are *doubtful* if they are old enough for
+ * that.
  *
  * **The other replicas decide** if N-W+1 of them are ready, because together they have every acknowledged write. The
- * doubtful rows are then left out. Otherwise these may be the only copies, and are merged.
+ * doubtful records are then left out. Otherwise these may be the only copies, and are merged.
  */
 import type { Stamp } from "../../../core/crdt/stamp.js";
 import type { NodeId } from "../../../core/ports.js";
@@ -39,7 +40,10 @@ export class Doubts {
     return stamp !== undefined && stamp.timeUs < (this.uncollectedMs + SECOND_MS) * 1000;
   }
 
-  /** Whether other parts have every acknowledged write among the doubtful rows of a part. `sound` have no damage so far. */
+  /**
+   * Whether other parts have every acknowledged write among the doubtful records of a part. `sound` have no damage so
+   * far.
+   */
   doOthersDecide(stale: OpenPart, sound: ReadonlySet<OpenPart>): boolean {
     const { replicas, ready } = this.cover;
     // A part that is stale by its age still decides about those that are older.

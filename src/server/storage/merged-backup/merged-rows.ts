@@ -1,8 +1,8 @@
 /**
- * The rows of a bucket as a cluster would have them after a restore: the copies in all parts of a backup are merged,
+ * The records of a bucket as a cluster would have them after a restore: the copies in all parts of a backup are merged,
  * cleared cells are left out, and committed transactions are completed. Only a slice of each file is in memory.
  *
- * Old rows of stale parts count only if the other replicas cannot decide about them: see doubts.ts.
+ * Old records of stale parts count only if the other replicas cannot decide about them: see doubts.ts.
  *
  * Of an agreed cell, the state with the highest ballot counts, even if only one replica has accepted it. A proposer
  * that hears all replicas chooses the same.
@@ -40,13 +40,13 @@ export interface MergedRow<State = unknown> {
   readonly unconfirmed?: readonly OpenPart[] | undefined;
 }
 
-/** The copies of some rows in their order, and the part that had them as a replica. Hints have no such part. */
+/** The copies of some records in their order, and the part that had them as a replica. Hints have no such part. */
 interface Sequence {
   readonly rest: Iterator<Copy, undefined>;
   readonly replica?: OpenPart | undefined;
 }
 
-/** One encoded state of a row, and the `owner` of each sequence that has it. */
+/** One encoded state of a record, and the `owner` of each sequence that has it. */
 interface Held {
   readonly state: Uint8Array;
   readonly replicas: (OpenPart | undefined)[];
@@ -67,22 +67,22 @@ export class MergedRows {
     this.timeMs = Math.max(0, ...coverage.members.map(({ timeMs }) => timeMs));
   }
 
-  /** The rows with `from` <= row < `to`, which lie in one partition. */
+  /** The records with `from` <= storage key < `to`, which lie in one partition. */
   *between(from: Uint8Array, to: Uint8Array): Generator<MergedRow> {
     const { storedName, lattice } = this.bucket;
     // A mark comes before the cells of its key, so a run that begins among these has to look back.
     let mark = lattice.hasMarks && isRow(from) ? this.find(rowWithSort(from, NO_BYTES), lattice) : undefined;
     for (const merged of this.merge({ bucket: storedName, from, to }, lattice)) {
-      const { row, state } = merged;
+      const { row: storageKey, state } = merged;
       if (state instanceof ClearMark) mark = merged;
-      else if (isPageRow(row) || this.isCleared(merged, mark)) continue;
+      else if (isPageRow(storageKey) || this.isCleared(merged, mark)) continue;
       else yield lattice.tag === agreed.tag ? { ...merged, state: this.resolved(state) } : merged;
     }
   }
 
-  private isCleared({ row, state }: MergedRow, mark: MergedRow | undefined): boolean {
-    if (!(mark?.state instanceof ClearMark) || !isSpan(mark.row, row)) return false;
-    return mark.state.covers(sortOfRow(row), this.bucket.lattice.lastStamp(state));
+  private isCleared({ row: storageKey, state }: MergedRow, mark: MergedRow | undefined): boolean {
+    if (!(mark?.state instanceof ClearMark) || !isSpan(mark.row, storageKey)) return false;
+    return mark.state.covers(sortOfRow(storageKey), this.bucket.lattice.lastStamp(state));
   }
 
   /** An agreed state with the change that waits in its lock, if that transaction has committed. */
@@ -111,8 +111,11 @@ export class MergedRows {
     return commits.some((version) => compareStamps(version, attempt) === 0);
   }
 
-  private find<State>(row: Uint8Array, lattice: Lattice<State>): MergedRow<State> | undefined {
-    const [found] = this.merge({ bucket: bucketOfRow(row), from: row, to: positionAfter(row) }, lattice);
+  private find<State>(storageKey: Uint8Array, lattice: Lattice<State>): MergedRow<State> | undefined {
+    const [found] = this.merge(
+      { bucket: bucketOfRow(storageKey), from: storageKey, to: positionAfter(storageKey) },
+      lattice,
+    );
     return found;
   }
 
@@ -124,7 +127,7 @@ export class MergedRows {
     const sound = new Set(whole);
     const noteDamage = (part: OpenPart) =>
       this.damaged.set(part, (this.damaged.get(part) ?? new Set<number>()).add(partition));
-    const onDamagedRow = (part: OpenPart) => {
+    const onDamagedRecord = (part: OpenPart) => {
       noteDamage(part);
       if (!sound.delete(part) || sound.size > 0) return;
       const nodes: NodeId[] = whole.map((each) => each.part.node);
@@ -134,13 +137,13 @@ export class MergedRows {
     const sinceMs = this.timeMs - this.coverage.carrierAgeMaxMs;
     const sequences: Sequence[] = [
       ...merged.flatMap((replica) =>
-        replica.ownCopies(span, () => onDamagedRow(replica)).map((rest) => ({ rest, replica })),
+        replica.ownCopies(span, () => onDamagedRecord(replica)).map((rest) => ({ rest, replica })),
       ),
       ...this.coverage.members
         .flatMap((part) => part.hintedCopies(span, sinceMs, () => noteDamage(part)))
         .map((rest) => ({ rest })),
     ];
-    for (const { row, state: copies } of byRow(sequences)) {
+    for (const { row: storageKey, state: copies } of byStorageKey(sequences)) {
       const certain: State[] = [];
       const doubtful: State[] = [];
       const holders = new Set<OpenPart>();
@@ -160,31 +163,32 @@ export class MergedRows {
       const isConfirmed =
         doubtful.length === 0 ||
         (certain.length > 0 && equalBytes(lattice.encode(join(certain)), lattice.encode(state)));
-      yield { row, state, unconfirmed: isConfirmed ? undefined : [...holders] };
+      yield { row: storageKey, state, unconfirmed: isConfirmed ? undefined : [...holders] };
     }
   }
 }
 
-/** Each row of some ordered sequences, with its different states. */
-function* byRow(sequences: readonly Sequence[]): Generator<MergedRow<Held[]>> {
+/** Each record of some ordered sequences, with its different states. */
+function* byStorageKey(sequences: readonly Sequence[]): Generator<MergedRow<Held[]>> {
   const cursors = sequences
     .map(({ rest, replica }) => ({ rest, replica, head: rest.next().value }))
     .filter(({ head }) => head !== undefined);
   for (;;) {
-    let row: Uint8Array | undefined;
+    let storageKey: Uint8Array | undefined;
     for (const { head } of cursors) {
-      if (head !== undefined && (row === undefined || compareBytes(head.row, row) < 0)) row = head.row;
+      if (head !== undefined && (storageKey === undefined || compareBytes(head.storageKey, storageKey) < 0))
+        storageKey = head.storageKey;
     }
-    if (row === undefined) return;
+    if (storageKey === undefined) return;
     const states: Held[] = [];
     for (const cursor of cursors) {
       const { head, replica } = cursor;
-      if (head === undefined || !equalBytes(head.row, row)) continue;
+      if (head === undefined || !equalBytes(head.storageKey, storageKey)) continue;
       const same = states.find(({ state }) => equalBytes(state, head.state));
       if (same === undefined) states.push({ state: head.state, replicas: [replica] });
       else same.replicas.push(replica);
       cursor.head = cursor.rest.next().value;
     }
-    yield { row, state: states };
+    yield { row: storageKey, state: states };
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The backup of one node, opened to read states from it. A state may lie in three places: in a row, in a record of
- * agreement, which has an acknowledged change before any row has it, and in a hint, which alone has a write at ANY.
+ * The backup of one node, opened to read states from it. A state may lie in three places: in its key's record, in a
+ * record of agreement, which has an acknowledged change first, and in a hint, which alone has a write at ANY.
  */
 import type { Actor } from "../../../core/crdt/stamp.js";
 import {
@@ -35,30 +35,30 @@ import {
 import { type Part, readPart } from "../backup-parts.js";
 import { OpenChain, withBackup } from "../backup-rows.js";
 
-/** The rows of one bucket with `from` <= row < `to`. They lie in one partition. */
+/** The records of one bucket with `from` <= storage key < `to`. They lie in one partition. */
 export interface Span {
   readonly bucket: string;
   readonly from: Uint8Array;
   readonly to: Uint8Array;
 }
 
-/** One encoded state of a row. */
+/** One encoded state of a record. */
 export interface Copy {
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   readonly state: Uint8Array;
 }
 
-/** How one of the three places stores the state of a row. */
+/** How one of the three places stores the state of a record. */
 interface Place {
-  keyOf(row: Uint8Array): Uint8Array;
-  rowOf(key: Uint8Array): Uint8Array;
+  keyOf(storageKey: Uint8Array): Uint8Array;
+  storageKeyOf(key: Uint8Array): Uint8Array;
   stateOf(key: Uint8Array, record: Uint8Array): Uint8Array | undefined;
 }
 
-const ROWS: Place = { keyOf: (row) => row, rowOf: (key) => key, stateOf: stateOfRecord };
+const RECORDS: Place = { keyOf: (storageKey) => storageKey, storageKeyOf: (key) => key, stateOf: stateOfRecord };
 const AGREEMENTS: Place = {
   keyOf: agreementKeyOf,
-  rowOf: rowOfAgreementKey,
+  storageKeyOf: rowOfAgreementKey,
   stateOf: (key, record) => acceptedStateIn(stateOfRecord(key, record)),
 };
 
@@ -116,20 +116,20 @@ export class OpenPart {
     });
   }
 
-  /** What the node had as a replica. Each sequence is in the order of the rows. */
+  /** What the node had as a replica. Each sequence is in the order of the storage keys. */
   ownCopies(span: Span, onDamage: () => void): Generator<Copy>[] {
-    return [ROWS, AGREEMENTS].map((place) => this.copies(place, span, onDamage));
+    return [RECORDS, AGREEMENTS].map((place) => this.copies(place, span, onDamage));
   }
 
   /** What the node kept for others since the given time. */
   hintedCopies(span: Span, sinceMs: number, onDamage: () => void): Generator<Copy>[] {
-    const rowOf = (key: Uint8Array) => partsOfHintKey(key).row;
+    const storageKeyOf = (key: Uint8Array) => partsOfHintKey(key).row;
     const stateOf = (key: Uint8Array, record: Uint8Array) => {
       const { createdAtUs, state } = hintOfRecord(key, record);
       return createdAtUs < sinceMs * 1000 ? undefined : state;
     };
     return this.hintTargets.map((target) =>
-      this.copies({ keyOf: (row) => hintKey(target, row), rowOf, stateOf }, span, onDamage),
+      this.copies({ keyOf: (storageKey) => hintKey(target, storageKey), storageKeyOf, stateOf }, span, onDamage),
     );
   }
 
@@ -138,20 +138,20 @@ export class OpenPart {
   }
 
   /** A damaged record costs only itself. A page that SQLite cannot read ends the sequence. */
-  private *copies({ keyOf, rowOf, stateOf }: Place, span: Span, onDamage: () => void): Generator<Copy> {
+  private *copies({ keyOf, storageKeyOf, stateOf }: Place, span: Span, onDamage: () => void): Generator<Copy> {
     const noteDamage = (error: unknown) => {
       if (!(error instanceof StorageDamage)) throw error;
       onDamage();
     };
     try {
       for (const { key, value } of this.chain.records(keyOf(span.from), keyOf(span.to))) {
-        const row = rowOf(key);
-        const bucket = bucketOfRow(row);
+        const storageKey = storageKeyOf(key);
+        const bucket = bucketOfRow(storageKey);
         // A name that the store has not noted may be the wanted one with a flipped bit, so its record is checked too.
         if (bucket !== span.bucket && this.names.has(bucket)) continue;
         try {
           const state = stateOf(key, value);
-          if (state !== undefined && bucket === span.bucket) yield { row, state };
+          if (state !== undefined && bucket === span.bucket) yield { storageKey, state };
         } catch (error) {
           noteDamage(error);
         }

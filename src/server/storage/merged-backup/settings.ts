@@ -28,7 +28,7 @@ export interface BackedUpSettings {
   readonly settings: Settings;
   readonly defaults: Settings;
   readonly mergeFile: string | undefined;
-  /** False if the cluster file decided some of the settings, and the backup has no notes of it that fit the rows. */
+  /** False if the cluster file decided some of the settings, and the backup has no notes of it that fit the records. */
   readonly isCertain: boolean;
 }
 
@@ -46,9 +46,9 @@ export function settingsInBackup(
   const features = featureSettings(state?.topology.features?.get(name));
   if (ofDefaults === undefined || declared === undefined || kindOfRows(declared) !== kindOfRows(kind)) {
     const given = Object.entries({ type: kind.type, cells: kind.cells, writes: kind.isAgreed ? "agreed" : undefined });
-    const ofRows = given.flatMap(([key, value]) => (value === undefined ? [] : [[key, { value, origin: "file" }]]));
+    const ofRecords = given.flatMap(([key, value]) => (value === undefined ? [] : [[key, { value, origin: "file" }]]));
     return {
-      settings: { ...Object.fromEntries(ofRows), ...features },
+      settings: { ...Object.fromEntries(ofRecords), ...features },
       defaults: {},
       mergeFile: undefined,
       isCertain: false,

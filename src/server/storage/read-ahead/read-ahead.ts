@@ -1,5 +1,5 @@
 /**
- * Reading ahead: while the disk is slow, a thread reads a row first, so that the event loop finds its pages cached.
+ * Reading ahead: while the disk is slow, a thread reads an entry first, so that the event loop finds its pages cached.
  *
  * SQLite waits for the disk in the thread that asks, one page at a time. On the event loop that holds up every other
  * request. Threads wait side by side instead. What they read is thrown away, so the core stays synchronous, and nothing

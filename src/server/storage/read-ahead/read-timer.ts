@@ -62,7 +62,9 @@ export class ReadTimer {
     this.startedMs = counters.nowMs();
   }
 
-  /** Takes the size of the read's result. Returns how long the read has waited for the disk, or 0 if it does not count. */
+  /**
+   * Takes the size of the read's result. Returns how long the read has waited for the disk, or 0 if it does not count.
+   */
   stop(entries: number, bytes: number): number {
     const { counters, queuedAtStartMs, blocksRead: blocksBefore } = this;
     const nowMs = counters.nowMs();
@@ -81,7 +83,9 @@ export class ReadTimer {
   }
 }
 
-/** The second number in this file of Linux is the thread's time in the run queue, in nanoseconds. The file stays open. */
+/**
+ * The second number in this file of Linux is the thread's time in the run queue, in nanoseconds. The file stays open.
+ */
 const SCHEDULER_FILE = "/proc/thread-self/schedstat";
 const line = Buffer.alloc(64);
 let schedulerFile: number | "missing" | undefined;

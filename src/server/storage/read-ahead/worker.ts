@@ -1,5 +1,5 @@
 /**
- * A thread that reads ahead (read-ahead.ts). It answers each order, and its start, with how long it waited for the disk.
+ * A thread that reads ahead (read-ahead.ts). After its start and each order, it posts how long it waited for the disk.
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { type ScanOrder, StorageDamage } from "../../../core/ports.js";
@@ -30,7 +30,7 @@ export type ThreadRead = string | ThreadScan;
 export type ThreadOrder = readonly ThreadRead[] | "end";
 
 /** A scan goes in steps, because a checkpoint waits for each of them. */
-const STEP_ROWS = 16;
+const STEP_ENTRIES = 16;
 /** SQLite's own cache is small, because the pages are wanted in the kernel's cache. */
 const CACHE_KIB = 256;
 
@@ -55,15 +55,15 @@ function scan({ from, to, rowsMax, bytesMax, order }: ThreadScan): number {
   let count = 0;
   let bytes = 0;
   while (count < rowsMax && bytes < bytesMax) {
-    const rows = throughGate(gate, () =>
-      table.scan(position, end, Math.min(STEP_ROWS, rowsMax - count), bytesMax - bytes, order),
+    const entries = throughGate(gate, () =>
+      table.scan(position, end, Math.min(STEP_ENTRIES, rowsMax - count), bytesMax - bytes, order),
     );
-    const last = rows.at(-1);
+    const last = entries.at(-1);
     if (last === undefined) break;
     if (order === "descending") end = last.key;
     else position = Buffer.concat([last.key, Uint8Array.of(0)]);
-    count += rows.length;
-    for (const { value } of rows) bytes += value.length;
+    count += entries.length;
+    for (const { value } of entries) bytes += value.length;
   }
   return timer.stop(count, bytes);
 }

@@ -1,11 +1,14 @@
 /**
- * Turns on agreed keys that several nodes change at once.
+ * Tickets for agreed keys that several nodes change at once.
  *
  * A node reads such a key, works on it, and writes it if it is unchanged. The node with the least work would win each
  * race, and the one with the most clients never. So a change that has lost draws a ticket and tells all nodes, and changes
  * of that key then go in the order of their tickets, as in Lamport's bakery. Keys without conflicts cost no message.
  *
- * Turns only make it fair. The conditional write keeps it correct, so a ticket may be lost, late, or ignored.
+ * Tickets only give fairness. The conditional write gives safety, so a ticket may be lost, late, or ignored.
+ *
+ * The tickets of core/agreement/tickets/ serve HTTP clients, whose read comes before the node hears of their change.
+ * Here a change waits before its read. Nodes of earlier releases send and obey these tickets too.
  */
 import { randomUUID } from "node:crypto";
 import { z } from "zod";
@@ -26,21 +29,21 @@ interface Held extends Ticket {
   readonly end: () => void;
 }
 
-/** One change of some keys, over all its tries. */
-export interface KeyTurn {
+/** The place of one change in the queues of its keys, over all its tries. */
+export interface QueuePlace {
   /** Is awaited before each try. `hasLost` says that another change came before the last one. */
   wait(hasLost: boolean): Promise<void>;
   end(): void;
 }
 
-export class KeyTurns {
+export class KeyTickets {
   private readonly byId = new Map<string, Held>();
   private readonly byKey = new Map<string, Set<Held>>();
 
   constructor(
     private readonly pubsub: Pick<PubSubApi, "keepInbox" | "sendToInbox">,
     private readonly limits: Pick<Limits, "requestDeadlineMs">,
-    /** Each protocol has an inbox of its own, under the same name at all nodes. */
+    /** Each protocol has an inbox of its own, under the same name at all nodes and in all releases. */
     private readonly inbox: string,
   ) {
     pubsub.keepInbox(inbox, ({ bytes }) => {
@@ -54,7 +57,7 @@ export class KeyTurns {
   }
 
   /** `keys` are the ids of targets. */
-  begin(keys: string[]): KeyTurn {
+  begin(keys: string[]): QueuePlace {
     let own: Ticket | undefined;
     return {
       wait: async (hasLost) => {

@@ -1,5 +1,5 @@
 /**
- * The headers of calls that read, compute and write, and take turns with others on the same keys (core/agreement/tickets/).
+ * The headers of calls that read, compute and write, and queue with others for the same keys (core/agreement/tickets/).
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { badRequest, type Problem } from "../../api/problem.js";
@@ -16,6 +16,6 @@ export function callerOf(headers: IncomingHttpHeaders): Caller | undefined | Pro
   );
 }
 
-export function turnHeader({ turn }: Failure): string[] {
+export function ticketHeader({ turn }: Failure): string[] {
   return turn === undefined ? [] : ["Murmur-Turn", turn];
 }

@@ -1,9 +1,9 @@
-/** The turns of several nodes on one key. */
+/** The tickets of several nodes on one key. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { Subscriber } from "../../../src/core/pubsub/pubsub.js";
-import { KeyTurns } from "../../../src/server/edge/queues/key-turns.js";
+import { KeyTickets } from "../../../src/server/edge/queues/key-tickets.js";
 
 test("a change that has lost goes before later ones of other nodes, until it ends or its ticket lapses", async (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
@@ -16,13 +16,13 @@ test("a change that has lost goes before later ones of other nodes, until it end
       for (const onMessage of inboxes) onMessage({ channel, bytes });
     },
   };
-  const nodes = [1, 2, 3].map(() => new KeyTurns(pubsub, { requestDeadlineMs: 2000 }, "turns"));
+  const nodes = [1, 2, 3].map(() => new KeyTickets(pubsub, { requestDeadlineMs: 2000 }, "turns"));
   const running: string[] = [];
   const begin = async (name: string, node: number, keys: string[], hasLost = false) => {
-    const turn = (nodes[node] as KeyTurns).begin(keys);
-    void turn.wait(hasLost).then(() => running.push(name));
+    const place = (nodes[node] as KeyTickets).begin(keys);
+    void place.wait(hasLost).then(() => running.push(name));
     await setImmediate();
-    return turn;
+    return place;
   };
   (await begin("alone", 0, ["k"])).end();
   assert.equal(sent, 0);
