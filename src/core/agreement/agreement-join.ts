@@ -21,7 +21,7 @@
  */
 
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
-import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
+import { type Ability, type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, rowOfAgreementKey } from "../replica/acceptor.js";
@@ -51,7 +51,8 @@ export interface JoinDeps
   readonly acceptor: Acceptor;
   readonly acceptorStatus: AcceptorStatus;
   readonly antiEntropy: Pick<AntiEntropy, "run">;
-  readonly canAgree: (node: NodeId) => boolean;
+  /** See `Peers.can`. */
+  readonly can: (node: NodeId, ability: Ability) => boolean;
   /** Whether this store is the first one of its node, as far as the peers that are up remember. */
   readonly isFirstStore: () => boolean;
 }
@@ -283,9 +284,9 @@ export class AgreementJoin {
   }
 
   private askNext(): void {
-    const { isAlive, canAgree } = this.deps;
+    const { isAlive, can } = this.deps;
     const inTurn = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
-    const node = inTurn.find((other) => !this.synced.has(other) && isAlive(other) && canAgree(other));
+    const node = inTurn.find((other) => !this.synced.has(other) && isAlive(other) && can(other, "agreement"));
     if (node === undefined) return;
     this.asked.delete(node);
     this.asked.add(node);

@@ -30,7 +30,7 @@ const SWEEP_INTERVAL_MS = 1000;
 export interface IdPagesDeps
   extends Pick<
     ProposalDeps,
-    "self" | "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "canAgree"
+    "self" | "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "can"
   > {
   /** Whether all members can read pages. */
   readonly mayCut: () => boolean;
@@ -64,9 +64,9 @@ export class IdPages {
 
   /** Reads the missing pages, from this node if it has them. They are sure to stay in memory only during `done`. */
   load(row: Uint8Array, names: Uint8Array, timeoutMs: number, done: (hasAll: boolean) => void): void {
-    const { self, ring, canAgree, hybridClock, meter } = this.deps;
+    const { self, ring, can, hybridClock, meter } = this.deps;
     const cell = this.cellOf(row) ?? { index: new PageIndex() };
-    const others = allOf(acceptorsOf(ring, row).acceptSets).filter((node) => node !== self && canAgree(node));
+    const others = allOf(acceptorsOf(ring, row).acceptSets).filter((node) => node !== self && can(node, "agreement"));
     const end = (hasAll: boolean): void => {
       if (!hasAll) meter.count("murmur_id_pages_total", { event: "missed" });
       this.keep(row, cell);
@@ -122,7 +122,7 @@ export class IdPages {
 
   /** Writes a page as a write at QUORUM is written. `done` is called once. */
   private store(row: Uint8Array, { name, page }: Cut, done: (isStored: boolean) => void): void {
-    const { call, ring, limits, entryAges, canAgree, meter } = this.deps;
+    const { call, ring, limits, entryAges, can, meter } = this.deps;
     const entries = [{ row: rowOfPage(row, name), state: agreed.encode(page), createdAtUs: entryAges.nowUs() }];
     const { acceptSets } = acceptorsOf(ring, row);
     const holders = new Set<NodeId>();
@@ -138,7 +138,8 @@ export class IdPages {
         }
         onEnd(undefined);
       });
-    each(allOf(acceptSets).filter(canAgree), storeAt, () => isStored || done(false));
+    const able = allOf(acceptSets).filter((node) => can(node, "agreement"));
+    each(able, storeAt, () => isStored || done(false));
   }
 
   /** Asks all these nodes at once, and goes on as soon as one has some of the pages. */

@@ -71,7 +71,7 @@ export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: A
     readiness,
     acceptorStatus,
     isAlive,
-    canAgree: single.canAgree,
+    can: single.can,
     isFirstStore: () => incarnation.isFirstStore,
     isConfirmed: () => network.peers.isConfirmed,
     settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_TIMEOUTS * limits.requestDeadlineMs),

@@ -135,7 +135,8 @@ export class CoalescedIncrements {
     const { deps } = this.host;
     const { replicas } = locate(deps, request);
     return (
-      this.refusal(request) === undefined && replicas.every(({ node, alive }) => !alive || deps.canMakeFurther(node))
+      this.refusal(request) === undefined &&
+      replicas.every(({ node, alive }) => !alive || deps.can(node, "further-changes"))
     );
   }
 

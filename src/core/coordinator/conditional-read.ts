@@ -15,7 +15,7 @@ export function withConditionalReads(deps: CoordinatorDeps, row: Uint8Array): Co
   const conditional = { kind: "conditional-read", rows: [{ row, digest: expected.digestIn(row) }] } as const;
 
   const call: RpcCall = (to, request, timeoutMs, onReply) => {
-    if (request.kind !== "read" || !deps.canReadConditionally(to)) return deps.call(to, request, timeoutMs, onReply);
+    if (request.kind !== "read" || !deps.can(to, "same-state")) return deps.call(to, request, timeoutMs, onReply);
     const onRead = onReply as OnReply<"read">;
     return deps.call(to, conditional, timeoutMs, (reply) => {
       if (reply?.kind !== "conditional-read-reply") return onRead(reply);

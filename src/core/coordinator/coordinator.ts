@@ -20,7 +20,7 @@ import type { EditResponse } from "../crdt/redis-value.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Seen } from "../crdt/seen.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
-import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
+import type { Ability, Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { CollectionCache } from "../replica/collection-cache.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
@@ -110,6 +110,8 @@ export interface CoordinatorDeps {
   /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly isAlive: (node: NodeId) => boolean;
+  /** Whether a node is this one, or is connected and has named this ability. */
+  readonly can: (node: NodeId, ability: Ability) => boolean;
   /** Partitions whose replicas all had their disks replaced at once: a missing key may have existed there. */
   readonly lostData: Pick<LostData, "covers">;
   /** Why this node's clock forbids it to coordinate now; undefined when it may. */
@@ -120,28 +122,14 @@ export interface CoordinatorDeps {
   readonly clockSpreadMs: () => number;
   /** Whether this node's clock has jumped, so that a stamp above `timeUs` may have been made before that time. */
   readonly hasClockJumpedSince: (timeUs: number) => boolean;
-  /** Whether a node is a connected peer that understands `clock-check`. */
-  readonly canCheckClock: (node: NodeId) => boolean;
   /** Whether reads have switched to the replicas of another layout since that time, or this node has restarted. */
   readonly haveReplicasChangedSince: (timeUs: number) => boolean;
   /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
-  /** Whether a node is connected and understands the messages of core/rpc/agreement-messages.ts. */
-  readonly canAgree: (node: NodeId) => boolean;
-  /** Whether a node is of a release without those messages, which takes agreed buckets for ordinary ones. */
+  /** Whether a node is of a release without consensus, which takes agreed buckets for ordinary ones. */
   readonly isBeforeAgreement: (node: NodeId) => boolean;
   /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
   readonly expiryRefusal: () => string | undefined;
-  /** Whether a node is connected and understands `conditional-read`. */
-  readonly canReadConditionally: (node: NodeId) => boolean;
-  /** Whether a node is connected and understands `reverse-range`. */
-  readonly canReadReverse: (node: NodeId) => boolean;
-  /** Whether a node is connected and knows the field `expiredByMs` of a range. */
-  readonly canStripRanges: (node: NodeId) => boolean;
-  /** Whether a node is connected and knows the field `further` of an update. */
-  readonly canMakeFurther: (node: NodeId) => boolean;
-  /** Whether a node is connected and knows the type `redis`. Without this function, all nodes count as able. */
-  readonly canEditRedis?: (node: NodeId) => boolean;
   /** Whether a node counts as down because it stops, and still answers the requests that are running here. */
   readonly isDraining?: (node: NodeId) => boolean;
   /** The size of this node's copy of a row, or 0 if that cannot be told at once. */

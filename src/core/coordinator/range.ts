@@ -106,7 +106,7 @@ function planOfPage(deps: CoordinatorDeps, { span, isReverse, level, readRepair 
   const { replicas, otherLayoutReplicas } = locateRow(deps, span.from);
   const holders = readRepair ? otherLayoutReplicas : undefined;
   const plan = planFor(level, replicas, hereOf(deps), holders);
-  const unable = isReverse ? replicas.filter(({ node, alive }) => alive && !deps.canReadReverse(node)) : [];
+  const unable = isReverse ? replicas.filter(({ node, alive }) => alive && !deps.can(node, "reverse-range")) : [];
   if (!plan.ok || unable.length === 0) return plan;
   const able = replicas.map((replica) => (unable.includes(replica) ? { ...replica, alive: false } : replica));
   const planOfAble = planFor(level, able, hereOf(deps), holders);
@@ -121,7 +121,7 @@ function expiredByMsFor(deps: CoordinatorDeps, request: RangePageRequest, plan: 
   if (request.needsExpired || deps.latticeOf(request.bucket).name !== register.name) return undefined;
   // While a key moves, its whole page is written to the replicas of the other layout.
   if (plan.otherLayoutGroups.length > 0) return undefined;
-  const isUnable = ({ node, alive }: ReplicaNode) => alive && !deps.canStripRanges(node);
+  const isUnable = ({ node, alive }: ReplicaNode) => alive && !deps.can(node, "stripped-ranges");
   return plan.groups.some(({ replicas }) => replicas.some(isUnable)) ? undefined : Math.floor(deps.hybridClock.nowMs());
 }
 

@@ -168,7 +168,7 @@ export class UpdatePath {
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
     const { further } = this.request;
     // An earlier release cannot read a message with further changes.
-    if (further !== undefined && !this.deps.canMakeFurther(replica)) return this.askNext(change);
+    if (further !== undefined && !this.deps.can(replica, "further-changes")) return this.askNext(change);
     this.undecided.add(replica);
     this.calls.ask(replica, "first", { kind: "update", changes: [change], further }, (reply) =>
       this.onReply(replica, change, reply),
@@ -183,7 +183,7 @@ export class UpdatePath {
   private watch(replica: NodeId): void {
     this.calls.after(this.deps.limits.mintRepeatAfterMs, () => {
       if (this.isUpdated || !this.undecided.has(replica)) return;
-      if (this.deps.canEditRedis?.(replica) !== false) this.watch(replica);
+      if (this.deps.can(replica, "redis")) this.watch(replica);
       else this.host.onNotUpdated("timeout", `${replica} went down with this change`);
     });
   }
@@ -251,7 +251,7 @@ const OPTIONAL_READ_SHARE = 0.25;
 function replicasForRedis(deps: CoordinatorDeps, replicas: readonly ReplicaNode[]): readonly ReplicaNode[] {
   const here = hereOf(deps);
   const distance = ({ datacenter }: ReplicaNode) => (datacenter === here.datacenter ? 0 : 1);
-  return replicas.filter(({ node }) => deps.canEditRedis?.(node) !== false).sort((a, b) => distance(a) - distance(b));
+  return replicas.filter(({ node }) => deps.can(node, "redis")).sort((a, b) => distance(a) - distance(b));
 }
 
 const OUTDATED =

@@ -70,7 +70,7 @@ beforeEach(() => {
     self: "n1",
     isAlive: () => true,
     lastProposers: { isOutbid: () => false },
-    canAgree: () => true,
+    can: () => true,
     ring: { topologyVersion: 1, topology, partitions: 1, writeReplicaSetsOf: () => [OWNERS] },
     topologyVersionOf: () => 1,
     responseTimes: new ResponseTimes(),

@@ -23,7 +23,7 @@ export const DEAD_VALUE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "old-owner-is-asked-to-strip",
     defect: "a range has a field that one of its owners does not know",
-    edits: [{ file: RANGE, find: "!deps.canStripRanges(node)", replace: "false" }],
+    edits: [{ file: RANGE, find: '!deps.can(node, "stripped-ranges")', replace: "false" }],
     killedBy: [DEAD, "a range carries no expired values"],
   },
   {

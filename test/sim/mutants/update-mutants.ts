@@ -254,7 +254,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     defect: "increments with ids share a write that an owner cannot read",
     needs: withChangesOf("counter"),
     killedBy: ["core/coordinator/shared-increments.test", "earlier release"],
-    edits: [{ file: INCREMENTS, find: "deps.canMakeFurther(node)", replace: "true" }],
+    edits: [{ file: INCREMENTS, find: 'deps.can(node, "further-changes")', replace: "true" }],
   },
   {
     name: "surplus-forgotten-alone",
