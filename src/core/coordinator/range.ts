@@ -418,7 +418,7 @@ class RangePath {
       hedge,
       readRepair,
       timeoutMs: this.time.remainingMs,
-    };
+    } satisfies Record<Exclude<keyof RangePageRequest, "needsExpired">, unknown>;
     rangePage(this.deps, page, (outcome) => {
       if (outcome.ok && outcome.unsettled.length > 0) this.readUnsettled(outcome);
       else this.onPage(outcome, []);

@@ -1,9 +1,15 @@
 /**
  * The configuration that a running node obeys: its cluster file, corrected by the cluster log.
  *
- * The log decides who is a member, where the rows of each bucket lie, and which buckets operators have made. For those
- * things the file is only a wish. Addresses, limits and the other settings of buckets come from the file, unless an
- * operator has overridden them.
+ * Three sources make it up:
+ *
+ * - The cluster log decides the members, the replication of each bucket, and the buckets and settings that operators
+ *   have created or overridden by commands. An edit of the file does not change these.
+ * - With the first record of a bucket, the node stores a *note* of the bucket's type and placement. If the file later
+ *   says otherwise, the note wins, and the bucket is called *pinned* (bucket-definitions.ts).
+ * - The cluster file gives the rest: addresses, limits and the other settings of buckets.
+ *
+ * In the maps of definitions, the name "" stands for the default settings.
  */
 
 import { nodesOf } from "../cluster-log/next-command.js";
@@ -44,7 +50,7 @@ export class LiveConfig {
   readonly config: ClusterConfig;
   /** The type and placement of each bucket, as of the last `follow`. */
   definitions: Definitions;
-  /** The buckets of the file as the cluster log would keep them. The defaults have the name "". */
+  /** The buckets of the file in the form of the cluster log, corrected where the file is overruled. */
   fileBuckets: ClusterState["buckets"];
   private state: ClusterState | undefined;
   private readonly buckets: Map<string, BucketConfig>;
@@ -52,34 +58,38 @@ export class LiveConfig {
 
   constructor(
     readonly file: ClusterConfig,
-    private readonly first: Layout,
+    private readonly firstLayout: Layout,
     private readonly self: NodeId,
     private readonly peerSettings: PeerSettings | undefined,
   ) {
     this.buckets = new Map(file.buckets);
     this.defaults = file.defaults;
-    this.definitions = definitionsOf(file, first, undefined, []);
+    this.definitions = definitionsOf(file, firstLayout, undefined, []);
     this.fileBuckets = this.definitions.inFile;
+
+    // The parts of the node keep `config` for good, so the fields that change are getters.
     const nodes = { get: () => this.nodes(), enumerable: true };
     const defaults = { get: () => this.defaults, enumerable: true };
     this.config = Object.defineProperties({ ...file, buckets: this.buckets }, { nodes, defaults });
   }
 
   /**
-   * Obeys a state and the notes of stored buckets. Returns the topology, with the features by stored names, and with the
-   * placements of all buckets that this node knows under both of their names.
+   * Updates `config` from a state of the cluster log, which is undefined until the node has one, and from the notes.
+   * Returns the topology that the ring must follow.
    */
   follow(state: ClusterState | undefined, notes: Iterable<StoredBucket> = []): Topology {
-    const topology = state?.topology ?? firstTopology(this.first);
+    const topology = state?.topology ?? firstTopology(this.firstLayout);
     this.state = state;
-    this.definitions = definitionsOf(this.file, this.first, state, notes);
+    this.definitions = definitionsOf(this.file, this.firstLayout, state, notes);
+
     const { all, inFile } = this.definitions;
+    // The placement is -1 if the file asks for a replication that the cluster does not have.
     const placed = [...inFile].filter(([, { placement }]) => placement >= 0);
     this.fileBuckets = new Map(
-      placed.map(([name, line]) => [name, this.isOverruled(name) ? (all.get(name) ?? line) : line]),
+      placed.map(([name, declared]) => [name, this.isOverruled(name) ? (all.get(name) ?? declared) : declared]),
     );
 
-    const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].reads] as Layout, all);
+    const { buckets, defaults } = withReplicationsOf(topology[PHASES[topology.phase].reads] as Layout, all);
     this.defaults = defaults;
     this.buckets.clear();
     for (const [name, bucket] of buckets) this.buckets.set(name, withInherited(bucket, defaults));
@@ -91,37 +101,31 @@ export class LiveConfig {
       this.buckets.set(name, withOverrides(this.buckets.get(name) ?? defaults, overrides));
       if (!placements.has(name)) placements.set(name, placements.get("") as number);
     }
-    const { drops, features } = topology;
-    if (drops === undefined) return { ...topology, bucketPlacements: placements };
-    const byStoredName = <Value>(all: ReadonlyMap<string, Value>) =>
-      [...all].map(([name, value]) => [storedNameOf(drops, name), value] as const);
-    const bucketPlacements = new Map([...placements, ...byStoredName(placements)]);
-    return { ...topology, bucketPlacements, ...(features && { features: new Map(byStoredName(features)) }) };
+    return withPlacements(topology, placements);
   }
 
   /**
-   * The buckets as handshakes announce them, with the replications that their placements had in the first layout, which
-   * never change. Created buckets are left out, since the cluster log tells all nodes about them. So are dropped ones,
-   * whose type may change.
+   * The configuration that nodes compare when they connect. It must not depend on how far a node has followed the
+   * cluster log. So it has the replications of the first layout, and omits buckets that commands have created or dropped.
    */
   announced(): ClusterConfig {
     const { state } = this;
-    const { buckets, defaults } = replicatedAs(this.first, this.definitions.all);
+    const { buckets, defaults } = withReplicationsOf(this.firstLayout, this.definitions.all);
     const isFixed = (name: string) =>
       !isMade(state?.buckets.get(name)) && !state?.topology.drops?.generations.has(name);
     return { ...this.file, defaults, buckets: new Map([...buckets].filter(([name]) => isFixed(name))) };
   }
 
-  /** The settings that peers are told. Where a note has overruled the file, they have the note's definition. */
+  /** The settings that this node sends to its peers. A pinned bucket has the definition from its note. */
   sharedSettings(address?: NodeAddress): SharedSettings {
     const { all, pinned } = this.definitions;
-    const { buckets } = replicatedAs(this.first, all);
-    const lines = new Map([...this.file.buckets, ...[...buckets].filter(([name]) => pinned.has(name))]);
+    const { buckets } = withReplicationsOf(this.firstLayout, all);
+    const declared = new Map([...this.file.buckets, ...[...buckets].filter(([name]) => pinned.has(name))]);
     const placements = new Map([...pinned].map((name) => [name, definitionIn(all, name).placement]));
-    return sharedSettingsOf(this.announced(), address, lines, placements);
+    return sharedSettingsOf(this.announced(), address, declared, placements);
   }
 
-  /** Whether earlier `sharedSettings` still hold. The file of a process never changes, but its notes do. */
+  /** Whether an earlier result of `sharedSettings` names exactly the buckets that are pinned now. */
   isAnnouncedIn({ buckets, redeclared = new Map() }: SharedSettings): boolean {
     const { pinned } = this.definitions;
     const announced = [...buckets, ...redeclared].filter(([, fields]) => fields.has(PINNED_PLACEMENT));
@@ -146,13 +150,26 @@ export class LiveConfig {
     const members = nodesOf(state.topology);
     const inFile = file.nodes.map(({ id }) => id).filter((id) => members.includes(id));
     return [...new Set([...inFile, ...members, self, ...(peerSettings?.peers ?? [])])].map((id) => {
-      const own = file.nodes.find((node) => node.id === id);
+      const declared = file.nodes.find((node) => node.id === id);
       const placed = [...(next?.members ?? []), ...old.members].find((member) => member.id === id);
-      const { rack = "", datacenter = "" } = placed ?? peerSettings?.placeOf(id) ?? own ?? {};
-      const { host, http, peer } = own ?? peerSettings?.addressOf(id) ?? state.addresses[id] ?? NO_ADDRESS;
-      return { bind: host, ...own, id, host, http, peer, rack, datacenter };
+      const { rack = "", datacenter = "" } = placed ?? peerSettings?.placeOf(id) ?? declared ?? {};
+      const { host, http, peer } = declared ?? peerSettings?.addressOf(id) ?? state.addresses[id] ?? NO_ADDRESS;
+      return { bind: host, ...declared, id, host, http, peer, rack, datacenter };
     });
   }
+}
+
+/**
+ * Adds the placement of each bucket to a topology. After a drop, a bucket's stored name differs from its public name
+ * (core/ring/generations.ts). Placements are then found under both names, and feeds and indexes under the stored name.
+ */
+function withPlacements(topology: Topology, placements: ReadonlyMap<string, number>): Topology {
+  const { drops, features } = topology;
+  if (drops === undefined) return { ...topology, bucketPlacements: placements };
+  const byStoredName = <Value>(all: ReadonlyMap<string, Value>) =>
+    [...all].map(([name, value]) => [storedNameOf(drops, name), value] as const);
+  const bucketPlacements = new Map([...placements, ...byStoredName(placements)]);
+  return { ...topology, bucketPlacements, ...(features && { features: new Map(byStoredName(features)) }) };
 }
 
 /** A bucket with the present values of the settings in which it follows the defaults. */
@@ -206,7 +223,8 @@ export function wishOf(file: ClusterConfig, first: Layout, state: ClusterState):
   return undefined;
 }
 
-function replicatedAs({ placements }: Layout, all: ClusterState["buckets"]): Buckets {
+/** The settings of all buckets, each with the replication that its placement has in this layout. */
+function withReplicationsOf({ placements }: Layout, all: ClusterState["buckets"]): Buckets {
   const buckets = new Map<string, BucketConfig>();
   for (const [name, { settings, placement }] of all) {
     buckets.set(name, { ...settings, replication: placements[placement]?.replication ?? settings.replication });

@@ -106,7 +106,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     name: "rounds-mixed-up",
     defect: "replies to the first round of a write count for its second round",
     killedBy: ["core/coordinator/second-round.test", "a late answer to the first round"],
-    edits: [{ file: WRITE, find: "if (round === this.round)", replace: "if (round <= this.round)" }],
+    edits: [{ file: WRITE, find: "if (round === this.round)", replace: "if (true)" }],
   },
   {
     name: "quorum-is-half",
@@ -121,8 +121,8 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: WRITE,
-        find: "mayHaveApplied: this.wasSent ||",
-        replace: "mayHaveApplied: (this.wasSent && received > 0) ||",
+        find: "mayHaveApplied: this.entry !== undefined ||",
+        replace: "mayHaveApplied: (this.entry !== undefined && received > 0) ||",
       },
     ],
   },
