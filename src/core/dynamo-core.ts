@@ -30,7 +30,7 @@ import type { Turn } from "./turn.js";
 export interface NodeBasics {
   readonly turn: Turn;
   readonly world: World;
-  /** Adds the records that follow from rows to the commits of `world.storage`. */
+  /** Adds the entries that follow from records to the commits of `world.storage`. */
   readonly derived: DerivedWrites;
   readonly jobs: JobRunner;
   readonly config: ClusterConfig;
@@ -62,7 +62,7 @@ export interface DynamoCore extends NodeBasics {
     /** A text that changes when this node or the peer begins a new incarnation. */
     readonly incarnationsWith: (peer: NodeId) => string;
   };
-  /** The coordinators of single rows, of batches, of listings, and of questions to all nodes. */
+  /** The coordinators of single records, of batches, of listings, and of questions to all nodes. */
   readonly coordinators: {
     readonly single: CoordinatorDeps;
     readonly many: CoordinatorDeps;

@@ -16,7 +16,7 @@ import { Reservations } from "./agreed/reservations.js";
 import { SEAT_PROBES } from "./agreed/seat.js";
 import { TRANSFER_PROBES, Transfers } from "./agreed/transfers.js";
 import { type ClientHost, keepBeginning } from "./client-host.js";
-import { areEqual, SIM_ROWS_MAX } from "./invariants.js";
+import { areEqual, SIM_ENTRIES_MAX } from "./invariants.js";
 import type { Shape } from "./script/script.js";
 import { collectsWithinSeconds } from "./script/short-limits.js";
 
@@ -76,9 +76,9 @@ export class AgreedClients {
     for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, timeoutMs), level: "ALL" });
     // No read of a key comes to its pages of ids.
     for (const node of cluster.members) {
-      for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX).filter(isPageRow)) {
-        const bucket = publicNameOf(bucketOfRow(row));
-        const page = { ...requestFor("", timeoutMs), bucket, key: keyOfRow(row), sort: sortOfRow(row) };
+      for (const storageKey of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX).filter(isPageRow)) {
+        const bucket = publicNameOf(bucketOfRow(storageKey));
+        const page = { ...requestFor("", timeoutMs), bucket, key: keyOfRow(storageKey), sort: sortOfRow(storageKey) };
         if (cluster.runs(node)) cluster.member(node).read({ ...page, level: "ONE" }, () => {});
       }
     }

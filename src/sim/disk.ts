@@ -19,7 +19,7 @@ export type Tail = "lost" | "kept" | "torn";
 /** How an operator made and restores a copy of a store. */
 export type CopyKind = "files" | "snapshot";
 
-/** The rows that a group replaced; undefined where there was none. */
+/** The entries that a group replaced; undefined where there was none. */
 type Undo = ReadonlyMap<string, Row | undefined>;
 
 /** A kernel writes back within seconds, so a loss of power takes no more groups than this. */
@@ -28,7 +28,7 @@ const UNSYNCED_GROUPS_MAX = 64;
 const LAST_KEY = "\u0100";
 
 export class SimDisk {
-  private readonly rows = new OrderedRows();
+  private readonly entries = new OrderedEntries();
   private readonly damaged = new Set<string>();
   private failing: { groups: number; kind: StorageError["kind"] } = { groups: 0, kind: "full" };
   private reading: { failRate: number; random: Random } | undefined;
@@ -37,7 +37,7 @@ export class SimDisk {
   private backup: readonly Row[] | undefined;
   /** How often the files were replaced by others. */
   private replacements = 0;
-  /** Whether only the reserve is free: commits still work, but rows may not grow. */
+  /** Whether only the reserve is free: commits still work, but entries may not grow. */
   hasReserveOnly = false;
   /** Whether a process has the disk open. Only one may, as with the lock of a data directory. */
   isOpen = false;
@@ -50,12 +50,12 @@ export class SimDisk {
     this.failing = { groups, kind };
   }
 
-  /** Whether rows may grow. A disk on which several commits will fail has used up its reserve. */
+  /** Whether entries may grow. A disk on which several commits will fail has used up its reserve. */
   get hasRoom(): boolean {
     return !this.hasReserveOnly && !(this.failing.kind === "full" && this.failing.groups > 1);
   }
 
-  /** Lets this share of the reads of single rows fail. 0: the disk works again. */
+  /** Lets this share of the reads of single entries fail. 0: the disk works again. */
   failReads(failRate: number, random: Random): void {
     this.reading = failRate === 0 ? undefined : { failRate, random };
   }
@@ -67,36 +67,36 @@ export class SimDisk {
 
   /** Flips one bit of a stored value; the disk does not notice. Returns the new value. */
   flip(key: Uint8Array, bit: number): Uint8Array {
-    const row = this.rows.get(bytesToMapKey(key));
-    assert(row !== undefined && row.value.length > 0, "there is something to flip");
-    const value = Uint8Array.from(row.value);
+    const entry = this.entries.get(bytesToMapKey(key));
+    assert(entry !== undefined && entry.value.length > 0, "there is something to flip");
+    const value = Uint8Array.from(entry.value);
     const index = Math.floor(bit / 8) % value.length;
     value[index] = (value[index] as number) ^ (1 << (bit % 8));
-    this.rows.set(bytesToMapKey(key), { key: row.key, value });
+    this.entries.set(bytesToMapKey(key), { key: entry.key, value });
     return value;
   }
 
   /** Flips one bit of a stored key, so that its record is found under another key. Returns that key. */
   flipKey(key: Uint8Array, bit: number): Uint8Array {
-    const row = this.rows.get(bytesToMapKey(key));
-    assert(row !== undefined, "there is something to flip");
+    const entry = this.entries.get(bytesToMapKey(key));
+    assert(entry !== undefined, "there is something to flip");
     const flipped = Uint8Array.from(key);
     const index = Math.floor(bit / 8) % key.length;
     flipped[index] = (flipped[index] as number) ^ (1 << (bit % 8));
-    this.rows.delete(bytesToMapKey(key));
-    this.rows.set(bytesToMapKey(flipped), { key: flipped, value: row.value });
+    this.entries.delete(bytesToMapKey(key));
+    this.entries.set(bytesToMapKey(flipped), { key: flipped, value: entry.value });
     return flipped;
   }
 
   get size(): number {
-    return this.rows.size;
+    return this.entries.size;
   }
 
   holds(mapKey: string): boolean {
-    return this.rows.get(mapKey) !== undefined;
+    return this.entries.get(mapKey) !== undefined;
   }
 
-  /** Map keys of the rows that cannot be read. */
+  /** Map keys of the entries that cannot be read. */
   get unreadable(): ReadonlySet<string> {
     return this.damaged;
   }
@@ -104,7 +104,7 @@ export class SimDisk {
   /** Replaces the disk by an empty one that works. It must not be open. */
   wipe(): void {
     assert(!this.isOpen, "a disk in use is not replaced");
-    this.rows.clear();
+    this.entries.clear();
     this.damaged.clear();
     this.unsynced = [];
     this.fail(0, "full");
@@ -116,9 +116,9 @@ export class SimDisk {
     return `files ${this.replacements}`;
   }
 
-  /** Makes a copy of all durable rows, as an operator does. */
+  /** Makes a copy of all durable entries, as an operator does. */
   copy(): void {
-    this.backup = this.rows.range("", LAST_KEY, Number.POSITIVE_INFINITY).map(({ row }) => row);
+    this.backup = this.entries.range("", LAST_KEY, Number.POSITIVE_INFINITY).map(({ entry }) => entry);
   }
 
   get hasCopy(): boolean {
@@ -134,7 +134,7 @@ export class SimDisk {
     const { replacements } = this;
     this.wipe();
     if (as === "snapshot") this.replacements = replacements;
-    for (const row of this.backup) this.rows.set(bytesToMapKey(row.key), row);
+    for (const entry of this.backup) this.entries.set(bytesToMapKey(entry.key), entry);
   }
 
   /** Makes all groups durable, as if the kernel had written everything. */
@@ -145,64 +145,64 @@ export class SimDisk {
   /** Loses power, and with it at most `groupsMax` of the groups that were not synced. Returns how many were lost. */
   losePower(groupsMax: number): number {
     const lost = this.unsynced.splice(Math.max(0, this.unsynced.length - groupsMax)).reverse();
-    for (const undo of lost) for (const [mapKey, row] of undo) this.put(mapKey, row);
+    for (const undo of lost) for (const [mapKey, entry] of undo) this.put(mapKey, entry);
     this.unsynced = [];
     return lost.length;
   }
 
   read(mapKey: string): Row | undefined {
     this.failIfDamaged(mapKey);
-    const row = this.rows.get(mapKey);
-    if (row !== undefined) this.mayFail();
-    return row;
+    const entry = this.entries.get(mapKey);
+    if (entry !== undefined) this.mayFail();
+    return entry;
   }
 
   /** A stored value for the checkers, to whom no read fails. */
   peek(key: Uint8Array): Uint8Array | undefined {
     const mapKey = bytesToMapKey(key);
-    return this.unreadable.has(mapKey) ? undefined : this.rows.get(mapKey)?.value;
+    return this.unreadable.has(mapKey) ? undefined : this.entries.get(mapKey)?.value;
   }
 
-  /** The keys of a range, also those of rows that cannot be read. */
+  /** The keys of a range, also those of entries that cannot be read. */
   keys(from: Uint8Array, to: Uint8Array, rowsMax: number): Uint8Array[] {
-    return this.rows.range(bytesToMapKey(from), bytesToMapKey(to), rowsMax).map(({ row }) => row.key);
+    return this.entries.range(bytesToMapKey(from), bytesToMapKey(to), rowsMax).map(({ entry }) => entry.key);
   }
 
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[] {
-    const rows: Row[] = [];
+    const entries: Row[] = [];
     let bytes = 0;
     const method = order === "descending" ? "reverseRange" : "range";
-    for (const { mapKey, row } of this.rows[method](bytesToMapKey(from), bytesToMapKey(to), rowsMax)) {
+    for (const { mapKey, entry } of this.entries[method](bytesToMapKey(from), bytesToMapKey(to), rowsMax)) {
       if (bytes >= bytesMax) break;
       this.failIfDamaged(mapKey);
-      rows.push(row);
-      bytes += row.value.length;
+      entries.push(entry);
+      bytes += entry.value.length;
     }
-    return rows;
+    return entries;
   }
 
   /** Writes a group, all or nothing. */
-  write(rows: ReadonlyMap<string, Write>): StorageError | undefined {
+  write(entries: ReadonlyMap<string, Write>): StorageError | undefined {
     if (this.failing.groups > 0) {
       this.failing.groups -= 1;
       return { kind: this.failing.kind, detail: "simulated" };
     }
-    if (this.isLazy) this.noteUndo(rows);
-    for (const [mapKey, { key, value }] of rows) {
+    if (this.isLazy) this.noteUndo(entries);
+    for (const [mapKey, { key, value }] of entries) {
       this.damaged.delete(mapKey);
       this.put(mapKey, value === undefined ? undefined : { key, value });
     }
     return undefined;
   }
 
-  private noteUndo(rows: ReadonlyMap<string, Write>): void {
-    this.unsynced.push(new Map([...rows.keys()].map((mapKey) => [mapKey, this.rows.get(mapKey)])));
+  private noteUndo(entries: ReadonlyMap<string, Write>): void {
+    this.unsynced.push(new Map([...entries.keys()].map((mapKey) => [mapKey, this.entries.get(mapKey)])));
     if (this.unsynced.length > UNSYNCED_GROUPS_MAX) this.unsynced.shift();
   }
 
-  private put(mapKey: string, row: Row | undefined): void {
-    if (row === undefined) this.rows.delete(mapKey);
-    else this.rows.set(mapKey, row);
+  private put(mapKey: string, entry: Row | undefined): void {
+    if (entry === undefined) this.entries.delete(mapKey);
+    else this.entries.set(mapKey, entry);
   }
 
   private failIfDamaged(mapKey: string): void {
@@ -220,37 +220,37 @@ const RUN_KEYS_MAX = 512;
 
 interface Entry {
   readonly mapKey: string;
-  row: Row;
+  entry: Row;
 }
 
 /**
- * Rows in memory, in the order of their keys.
+ * Entries in memory, in the order of their keys.
  *
- * A map finds a row, and short sorted runs of rows give the order: an insert into 100,000 rows moves a few hundred at
- * most, and a scan starts with two binary searches. Keys are strings with one character per byte, which have the
- * order of the bytes.
+ * A map finds an entry, and short sorted runs of entries give the order: an insert into 100,000 entries moves a few
+ * hundred at most, and a scan starts with two binary searches. Keys are strings with one character per byte, which have
+ * the order of the bytes.
  */
-class OrderedRows {
-  private readonly rows = new Map<string, Entry>();
-  /** The sorted runs of rows. There is always one, and a run may be empty only if it is the only one. */
+class OrderedEntries {
+  private readonly entries = new Map<string, Entry>();
+  /** The sorted runs of entries. There is always one, and a run may be empty only if it is the only one. */
   private runs: Entry[][] = [[]];
 
   get size(): number {
-    return this.rows.size;
+    return this.entries.size;
   }
 
   get(mapKey: string): Row | undefined {
-    return this.rows.get(mapKey)?.row;
+    return this.entries.get(mapKey)?.entry;
   }
 
-  set(mapKey: string, row: Row): void {
-    const known = this.rows.get(mapKey);
-    if (known !== undefined) known.row = row;
-    else this.insert({ mapKey, row });
+  set(mapKey: string, entry: Row): void {
+    const known = this.entries.get(mapKey);
+    if (known !== undefined) known.entry = entry;
+    else this.insert({ mapKey, entry });
   }
 
   delete(mapKey: string): void {
-    if (!this.rows.delete(mapKey)) return;
+    if (!this.entries.delete(mapKey)) return;
     const index = this.runOf(mapKey);
     const run = this.runs[index] as Entry[];
     run.splice(firstAtLeast(run, mapKey), 1);
@@ -258,11 +258,11 @@ class OrderedRows {
   }
 
   clear(): void {
-    this.rows.clear();
+    this.entries.clear();
     this.runs = [[]];
   }
 
-  /** The rows with `from` <= key < `to` in order, at most `limit`. */
+  /** The entries with `from` <= key < `to` in order, at most `limit`. */
   range(from: string, to: string, limit: number): Readonly<Entry>[] {
     const found: Entry[] = [];
     const first = this.runOf(from);
@@ -279,7 +279,7 @@ class OrderedRows {
     return found;
   }
 
-  /** Like `range`, but from the last row backwards. */
+  /** Like `range`, but from the last entry backwards. */
   reverseRange(from: string, to: string, limit: number): Readonly<Entry>[] {
     const found: Entry[] = [];
     for (let index = this.runOf(to); index >= 0; index--) {
@@ -294,7 +294,7 @@ class OrderedRows {
   }
 
   private insert(entry: Entry): void {
-    this.rows.set(entry.mapKey, entry);
+    this.entries.set(entry.mapKey, entry);
     const index = this.runOf(entry.mapKey);
     const run = this.runs[index] as Entry[];
     run.splice(firstAtLeast(run, entry.mapKey), 0, entry);

@@ -17,7 +17,7 @@ import { putOf, requestFor, TIMEOUT_MS, textIn } from "./agreed/load.js";
 import { DROP_BUCKETS } from "./cells.js";
 import type { Check } from "./checkers/checks.js";
 import type { ClientHost } from "./client-host.js";
-import { SIM_ROWS_MAX } from "./invariants.js";
+import { SIM_ENTRIES_MAX } from "./invariants.js";
 import type { Shape } from "./script/script.js";
 import { failureText } from "./trace.js";
 
@@ -66,12 +66,13 @@ export class DropClients {
     const { cluster, checks } = this.host;
     for (const node of cluster.members) {
       const { topology } = cluster.member(node).ring;
-      const rows = cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX);
-      const left = [...(topology.drops?.closed.keys() ?? []), ...rows.map(bucketOfRow)].find((each) =>
+      const storageKeys = cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX);
+      const left = [...(topology.drops?.closed.keys() ?? []), ...storageKeys.map(bucketOfRow)].find((each) =>
         isDropped(topology, each),
       );
       if (left === undefined) continue;
-      // A flipped key may spell a name that no bucket has had. Only the scrubber finds that row, and its turn is days away.
+      // A flipped key may spell a name that no bucket has had. Only the scrubber finds that record, and its next pass
+      // is days away.
       const isMisspelt = !DROP_BUCKETS.some((name) => name === publicNameOf(left));
       if (isMisspelt) cluster.member(node).repair({ isCheck: false, bucket: undefined });
       return `${node} still has the dropped bucket ${left}`;

@@ -6,7 +6,7 @@
  *
  * - A disk is wiped only while all other nodes are ready. With two empty disks among three replicas, a write that a
  *   majority stored could be lost.
- * - A snapshot is restored only while all peers have every row that it lacks, because the node does not know that it
+ * - A snapshot is restored only while all peers have every record that it lacks, because the node does not know that it
  *   lost data. Until a peer tells it (`OldCopy`), its disk counts as an empty one, clients do not use the node, and no
  *   link is cut.
  * - Where tombstones are collected within seconds, one node that was running when the snapshot was restored keeps
@@ -23,7 +23,7 @@ import type { Random } from "../util/seeded-random.js";
 import { DROP_BUCKETS } from "./cells.js";
 import { ClockHistory } from "./clock-history.js";
 import type { CopyKind, Tail } from "./disk.js";
-import { areEqual, mayDropHints, SIM_ROWS_MAX } from "./invariants.js";
+import { areEqual, mayDropHints, SIM_ENTRIES_MAX } from "./invariants.js";
 import { LossHistory } from "./loss-history.js";
 import { SimRandom } from "./random.js";
 import { DEAD_MEMBER } from "./script/draw-faults.js";
@@ -93,7 +93,7 @@ export class Faults {
     return struck;
   }
 
-  /** Whether a node answers clients. */
+  /** Whether a node serves clients. */
   serves(node: NodeId): boolean {
     return this.isAwake(node) && !(this.oldCopy?.node === node && this.oldCopy.isUnnoticed);
   }
@@ -243,7 +243,7 @@ export class Faults {
       case "unreadable":
       case "flip":
       case "flip-key":
-        return damageRow(this.cluster, node, fault, this.isQuiet(), this);
+        return damageRecord(this.cluster, node, fault, this.isQuiet(), this);
       default:
         return unreachable(fault);
     }
@@ -399,7 +399,7 @@ class OldCopy {
     this.witnesses = new Set(cluster.ids.filter((id) => id !== node));
   }
 
-  /** Whether the disk may lack rows and its node does not know. */
+  /** Whether the disk may lack records and its node does not know. */
   get isUnnoticed(): boolean {
     this.hasCaughtUp ||= this.isFoundOut || areEqual(this.cluster);
     return !this.hasCaughtUp;
@@ -427,12 +427,12 @@ class OldCopy {
 type DamageFault = Extract<Fault, { readonly pick: number }>;
 
 /**
- * Damages one stored row. Returns whether it did. `isQuiet`: no write is under way.
+ * Damages one stored record. Returns whether it did. `isQuiet`: no write is under way.
  *
  * A replica that lost a key does not know it, and makes its next update of the key from what other replicas have. So a
  * bit of an updated type's key is flipped only while all replicas are equal.
  */
-function damageRow(
+function damageRecord(
   cluster: SimCluster,
   node: NodeId,
   { kind, pick }: DamageFault,
@@ -440,13 +440,13 @@ function damageRow(
   { losses, flippedBack }: Faults,
 ): boolean {
   const disk = cluster.disk(node);
-  const keys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX);
+  const keys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX);
   const key = keys[pick % Math.max(1, keys.length)];
   if (key === undefined) return false;
   const isUpdated =
     publicNameOf(bucketOfRow(key)) === DROP_BUCKETS[0] || !latticesOf(cluster.config)(bucketOfRow(key)).blind;
   if (kind === "flip-key" && isUpdated && !(isQuiet && areEqual(cluster))) return false;
-  losses.onRow(node, kind === "flip-key" ? "unnoticed" : "damaged", key);
+  losses.onRecord(node, kind === "flip-key" ? "unnoticed" : "damaged", key);
   if (kind === "unreadable") disk.damage(key);
   else if (kind === "flip-key") disk.flipKey(key, pick);
   else if (isSoundRecord(key, disk.flip(key, pick))) flippedBack.add(node);

@@ -1,7 +1,7 @@
 /**
- * A reader of a bucket's feed in a simulated cluster. It keeps a mirror (checkers/feed-mirror.ts) through whichever node
- * answers. Now and then it stays away, or goes back to an earlier cursor as after a restart of its own. When its cursor
- * has expired, it reads all keys again.
+ * A reader of a bucket's feed in a simulated cluster. It keeps a mirror (checkers/feed-mirror.ts) through whichever
+ * node responds. Now and then it stays away, or goes back to an earlier cursor as after a restart of its own. When its
+ * cursor has expired, it reads all keys again.
  */
 
 import type { ChangesOutcome, ChangesPage } from "../core/feed/feed-api.js";
@@ -59,8 +59,8 @@ export class FeedReader {
     this.next(0);
   }
 
-  /** A new disk has heard of the feed only now, and has rows already. That may end the cursor. */
-  onRowsBeforeFeed(): void {
+  /** A new disk has heard of the feed only now, and has records already. That may end the cursor. */
+  onRecordsBeforeFeed(): void {
     this.lastUnawareMs = this.host.cluster.clock.wallMs();
   }
 

@@ -55,7 +55,7 @@ export function indexedBuckets({ kind, createdAtMs }: IndexedBucket): Record<str
 }
 
 export class IndexClients {
-  /** All keys so far. One whose write got no response is never written again, and a new one takes its turn. */
+  /** All keys so far. One whose write got no response is never written again, and a new one takes its place. */
   readonly keys: IndexedKey[] = [];
   /** The node at which each key is being written. */
   private readonly writing = new Map<IndexedKey, NodeId>();

@@ -13,41 +13,41 @@ import { type Layout, replicasIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes, NO_BYTES } from "../util/bytes.js";
 import { AGREED_BUCKET, DROP_BUCKETS } from "./cells.js";
 import type { Shape } from "./script/script.js";
-import { deadRow } from "./script/short-limits.js";
+import { deadRecord } from "./script/short-limits.js";
 import type { SimCluster } from "./sim-cluster.js";
 
 /**
- * The first row, in hexadecimal, that its replicas do not all store byte for byte; undefined if there is none. Used for
- * simulated disks and for the files of real processes.
+ * The first record, in hexadecimal, that its replicas do not all store byte for byte; undefined if there is none. Used
+ * for simulated disks and for the files of real processes.
  */
 export function differingRow(
   stored: ReadonlyMap<NodeId, readonly Row[]>,
   { owners: replicas, partitions }: Layout,
 ): string | undefined {
-  const rows = new Map<string, Map<NodeId, Uint8Array>>();
-  for (const [node, nodeRows] of stored) {
-    for (const { key, value } of nodeRows) {
+  const records = new Map<string, Map<NodeId, Uint8Array>>();
+  for (const [node, nodeRecords] of stored) {
+    for (const { key, value } of nodeRecords) {
       const name = bytesToMapKey(key);
-      rows.set(name, (rows.get(name) ?? new Map()).set(node, value));
+      records.set(name, (records.get(name) ?? new Map()).set(node, value));
     }
   }
-  for (const [name, values] of rows) {
-    const row = Buffer.from(name, "latin1");
-    const ids = replicas[placementOfRow(row)]?.[partitionOfRow(row, partitions)] ?? [];
+  for (const [name, values] of records) {
+    const storageKey = Buffer.from(name, "latin1");
+    const ids = replicas[placementOfRow(storageKey)]?.[partitionOfRow(storageKey, partitions)] ?? [];
     const [first, ...others] = ids.map((id) => values.get(id));
     const isEqual = first !== undefined && others.every((other) => other !== undefined && equalBytes(first, other));
-    if (!isEqual) return `row ${row.toString("hex")} differs among ${ids.join(", ")}`;
+    if (!isEqual) return `row ${storageKey.toString("hex")} differs among ${ids.join(", ")}`;
   }
   return undefined;
 }
 
-/** A number of rows that no script reaches. */
-export const SIM_ROWS_MAX = 1_000_000;
+/** A number of records that no script reaches. */
+export const SIM_ENTRIES_MAX = 1_000_000;
 
-/** The rows on a node's disk, whether the node runs or not; undefined if one cannot be read. */
+/** The records on a node's disk, whether the node runs or not; undefined if one cannot be read. */
 function storedAt(cluster: SimCluster, node: NodeId): Row[] | undefined {
   try {
-    return cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX, Number.POSITIVE_INFINITY);
+    return cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX, Number.POSITIVE_INFINITY);
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     return undefined;
@@ -55,8 +55,8 @@ function storedAt(cluster: SimCluster, node: NodeId): Row[] | undefined {
 }
 
 /**
- * Whether there is a damaged row that no other node has. No peer can name such a row, so only a read of the key finds
- * the damage.
+ * Whether there is a damaged record that no other node has. No peer can name such a record, so only a read of the key
+ * finds the damage.
  */
 export function hasLoneDamage(cluster: SimCluster): boolean {
   const disks = cluster.ids.map((node) => cluster.disk(node));
@@ -65,15 +65,15 @@ export function hasLoneDamage(cluster: SimCluster): boolean {
   );
 }
 
-/** Whether all replicas of every row store the same bytes. */
+/** Whether all replicas of every record store the same bytes. */
 export function areEqual(cluster: SimCluster): boolean {
-  const rows = new Map<NodeId, Row[]>();
+  const records = new Map<NodeId, Row[]>();
   for (const node of cluster.ids) {
     const stored = storedAt(cluster, node);
     if (stored === undefined) return false;
-    rows.set(node, stored);
+    records.set(node, stored);
   }
-  return differingRow(rows, cluster.topology.old) === undefined;
+  return differingRow(records, cluster.topology.old) === undefined;
 }
 
 /** Which node has more in memory than its limits allow; undefined if none. */
@@ -92,9 +92,9 @@ export function overBound(cluster: SimCluster): string | undefined {
 /** Which node would serve a state from its cache that its disk does not have; undefined if none. */
 export function staleCache(cluster: SimCluster): string | undefined {
   for (const node of cluster.ids.filter((each) => cluster.runs(each))) {
-    for (const [row, state] of cluster.member(node).cachedStates()) {
-      if (!equalBytes(cluster.disk(node).peek(row) ?? NO_BYTES, encodeRecord(row, state)))
-        return `${node} caches another state of row ${Buffer.from(row).toString("hex")} than it stores`;
+    for (const [storageKey, state] of cluster.member(node).cachedStates()) {
+      if (!equalBytes(cluster.disk(node).peek(storageKey) ?? NO_BYTES, encodeRecord(storageKey, state)))
+        return `${node} caches another state of row ${Buffer.from(storageKey).toString("hex")} than it stores`;
     }
   }
   return undefined;
@@ -123,7 +123,7 @@ export function isRemoval(message: string): boolean {
 
 /** Why the cluster has not converged yet; undefined if it has. */
 export function whyDiverged(cluster: SimCluster): string | undefined {
-  const rows = new Map<NodeId, Row[]>();
+  const records = new Map<NodeId, Row[]>();
   const { members, topology } = cluster;
   for (const node of members) {
     const missed = members.find((other) => !cluster.member(node).opinionOf(other).alive);
@@ -140,12 +140,12 @@ export function whyDiverged(cluster: SimCluster): string | undefined {
     const stored = storedAt(cluster, node);
     if (stored === undefined) return `${node} still has a row that cannot be read`;
     if (stored.length !== counted) return `${node} holds ${stored.length} rows and counts ${counted}`;
-    rows.set(node, stored);
+    records.set(node, stored);
   }
-  return differingRow(rows, topology.old) ?? wrongTree(cluster) ?? leftBehind(cluster);
+  return differingRow(records, topology.old) ?? wrongTree(cluster) ?? leftBehind(cluster);
 }
 
-/** Which node still stores a row that has moved away; undefined if none does. */
+/** Which node still stores a record that has moved away; undefined if none does. */
 function leftBehind(cluster: SimCluster): string | undefined {
   const { old, step: topologyVersion } = cluster.topology;
   if (topologyVersion === 1) return undefined;
@@ -164,21 +164,21 @@ function isFalseLoss(cluster: SimCluster, node: NodeId): boolean {
   return replicas > 1 && cluster.member(node).lostData().partitions > 0;
 }
 
-/** Which node still stores a dead row; undefined if none does. Agreed ones take longer (agreed/leftovers.ts). */
-export function deadRowOf(cluster: SimCluster): string | undefined {
+/** Which node still stores a dead record; undefined if none does. Agreed ones take longer (agreed/leftovers.ts). */
+export function deadRecordOf(cluster: SimCluster): string | undefined {
   const wallMs = cluster.clock.wallMs();
   const latticeOf = latticesOf(cluster.config);
   // The clients of dropped buckets delete nothing, and their types are not those of the file.
   const skipped: readonly string[] = [AGREED_BUCKET, ...DROP_BUCKETS];
   for (const node of cluster.ids) {
-    const rows = storedAt(cluster, node)?.filter(({ key }) => !skipped.includes(publicNameOf(bucketOfRow(key))));
-    const dead = deadRow(node, rows ?? [], latticeOf, wallMs);
+    const records = storedAt(cluster, node)?.filter(({ key }) => !skipped.includes(publicNameOf(bucketOfRow(key))));
+    const dead = deadRecord(node, records ?? [], latticeOf, wallMs);
     if (dead !== undefined) return dead;
   }
   return undefined;
 }
 
-/** Which node has a hash tree that does not match its rows; undefined if none has. */
+/** Which node has a hash tree that does not match its records; undefined if none has. */
 function wrongTree(cluster: SimCluster): string | undefined {
   for (const node of cluster.members) {
     const fault = cluster.member(node).treeFault();
@@ -198,22 +198,22 @@ export function mayDropHints({ config: { limits }, clock }: SimCluster, clocksOf
 /**
  * The time for a sync that is under way to reach its deadline (`syncDeadlineMs`), or for the last write to be old
  * enough for a sync (`settleMs`, 5 s at most), and then for two rounds of syncs (each 1.2 times `syncIntervalMs`):
- * one from the node that has a row, one further on.
+ * one from the node that has a record, one further on.
  */
 const CONVERGE_MS = 10_000;
 const ROUNDS = 2;
 /** The longest time between two ticks of anti-entropy. Among many peers, a round takes several. */
 const SYNC_TICK_MS = 1.2 * DEFAULT_LIMITS.syncIntervalMs;
 /**
- * How many commits of a slow disk to wait for: damaged rows are repaired one after the other, and hints for them are
+ * How many commits of a slow disk to wait for: damaged records are repaired one after the other, and hints for them are
  * delivered after that.
  */
 const COMMITS = 30;
-/** The round trips with one peer: one to compare, and one to exchange the rows that differ. */
+/** The round trips with one peer: one to compare, and one to exchange the records that differ. */
 const EXCHANGES_WITH_A_PEER = 2;
 /**
  * How many passes the collection of a tombstone may need between distant datacenters. Anti-entropy may bring back a
- * dead row, sometimes more than once, before all replicas have deleted it.
+ * dead record, sometimes more than once, before all replicas have deleted it.
  */
 const FORGET_TIMES_AFAR = 4;
 const FORGET_TIMES_SLOWLY = 2;
@@ -222,7 +222,7 @@ const FORGET_TIMES_SLOWLY = 2;
  * How long a cluster may take after the last fault until all replicas are equal and ready.
  *
  * In one datacenter the intervals of background work decide (CONVERGE_MS). Far apart, round trips do: a node compares
- * itself with its peers one after the other, and exchanges rows with one at a time.
+ * itself with its peers one after the other, and exchanges records with one at a time.
  */
 export function convergeMsMax({
   nodes,
@@ -237,9 +237,9 @@ export function convergeMsMax({
 /**
  * How many passes the collection of a tombstone may need.
  *
- * A replica that starts a new incarnation between the two votes makes them start again. And the replicas delete a row
- * one after the other: a sync between two of them brings the dead row back. In one datacenter, with entries that are
- * too old after seconds, the time to converge is enough for both.
+ * A replica that starts a new incarnation between the two votes makes them start again. And the replicas delete a
+ * record one after the other: a sync between two of them brings the dead record back. In one datacenter, with entries
+ * that are too old after seconds, the time to converge is enough for both.
  */
 export function forgetTimesMax({ distanceMs, limits }: Pick<Shape, "distanceMs" | "limits">): number {
   if (distanceMs > 0) return FORGET_TIMES_AFAR;

@@ -10,12 +10,12 @@ import { ALL_ROWS, isSoundRecord, keyOfRow, partitionOfRow, placementOfRow } fro
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
 import { keyOf } from "./cells.js";
 import type { Losses } from "./checkers/ownership.js";
-import { SIM_ROWS_MAX } from "./invariants.js";
+import { SIM_ENTRIES_MAX } from "./invariants.js";
 import type { SimCluster } from "./sim-cluster.js";
 
 /**
  * `empty`: the disk was replaced, or is gone. `doubtful`: it has lost an unknown part of its records. `damaged`: one
- * record cannot be read. `unnoticed`: one record is gone, and its node answers that it has none.
+ * record cannot be read. `unnoticed`: one record is gone, and its node replies that it has none.
  */
 type LossKind = "empty" | "doubtful" | "damaged" | "unnoticed";
 
@@ -49,7 +49,7 @@ export class LossHistory implements Losses {
     private readonly mayDropHints: () => boolean,
   ) {}
 
-  /** A disk is about to lose any of its rows and hints. That lasts until its node is ready and `hasEnded`. */
+  /** A disk is about to lose any of its records and hints. That lasts until its node is ready and `hasEnded`. */
   onDisk(node: NodeId, kind: "empty" | "doubtful", hasEnded: () => boolean = () => true): void {
     const keys = new Set(this.keysAt(node));
     const isOver = () => {
@@ -59,16 +59,16 @@ export class LossHistory implements Losses {
     this.begin({ node, kind, keys, isOver });
   }
 
-  /** A disk has lost one row. That lasts until it has what the other disks have. */
-  onRow(node: NodeId, kind: "damaged" | "unnoticed", row: Uint8Array): void {
+  /** A disk has lost one record. That lasts until it has what the other disks have. */
+  onRecord(node: NodeId, kind: "damaged" | "unnoticed", storageKey: Uint8Array): void {
     const { cluster } = this;
     const isOver = () => {
-      const own = cluster.disk(node).peek(row);
-      const holders = cluster.ids.map((id) => cluster.disk(id)).filter((disk) => disk.holds(bytesToMapKey(row)));
-      if (own === undefined) return holders.length === 0 || !this.mayOwn(node, row);
-      return isSoundRecord(row, own) && holders.every((disk) => equalBytes(disk.peek(row) ?? own, own));
+      const own = cluster.disk(node).peek(storageKey);
+      const holders = cluster.ids.map((id) => cluster.disk(id)).filter((disk) => disk.holds(bytesToMapKey(storageKey)));
+      if (own === undefined) return holders.length === 0 || !this.mayOwn(node, storageKey);
+      return isSoundRecord(storageKey, own) && holders.every((disk) => equalBytes(disk.peek(storageKey) ?? own, own));
     };
-    this.begin({ node, kind, keys: new Set([nameOf(row)]), isOver });
+    this.begin({ node, kind, keys: new Set([nameOf(storageKey)]), isOver });
   }
 
   /**
@@ -83,9 +83,13 @@ export class LossHistory implements Losses {
     )) {
       if (kind === "damaged" || kind === "unnoticed" || !cluster.runs(node) || cluster.startsOf(node) === starts)
         continue;
-      const rows = cluster.ids.flatMap((id) => cluster.disk(id).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX));
-      for (const row of new Map(rows.map((row) => [bytesToMapKey(row), row])).values()) {
-        if (nameOf(row) === name) this.onRow(node, "unnoticed", row);
+      const storageKeys = cluster.ids.flatMap((id) =>
+        cluster.disk(id).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX),
+      );
+      for (const storageKey of new Map(
+        storageKeys.map((storageKey) => [bytesToMapKey(storageKey), storageKey]),
+      ).values()) {
+        if (nameOf(storageKey) === name) this.onRecord(node, "unnoticed", storageKey);
       }
     }
   }
@@ -130,11 +134,11 @@ export class LossHistory implements Losses {
     this.losses.push({ ...loss, fromMs: cluster.clock.wallMs(), starts: cluster.startsOf(loss.node), ...LASTING });
   }
 
-  private mayOwn(node: NodeId, row: Uint8Array): boolean {
+  private mayOwn(node: NodeId, storageKey: Uint8Array): boolean {
     const { old, phase } = this.cluster.topology;
     return (
       phase !== "stable" ||
-      old.owners[placementOfRow(row)]?.[partitionOfRow(row, old.partitions)]?.includes(node) === true
+      old.owners[placementOfRow(storageKey)]?.[partitionOfRow(storageKey, old.partitions)]?.includes(node) === true
     );
   }
 
@@ -143,7 +147,7 @@ export class LossHistory implements Losses {
   }
 
   private keysAt(node: NodeId): string[] {
-    const keysIn = ({ from, to }: typeof ALL_ROWS) => this.cluster.disk(node).keys(from, to, SIM_ROWS_MAX);
+    const keysIn = ({ from, to }: typeof ALL_ROWS) => this.cluster.disk(node).keys(from, to, SIM_ENTRIES_MAX);
     return [...keysIn(ALL_ROWS), ...keysIn(ALL_HINTS).map((key) => partsOfHintKey(key).row)].map(nameOf);
   }
 
@@ -153,6 +157,6 @@ export class LossHistory implements Losses {
   }
 }
 
-function nameOf(row: Uint8Array): string {
-  return bytesToMapKey(keyOfRow(row));
+function nameOf(storageKey: Uint8Array): string {
+  return bytesToMapKey(keyOfRow(storageKey));
 }

@@ -52,7 +52,7 @@ export class Operator {
     if (command !== undefined) clusterLog.propose(command, clusterLog.state.revision, "operator", () => {});
   }
 
-  /** Why the last change is not over; undefined if it is, and all who left have handed over their rows. */
+  /** Why the last change is not over; undefined if it is, and all who left have handed over their records. */
   whyUnsettled(): string | undefined {
     const { cluster, dead } = this;
     const leaderless = this.lagging === undefined ? whyNoLeader(cluster) : undefined;

@@ -73,8 +73,8 @@ function withFewerNodes(script: Script, fails: (script: Script) => boolean): Scr
   const { replication } = script.shape;
   const replicas =
     typeof replication === "number" ? replication : Object.values(replication).reduce((sum, each) => sum + each);
-  // Nodes are dealt to the datacenters in turn, so each datacenter must have room for the largest number of replicas
-  // in one.
+  // Nodes are dealt to the datacenters round robin, so each datacenter must have room for the largest number of
+  // replicas in one.
   const { datacenters } = script.shape;
   const least = typeof replication === "number" ? replicas : datacenters * Math.max(...Object.values(replication));
   for (let nodes = least; nodes < script.shape.nodes; nodes++) {

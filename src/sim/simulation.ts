@@ -7,7 +7,7 @@
  */
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
-import { ROWS_BEFORE_FEED } from "../core/feed/journals.js";
+import { RECORDS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
@@ -27,7 +27,7 @@ import { type FeedReader, startFeedReaders } from "./feed-reader.js";
 import { IndexClients, indexedBuckets } from "./index-clients.js";
 import {
   convergeMsMax,
-  deadRowOf,
+  deadRecordOf,
   forgetTimesMax,
   hasLoneDamage,
   isDoubt,
@@ -80,7 +80,7 @@ const BOUNDS_EVERY = 16;
 const DISKS_EVERY = 256;
 /** The time for a change of the layout to end. A replica waits for a minute before it agrees with a new disk. */
 const CHANGE_MS_MAX = 180_000;
-/** The time for all nodes to build or check an index, once their rows are equal. */
+/** The time for all nodes to build or check an index, once their records are equal. */
 const INDEX_MS_MAX = 60_000;
 /** The time for the readers of feeds to catch up, once all replicas are equal. */
 const FEED_MS_MAX = 60_000;
@@ -308,7 +308,7 @@ class Simulation {
     if (isDoubt(sentence) && !this.faults.harmed.has(node))
       this.checker.violations.push(`${node} doubts its store, though nothing has happened to its disk (${sentence})`);
     if (isDoubt(sentence)) this.faults.losses.onDisk(node, "doubtful");
-    if (sentence === ROWS_BEFORE_FEED) for (const reader of this.feedReaders) reader.onRowsBeforeFeed();
+    if (sentence === RECORDS_BEFORE_FEED) for (const reader of this.feedReaders) reader.onRecordsBeforeFeed();
     this.ambush?.onLogLine(node);
   }
 
@@ -359,7 +359,7 @@ class Simulation {
       this.failureAfter(
         fromMs,
         convergeMs + forgetMs,
-        () => this.whyNotConverged() ?? this.deadRow() ?? this.wrongResponse(),
+        () => this.whyNotConverged() ?? this.deadRecord() ?? this.wrongResponse(),
       );
     // An order from the time of the faults may be committed only now. The times then count from the end of its change.
     if (wrong !== undefined) return cluster.topology.step === step ? wrong : this.converge();
@@ -385,7 +385,7 @@ class Simulation {
 
   /**
    * A leaf of a Merkle tree may have been summed while a record's digest was damaged. If that record is sound again, no
-   * read finds anything to repair. Only the scrubber corrects the leaf, and in most runs its turn is days away.
+   * read finds anything to repair. Only the scrubber corrects the leaf, and in most runs its next pass is days away.
    */
   private scrubWhereBitsFlippedBack(): void {
     const { cluster, faults } = this;
@@ -415,8 +415,8 @@ class Simulation {
 
   /** Why the cluster has not converged; undefined if it has. */
   private whyNotConverged(): string | undefined {
-    const [unanswered] = this.workload.unanswered;
-    const wrong = unanswered === undefined ? whyDiverged(this.cluster) : `${unanswered}: not answered`;
+    const [outstanding] = this.workload.outstanding;
+    const wrong = outstanding === undefined ? whyDiverged(this.cluster) : `${outstanding}: not answered`;
     const { shape } = this.script;
     // Damage is repaired when it is found, by the scrubber or, if there is none, by reading every key here.
     const isFound = scrubsSoon(shape) && !hasLoneDamage(this.cluster);
@@ -424,9 +424,9 @@ class Simulation {
     return wrong;
   }
 
-  /** Which dead row is still stored; undefined if none is. */
-  private deadRow(): string | undefined {
-    return collectsWithinSeconds(this.script.shape) ? deadRowOf(this.cluster) : undefined;
+  /** Which dead record is still stored; undefined if none is. */
+  private deadRecord(): string | undefined {
+    return collectsWithinSeconds(this.script.shape) ? deadRecordOf(this.cluster) : undefined;
   }
 
   /** Reads and writes every key. Returns the first wrong response, if any. */
@@ -452,7 +452,7 @@ class Simulation {
     failure = this.sessionClients?.readAll() ?? failure;
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_TIMEOUT_MS);
-    // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so rows come last.
+    // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so records come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
     return this.rows.readAll(this.cluster, hedge, LAST_TIMEOUT_MS) ?? failure;
   }

@@ -43,7 +43,7 @@ interface WorkloadHost extends ClientHost {
   totalPausedMs(node: NodeId): number;
 }
 
-/** An operation that is not answered yet. */
+/** An operation that has no response yet. */
 interface Pending {
   readonly node: NodeId;
   readonly name: string;
@@ -51,7 +51,7 @@ interface Pending {
   readonly onGone: () => void;
 }
 
-/** Probe: a replica never answered whether it had made an update. */
+/** Probe: a replica never said whether it had made an update. */
 export const MINTER_SILENT = "a minter was silent";
 export const READ_FIRST = "a change read first what it acted on";
 
@@ -92,8 +92,8 @@ export class Workload {
     return true;
   }
 
-  /** The names of all operations that are not answered yet. */
-  get unanswered(): string[] {
+  /** The names of all operations that have no response yet. */
+  get outstanding(): string[] {
     const waiting = [...this.pending].map(({ name }) => name);
     return this.retrying === 0 ? waiting : [...waiting, `${this.retrying} retries`];
   }
@@ -173,8 +173,8 @@ export class Workload {
   }
 
   /**
-   * Sends the first attempt again, as if it had been delayed in the network until long after its client was answered.
-   * It must not replace later writes.
+   * Sends the first attempt again, as if it had been delayed in the network until long after its client got its
+   * response. It must not replace later writes.
    */
   private deliverLate(operation: Operation, request: WriteRequest, begunMs: number): void {
     const { cluster, checker } = this.host;
@@ -278,7 +278,7 @@ export class Workload {
   }
 
   /**
-   * How many replicas answer at the change's level, per datacenter; and the same for the read that may come before the
+   * How many replicas respond at the change's level, per datacenter; and the same for the read that may come before the
    * change.
    */
   private partsOf({ key, level }: UpdateRequest, node: NodeId): Pick<ClientOperation, "parts" | "firstParts"> {
@@ -356,7 +356,7 @@ export class Workload {
     });
   }
 
-  /** The first node from `index` on that answers clients. */
+  /** The first node from `index` on that serves clients. */
   private nodeFor(index: number, { ids } = this.host.cluster): NodeId | undefined {
     for (let step = 0; step < ids.length; step++) {
       const node = ids[(index + step) % ids.length] as NodeId;

@@ -1,7 +1,7 @@
 /**
  * How a client learns what has changed among thousands of buckets, from any node and without being sent them all.
  *
- * The buckets fall into groups by the hash of their names. `/v1/cluster` answers a *tag* with a digest of each group. A
+ * The buckets fall into groups by the hash of their names. `/v1/cluster` returns a *tag* with a digest of each group. A
  * client passes on the tag that it knows, and gets only the buckets of the groups whose digests differ.
  */
 

@@ -2,8 +2,8 @@
  * The direct responses of `murmur/2`, which a node may give to a keyed request (request-frames.ts) that has succeeded.
  * They have fields in place of headers, and only those that a client needs.
  *
- *     answer    id u32 | 0x8000 + status u16 | step u32 | context token u8 + bytes | replicas | value
- *     replicas  count u16, then for each: node u8 + text | role u8 | state u8 | asked at u32 | answered after u32
+ *     response  id u32 | 0x8000 + status u16 | step u32 | context token u8 + bytes | replicas | value
+ *     replicas  count u16, then for each: node u8 + text | role u8 | state u8 | asked at u32 | responded after u32
  *     value     only with status 200: expiry u8 + text | content type u8 + text | bytes
  *
  * Times are in hundredths of a millisecond. The texts are those of the headers, and an empty one stands for none.
@@ -16,13 +16,13 @@ const DIRECT_BIT = 0x8000;
 /** A role or a state is sent as its index, so their order is part of the protocol. */
 const ROLES: readonly string[] = ["self", "first", "hedge", "late", "hint"];
 const STATES: readonly string[] = ["same", "behind", "failed", "pending"];
-const UNANSWERED = 0xffff_ffff;
+const NO_REPLY = 0xffff_ffff;
 
 /** A call to a replica, as `Server-Timing` has it. */
 export interface ReplicaTiming {
   readonly node: string;
   readonly askedMs: number;
-  /** How long the replica took; undefined if it has not answered. */
+  /** How long the replica took; undefined if it has not responded. */
   readonly ms: number | undefined;
   readonly role: string;
   readonly state: string;
@@ -59,7 +59,7 @@ export function encodeDirectResponse({
   writer.u32(topologyVersion).short(contextToken).u16(replicas.length);
   for (const { node, role, state, askedMs, ms } of replicas) {
     writer.shortText(node).u8(ROLES.indexOf(role)).u8(STATES.indexOf(state));
-    writer.u32(Math.round(100 * askedMs)).u32(ms === undefined ? UNANSWERED : Math.round(100 * ms));
+    writer.u32(Math.round(100 * askedMs)).u32(ms === undefined ? NO_REPLY : Math.round(100 * ms));
   }
   if (value !== undefined)
     writer
@@ -131,7 +131,7 @@ export class DirectResponseDecoder {
     const state = STATES[reader.u8()] ?? "";
     const askedMs = reader.u32() / 100;
     const took = reader.u32();
-    return { node, askedMs, ms: took === UNANSWERED ? undefined : took / 100, role, state };
+    return { node, askedMs, ms: took === NO_REPLY ? undefined : took / 100, role, state };
   }
 }
 

@@ -87,7 +87,7 @@ const UNKNOWN_AUTHORITY: ReadonlySet<string> = new Set([
   "CERT_SIGNATURE_FAILURE",
 ]);
 
-/** Matches OpenSSL's errors for a server that answers a TLS handshake with something that is not TLS. */
+/** Matches OpenSSL's errors for a server that responds to a TLS handshake with something that is not TLS. */
 const NO_TLS = /wrong.version.number|packet.length.too.long/i;
 
 /**

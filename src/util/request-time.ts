@@ -28,7 +28,7 @@ export class RequestTime {
     return timeLeftMs(this.timeoutMs, this.elapsedMs);
   }
 
-  /** Whether a request of many steps should answer now with what it has. */
+  /** Whether a request of many steps should respond now with what it has. */
   get isMostlyOver(): boolean {
     return this.elapsedMs >= this.timeoutMs * WORKING_SHARE;
   }

@@ -1,5 +1,5 @@
 /**
- * The trace of one request: which replicas its node has called, and when they answered.
+ * The trace of one request: which replicas its node has called, and when they responded.
  *
  * The pages load a copy of this file (build.mjs), so it must import nothing and use nothing of Node.js.
  */
@@ -8,7 +8,7 @@ export interface TimedCall {
   readonly node: string;
   /** When the replica was asked, in milliseconds since the request began. */
   readonly askedMs: number;
-  /** How long the replica took from then. Undefined if the request was over before it answered. */
+  /** How long the replica took from then. Undefined if the request was over before it responded. */
   readonly tookMs: number | undefined;
   /** Why the replica was asked: first, hedge, self, late or hint. */
   readonly role: string;
@@ -22,7 +22,7 @@ export interface Trace {
   /** The node that got the request. */
   readonly asked: string;
   readonly verb: "read" | "write";
-  /** How many replicas had to answer, of how many. */
+  /** How many replicas had to respond, of how many. */
   readonly need: number;
   readonly copies: number;
   readonly calls: readonly TimedCall[];
@@ -41,7 +41,7 @@ export function callsOf(serverTiming: string | null): TimedCall[] {
   });
 }
 
-/** How many of `copies` have to answer at ONE, QUORUM or ALL. */
+/** How many of `copies` have to respond at ONE, QUORUM or ALL. */
 export function needOf(level: string, copies: number): number {
   if (level === "ONE") return 1;
   return level === "ALL" ? copies : Math.floor(copies / 2) + 1;

@@ -20,7 +20,7 @@ export function list(names: readonly string[], most = Number.POSITIVE_INFINITY):
   return shown.length < 2 ? shown.join("") : `${shown.slice(0, -1).join(", ")} and ${shown.at(-1)}`;
 }
 
-/** What it meant for a slow request with this result that a replica has not answered. */
+/** What it meant for a slow request with this result that a replica has not responded. */
 export function silenceText(result: string): string {
   return /^([23]\d\d|404|412|OK)$/.test(result) ? "went on without it" : "no answer";
 }

@@ -27,21 +27,24 @@ const NO_COLLECTION = { clockSkewMsMax: 60_000 };
 const soon = (cluster: SimCluster) => Math.floor(cluster.clock.wallMs()) + TTL_MS;
 const expiring = (cluster: SimCluster): Put => ({ ...(put(VALUE) as Put), expiresAtMs: soon(cluster) });
 
-function storedAt(cluster: SimCluster, node: string): { row: Uint8Array; state: Uint8Array }[] {
+function storedAt(cluster: SimCluster, node: string): { storageKey: Uint8Array; state: Uint8Array }[] {
   const disk = cluster.disk(node);
-  const rows = disk.keys(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
-  return rows.map((row) => ({ row, state: stateOfRecord(row, disk.peek(row) as Uint8Array) }));
+  const storageKeys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
+  return storageKeys.map((storageKey) => ({
+    storageKey,
+    state: stateOfRecord(storageKey, disk.peek(storageKey) as Uint8Array),
+  }));
 }
 
 const hasValueAt = (cluster: SimCluster, node: string) =>
   storedAt(cluster, node).some(({ state }) => Buffer.from(state).includes(VALUE));
 
-/** Merges the stripped states of n1's rows at all nodes. */
+/** Merges the stripped states of n1's records at all nodes. */
 function strip(cluster: SimCluster): void {
   const createdAtUs = Math.floor(cluster.clock.wallMs() * 1000);
-  const entries = storedAt(cluster, "n1").flatMap(({ row, state: stored }) => {
-    const state = strippedState(latticesOf(cluster.config)(bucketOfRow(row)), stored);
-    return state === undefined ? [] : [{ row, state, createdAtUs }];
+  const entries = storedAt(cluster, "n1").flatMap(({ storageKey, state: stored }) => {
+    const state = strippedState(latticesOf(cluster.config)(bucketOfRow(storageKey)), stored);
+    return state === undefined ? [] : [{ storageKey, state, createdAtUs }];
   });
   for (const node of cluster.ids) {
     const { deps } = cluster.member(node) as unknown as { deps: { local: { replica: Replica } } };

@@ -102,7 +102,7 @@ export class IndexedCluster extends SimCluster {
     return keys.filter((key) => key.length > PLACE_OFFSET);
   }
 
-  /** Waits until the entries of all nodes are those of their rows. */
+  /** Waits until the entries of all nodes are those of their records. */
   awaitRightEntries(withinMs = 10_000): void {
     const wrong = () => this.ids.map((id) => wrongEntryAt(this, id)).find((each) => each !== undefined);
     for (let waitedMs = 0; waitedMs < withinMs && wrong() !== undefined; waitedMs += 250) this.run(250);

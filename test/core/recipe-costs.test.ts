@@ -45,14 +45,14 @@ function countBytes(cluster: IndexedCluster): { bytes: number } {
   for (const disk of cluster.ids.map((node) => cluster.disk(node))) {
     const [read, scan] = [disk.read.bind(disk), disk.scan.bind(disk)];
     disk.read = (name) => {
-      const row = read(name);
-      counted.bytes += name.length + (row?.value.length ?? 0);
-      return row;
+      const record = read(name);
+      counted.bytes += name.length + (record?.value.length ?? 0);
+      return record;
     };
     disk.scan = (...bounds) => {
-      const rows = scan(...bounds);
-      for (const { key, value } of rows) counted.bytes += key.length + value.length;
-      return rows;
+      const records = scan(...bounds);
+      for (const { key, value } of records) counted.bytes += key.length + value.length;
+      return records;
     };
   }
   return counted;

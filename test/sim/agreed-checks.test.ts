@@ -1,4 +1,7 @@
-/** The checks of transactions, agreed expiry and the cluster log object to wrong answers, and ordinary seeds reach them. */
+/**
+ * The checks of transactions, agreed expiry and the cluster log object to wrong responses, and ordinary seeds reach
+ * them.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -13,15 +16,17 @@ import { SimCluster } from "../../src/sim/sim-cluster.js";
 
 const newHost = () => ({ violations: [] as string[], checks: new Checks(), noted: new Set<string>() });
 
-/** What the ledger says of these answers, after a call 0 has begun that writes the accounts a and b. */
-function verdictOn(...answers: ("refused" | [a: string, b: string, versionUs: number])[]): string {
+/** What the ledger says of these responses, after a call 0 has begun that writes the accounts a and b. */
+function verdictOn(...responses: ("refused" | [a: string, b: string, versionUs: number])[]): string {
   const host = newHost();
   const ledger = new Ledger(host, ["a", "b"]);
   const call = ledger.newCall(["a", "b"]);
-  for (const answer of answers) {
-    if (answer === "refused") ledger.onRefused("call", call);
+  for (const response of responses) {
+    if (response === "refused") ledger.onRefused("call", call);
     else
-      ledger.begin("read")(["a", "b"].map((key, index) => ({ key, text: `${answer[index]}`, versionUs: answer[2] })));
+      ledger.begin("read")(
+        ["a", "b"].map((key, index) => ({ key, text: `${response[index]}`, versionUs: response[2] })),
+      );
   }
   return host.violations.join("\n");
 }

@@ -19,7 +19,9 @@ import { utf8 } from "../../src/util/bytes.js";
 
 const MINUTE_MS = 60_000;
 
-/** Three owners and a fourth node, with a checker to which the tests show wrong answers. A write is always under way. */
+/**
+ * Three owners and a fourth node, with a checker to which the tests show wrong responses. A write is always under way.
+ */
 class Run {
   readonly cluster = new SimCluster({ seed: "excuses", nodes: 4, partitions: 1, limits: { scrubIntervalMs: 1000 } });
   readonly faults = new Faults(

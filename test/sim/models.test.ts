@@ -28,7 +28,7 @@ interface Reading {
   readonly context?: Context;
 }
 
-/** Clients of one key, which get the answers that a test chooses. */
+/** Clients of one key, which get the responses that a test chooses. */
 class Clients {
   readonly violations: string[] = [];
   nowMs = 0;
@@ -65,7 +65,7 @@ class Clients {
     this.change(change, level).onAcknowledged(SEEN, undefined);
   }
 
-  /** The violations in a read with this answer. */
+  /** The violations in a read with this response. */
   read(
     texts: readonly string[],
     { level = "QUORUM", client = 0, context = SEEN, readRepair = true }: Reading = {},
@@ -433,13 +433,13 @@ test("a retried change with an id may be answered by an owner that knows of its 
     const clients = new Clients("map");
     const fields = [{ kind: "set", field: "a" }] as const;
     const setting = clients.change({ kind: "edit-map", fields, isNamed, operationId: "one" });
-    const answered = (value: string): string[] => {
+    const responded = (value: string): string[] => {
       setting.onAcknowledged(SEEN, { contents: [{ contentType: "", value: utf8(value) }], context: SEEN });
       return clients.violations.splice(0);
     };
-    assert.deepEqual(answered('{"value":{}}'), ["1: answers without what it set: a one"]);
+    assert.deepEqual(responded('{"value":{}}'), ["1: answers without what it set: a one"]);
     clients.change({ kind: "edit-map", fields, operationId: "two", client: 1 });
-    assert.deepEqual(answered('{"value":{"a":"two"}}'), isNamed ? [] : ["1: answers without what it set: a one"]);
+    assert.deepEqual(responded('{"value":{"a":"two"}}'), isNamed ? [] : ["1: answers without what it set: a one"]);
   }
 });
 

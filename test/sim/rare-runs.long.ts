@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ROWS_BEFORE_FEED } from "../../src/core/feed/journals.js";
+import { RECORDS_BEFORE_FEED } from "../../src/core/feed/journals.js";
 import { cellOf } from "../../src/sim/cells.js";
 import { CURSOR_EXPIRED } from "../../src/sim/feed-reader.js";
 import type { Fault, LayoutOrder, Operation, ScriptStep, Shape } from "../../src/sim/script/script.js";
@@ -169,7 +169,7 @@ test("a cursor may expire when a new disk has stored a write before it heard of 
         request(40_000, "read"),
       ),
     );
-  assert.ok(runs.some(({ probes, trace }) => probes.includes(CURSOR_EXPIRED) && trace.includes(ROWS_BEFORE_FEED)));
+  assert.ok(runs.some(({ probes, trace }) => probes.includes(CURSOR_EXPIRED) && trace.includes(RECORDS_BEFORE_FEED)));
 });
 
 test("a cursor may expire if it was taken without a node, right after the start of its feed", () => {

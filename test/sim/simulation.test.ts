@@ -1,5 +1,5 @@
 /**
- * Simulated clusters with all faults that a seed draws: no answer is wrong, and afterwards all replicas are equal and
+ * Simulated clusters with all faults that a seed draws: no response is wrong, and afterwards all replicas are equal and
  * no write is lost. simulation.long.ts has many more seeds, and those that once failed.
  */
 import assert from "node:assert/strict";

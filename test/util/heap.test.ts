@@ -16,11 +16,11 @@ test("a heap agrees with a stably sorted array after any pushes and pops", () =>
     fc.property(steps, (keys) => {
       const heap = new Heap<string>();
       const model: { key: number; item: string }[] = [];
-      for (const [turn, key] of keys.entries()) {
+      for (const [index, key] of keys.entries()) {
         if (key === undefined) {
           assert.equal(heap.pop(), model.shift()?.item);
         } else {
-          const item = `${key}, ${turn}`;
+          const item = `${key}, ${index}`;
           heap.push(item, key);
           model.push({ key, item });
           // Sorting is stable.

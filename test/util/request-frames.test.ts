@@ -22,8 +22,8 @@ test("requests and answers are read as they were written", () => {
       );
       const given = pairs.map(([name, value]) => [name.toLowerCase(), value]);
       assert.deepEqual(Object.entries(read?.headers ?? {}).sort(), given.sort());
-      const answer = decodeResponse(encodeResponse(number, 412, pairs.flat(), bytes));
-      assert.deepEqual([answer?.id, answer?.status, answer?.body], [number, 412, Buffer.from(bytes)]);
+      const response = decodeResponse(encodeResponse(number, 412, pairs.flat(), bytes));
+      assert.deepEqual([response?.id, response?.status, response?.body], [number, 412, Buffer.from(bytes)]);
     }),
     { numRuns: 200 },
   );

@@ -30,7 +30,7 @@ export function reasonOf(response: AgreementResponse | undefined, reply: Agreeme
  * for that.
  */
 export function responseIn(reply: AgreementReply | Refused | undefined): AgreementResponse | undefined {
-  const response = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+  const response = reply?.kind === "agreement-reply" ? reply.responses[0] : undefined;
   if (response?.state !== undefined) agreed.decode(response.state);
   return response;
 }

@@ -49,7 +49,7 @@ interface KeptPromise extends PromisedBallot {
 }
 
 export class AgreedCells {
-  /** For each row, the requests that wait while others of their cell are being decided. */
+  /** For each record, the requests that wait while others of their cell are being decided. */
   private readonly queues = new TransientMap<string, QueuedRequest[]>();
   private readonly promised = new TransientMap<string, KeptPromise>();
   /** The timers of the cells whose requests all wait for the slot. */
@@ -60,8 +60,8 @@ export class AgreedCells {
   private openBytes = 0;
   private readonly running = new TransientSet<Proposer>();
   private runningBytes = 0;
-  /** The large cells that wait for others to be decided. No proposer waits for another cell, so their turn comes. */
-  private readonly large: { readonly name: string; readonly row: Uint8Array; readonly bytes: number }[] = [];
+  /** The large cells that wait for others to be decided. No proposer waits for another cell, so none waits forever. */
+  private readonly large: { readonly name: string; readonly storageKey: Uint8Array; readonly bytes: number }[] = [];
   private isDraining = false;
   private isStopped = false;
 
@@ -73,7 +73,7 @@ export class AgreedCells {
     const { limits, clock } = this.deps;
     if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)
       return reply(notMade("failed", "too many changes wait here"));
-    const name = bytesToMapKey(request.row);
+    const name = bytesToMapKey(request.storageKey);
     const bytes = request.op?.kind === "put" ? request.op.value.length : 0;
     this.open++;
     this.openBytes += bytes;
@@ -90,7 +90,7 @@ export class AgreedCells {
     const queue = this.queues.get(name);
     if (queue !== undefined) queue.push(waiting);
     else this.queues.set(name, [waiting]);
-    if (queue === undefined || this.unpark(name)) this.deps.later(() => this.next(name, request.row));
+    if (queue === undefined || this.unpark(name)) this.deps.later(() => this.next(name, request.storageKey));
   }
 
   /**
@@ -114,20 +114,20 @@ export class AgreedCells {
   }
 
   /** Goes on with a cell: at once if it is small, and otherwise when there is room for it. */
-  private next(name: string, row: Uint8Array): void {
+  private next(name: string, storageKey: Uint8Array): void {
     const isBusy = this.running.size >= RUNNING_FEW || this.large.length > 0;
-    const bytes = isBusy && this.queues.get(name)?.length ? (this.deps.storedBytesOf?.(row) ?? 0) : 0;
-    if (bytes <= SMALL_BYTES_MAX) this.decide(name, row, 0);
-    else this.large.push({ name, row, bytes });
+    const bytes = isBusy && this.queues.get(name)?.length ? (this.deps.storedBytesOf?.(storageKey) ?? 0) : 0;
+    if (bytes <= SMALL_BYTES_MAX) this.decide(name, storageKey, 0);
+    else this.large.push({ name, storageKey, bytes });
     while (this.runningBytes < RUNNING_BYTES_MAX) {
       const first = this.large.shift();
       if (first === undefined) break;
-      this.decide(first.name, first.row, first.bytes);
+      this.decide(first.name, first.storageKey, first.bytes);
     }
   }
 
   /** Decides all waiting requests of a cell together. `bytes` count toward `RUNNING_BYTES_MAX` meanwhile. */
-  private decide(name: string, row: Uint8Array, bytes: number): void {
+  private decide(name: string, storageKey: Uint8Array, bytes: number): void {
     const nowMs = this.deps.clock.nowMs();
     const queue = this.queues.get(name) ?? [];
     if (this.isDraining) {
@@ -138,7 +138,7 @@ export class AgreedCells {
 
     // An outbid promise would cost a round, and requests would be parked behind a slot that others have freed since.
     const kept = this.promised.get(name);
-    if (kept !== undefined && this.deps.lastProposers.isOutbid(row, kept.ballot)) this.takePromised(name);
+    if (kept !== undefined && this.deps.lastProposers.isOutbid(storageKey, kept.ballot)) this.takePromised(name);
 
     const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
     const slot = inTime.every(freesSlot) ? undefined : this.knownSlotOf(name);
@@ -148,17 +148,18 @@ export class AgreedCells {
     if (parked !== undefined) ready.push(...parked);
     if (batch.length + ready.length === 0) this.queues.delete(name);
     else this.queues.set(name, ready);
-    if (batch.length === 0 && ready.length > 0) this.park(name, row, Math.min(...ready.map(parkedUntilMs)) - nowMs);
+    if (batch.length === 0 && ready.length > 0)
+      this.park(name, storageKey, Math.min(...ready.map(parkedUntilMs)) - nowMs);
     for (const { untilMs, reply } of queue) {
       if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
     }
     if (batch.length === 0) return;
-    const proposer: Proposer = new Proposer(this.deps, row, batch, (promised) => {
+    const proposer: Proposer = new Proposer(this.deps, storageKey, batch, (promised) => {
       this.running.delete(proposer);
       this.runningBytes -= bytes;
       if (promised !== undefined) this.keep(name, promised, slot !== undefined || batch.some(takesSlot));
       // The next batch begins later in the turn, so that many batches do not become a deep stack.
-      this.deps.later(() => this.next(name, row));
+      this.deps.later(() => this.next(name, storageKey));
     });
     this.running.add(proposer);
     this.runningBytes += bytes;
@@ -170,10 +171,10 @@ export class AgreedCells {
     return promised?.mayHaveSlot ? agreed.decode(promised.state)?.slot : undefined;
   }
 
-  private park(name: string, row: Uint8Array, forMs: number): void {
+  private park(name: string, storageKey: Uint8Array, forMs: number): void {
     const cancel = this.deps.clock.after(Math.ceil(forMs), () => {
       this.parked.delete(name);
-      this.next(name, row);
+      this.next(name, storageKey);
     });
     this.parked.set(name, cancel);
   }

@@ -35,7 +35,7 @@ export interface RequestOutcome {
 
 export interface JudgedBatch {
   readonly state: Agreed | undefined;
-  readonly answers: ReadonlyMap<QueuedRequest, RequestOutcome>;
+  readonly responses: ReadonlyMap<QueuedRequest, RequestOutcome>;
 }
 
 /**
@@ -56,7 +56,7 @@ export function judgeAll(
     const verdict = judge(hasMade(request, current) ? current : state, request, moment);
     if (verdict.kind === "next") {
       state = verdict.state;
-      responses.set(waiting, { status: "done", version: request.version, ...verdict.answer, state });
+      responses.set(waiting, { status: "done", version: request.version, ...verdict.response, state });
       continue;
     }
     const isReplaced = request.step === undefined && compareStamps(current?.version ?? NO_VERSION, request.version) > 0;
@@ -64,7 +64,7 @@ export function judgeAll(
     const status = isSent && request.id === undefined && isReplaced ? "unknown" : verdict.status;
     responses.set(waiting, { status, version: verdict.version, state });
   }
-  return { state, answers: responses };
+  return { state, responses };
 }
 
 function hasMade({ op, step: phase, version }: Omit<Propose, "kind">, current: Agreed | undefined): boolean {
@@ -110,7 +110,7 @@ function judgeRestamped(
   const version = restamped(current, request, moment);
   if (version === undefined) return undefined;
   const verdict = judge(current, { ...request, version }, moment);
-  return verdict.kind === "next" ? { ...verdict, answer: { status: "done", version } } : verdict;
+  return verdict.kind === "next" ? { ...verdict, response: { status: "done", version } } : verdict;
 }
 
 function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: JudgingContext) {

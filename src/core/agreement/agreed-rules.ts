@@ -22,7 +22,7 @@ export type Judgement =
       readonly kind: "next";
       readonly state: Agreed;
       /** The response, unless it is `done` with the version of the request. */
-      readonly answer?: AgreedResponse;
+      readonly response?: AgreedResponse;
     }
   | ({ readonly kind: "same" } & AgreedResponse);
 

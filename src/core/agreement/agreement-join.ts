@@ -2,22 +2,23 @@
  * How a store that may have forgotten promises takes part in agreements again (core/replica/acceptor.ts).
  *
  * It has lost its disk, or is an old copy of itself. The others still count on what it has promised and accepted. So
- * before it answers again:
+ * before it responds again:
  *
  * 1. It chooses a time that is above every ballot that it may have seen in its former life, and waits until all clocks
  *    have passed it.
  * 2. It asks the other replicas to take no ballots up to that time any more, and then to hand over their records. After
- *    that it syncs all rows with them: a state may have moved from the record into the row meanwhile.
- * 3. Once N-W+1 admitted acceptors among the other replicas have done so, or all others, one of them knew each decided state, and
- *    nothing older can be decided any more.
+ *    that it syncs all records with them: a state may have moved from the agreement into the cell's record meanwhile.
+ * 3. Once N-W+1 admitted acceptors among the other replicas have done so, or all others, one of them knew each decided
+ *    state, and nothing older can be decided any more.
  *
- * An old copy has records of its own. Where N-W+1 admitted acceptors know every decided state, it deletes these, and asks again: they
- * may have states that were deleted since, and whose tombstones are forgotten.
+ * An old copy has records of its own. Where N-W+1 admitted acceptors know every decided state, it deletes these, and
+ * asks again: they may have states that were deleted since, and whose tombstones are forgotten.
  *
  * A new node of a new cluster has forgotten nothing, and need not wait.
  *
- * The node is not ready meanwhile, so that its operator replaces no further disk. But a store that had all its rows before
- * any bucket was agreed stays ready: the first such bucket must not take all nodes of a restored cluster out of service.
+ * The node is not ready meanwhile, so that its operator replaces no further disk. But a store that had all its records
+ * before any bucket was agreed stays ready: the first such bucket must not take all nodes of a restored cluster out of
+ * service.
  */
 
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
@@ -147,7 +148,8 @@ export class AgreementJoin {
   }
 
   /**
-   * Answers another replica that has lost its records: raises the floor, and sends one page of this store's records.
+   * Responds to another replica that has lost its records: raises the floor, and sends one page of this store's
+   * records.
    */
   onRequest(
     from: NodeId,
@@ -165,22 +167,22 @@ export class AgreementJoin {
     });
   }
 
-  /** One page of the records whose rows `node` owns, or undefined if the disk cannot read them. */
+  /** One page of the agreements whose cells `node` owns, or undefined if the disk cannot read them. */
   private recordsFor(node: NodeId, position: Uint8Array): Omit<RecordsReply, "kind"> | undefined {
     const { storage, limits, ring, acceptorStatus } = this.deps;
     const from = position.length === 0 ? ALL_AGREEMENTS.from : position;
     const records: AgreementRecord[] = [];
     let { isAdmitted } = acceptorStatus;
     try {
-      const rows = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.syncBatchBytesMax);
-      for (const { key } of rows) {
-        const row = rowOfAgreementKey(key);
-        const record = isRow(row) && ownsAt(ring, row, node) ? this.recordOf(row) : undefined;
+      const stored = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.syncBatchBytesMax);
+      for (const { key } of stored) {
+        const storageKey = rowOfAgreementKey(key);
+        const record = isRow(storageKey) && ownsAt(ring, storageKey, node) ? this.recordOf(storageKey) : undefined;
         // A damaged record stays so. This node does not know all that it has promised, but it must not hold up the other.
         if (record === "damaged") isAdmitted = false;
         else if (record !== undefined) records.push(record);
       }
-      const last = rows.at(-1);
+      const last = stored.at(-1);
       return { isMember: isAdmitted, records, next: last === undefined ? undefined : positionAfter(last.key) };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
@@ -188,8 +190,8 @@ export class AgreementJoin {
     }
   }
 
-  private recordOf(row: Uint8Array): AgreementRecord | "damaged" | undefined {
-    return unlessUnusable(() => this.deps.acceptor.recordOf(row), "damaged");
+  private recordOf(storageKey: Uint8Array): AgreementRecord | "damaged" | undefined {
+    return unlessUnusable(() => this.deps.acceptor.recordOf(storageKey), "damaged");
   }
 
   /** Takes the next step without waiting for the next tick. */
@@ -255,12 +257,12 @@ export class AgreementJoin {
     });
   }
 
-  /** Whether enough admitted acceptors were asked to know each decided state of a row. */
-  private isKnownToAcceptors(row: Uint8Array): boolean {
+  /** Whether enough admitted acceptors were asked to know each decided state of a record. */
+  private isKnownToAcceptors(storageKey: Uint8Array): boolean {
     const { ring, readiness } = this.deps;
-    if (!isRow(row) || !ownsAt(ring, row)) return true;
-    const placement = placementOfRow(row);
-    const partition = partitionOfRow(row, ring.partitions);
+    if (!isRow(storageKey) || !ownsAt(ring, storageKey)) return true;
+    const placement = placementOfRow(storageKey);
+    const partition = partitionOfRow(storageKey, ring.partitions);
     const isSole = ring.readReplicasOf(placement, partition).every((replica) => replica === ring.self);
     return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
   }
@@ -285,8 +287,8 @@ export class AgreementJoin {
 
   private askNext(): void {
     const { isAlive, can } = this.deps;
-    const inTurn = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
-    const node = inTurn.find((other) => !this.synced.has(other) && isAlive(other) && can(other, "agreement"));
+    const inOrder = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
+    const node = inOrder.find((other) => !this.synced.has(other) && isAlive(other) && can(other, "agreement"));
     if (node === undefined) return;
     this.asked.delete(node);
     this.asked.add(node);

@@ -24,7 +24,7 @@ import {
   type ReadOutcome,
   type ReadRequest,
   type RestartOptions,
-  type RowLocation,
+  type RecordLocation,
   refusalToBegin,
   type WriteOutcome,
   type WriteRequest,
@@ -52,18 +52,18 @@ import { finish, SlotWaiter } from "./transactions/transaction-finish.js";
 /** Reads a cell as its proposer. That decides a state which is only accepted, and the expiry of a value that is due. */
 export function proposeRead(
   cells: AgreedCells,
-  row: Uint8Array,
+  storageKey: Uint8Array,
   timeoutMs: number,
   done: (reply: ProposeReply) => void,
 ): void {
-  cells.propose({ ...READING, row, version: NO_VERSION, isRepeated: false, timeoutMs }, done);
+  cells.propose({ ...READING, storageKey, version: NO_VERSION, isRepeated: false, timeoutMs }, done);
 }
 
 /** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
-export function settle(deps: CoordinatorDeps, cells: AgreedCells, row: Uint8Array, timeoutMs: number): void {
-  proposeRead(cells, row, timeoutMs, ({ state }) => {
+export function settle(deps: CoordinatorDeps, cells: AgreedCells, storageKey: Uint8Array, timeoutMs: number): void {
+  proposeRead(cells, storageKey, timeoutMs, ({ state }) => {
     const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
-    if (slot !== undefined) finish(deps, row, slot, new RequestTime(deps.clock, timeoutMs), () => {});
+    if (slot !== undefined) finish(deps, storageKey, slot, new RequestTime(deps.clock, timeoutMs), () => {});
   });
 }
 
@@ -82,7 +82,7 @@ function beginsAgreedRead(deps: CoordinatorDeps, request: ReadRequest, done: (ou
   const onRead = (outcome: ReadOutcome) => {
     // A key that was deleted has a context, and is not lost.
     const isUnknown = outcome.ok && isEmptyContext(outcome.view.context);
-    if (!isUnknown || !deps.lostData.covers(() => place.row)) return done(outcome);
+    if (!isUnknown || !deps.lostData.covers(() => place.storageKey)) return done(outcome);
     const { replicas } = outcome;
     done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } });
   };
@@ -91,7 +91,7 @@ function beginsAgreedRead(deps: CoordinatorDeps, request: ReadRequest, done: (ou
 }
 
 /** Where a cell lies. Replicas that are not connected, or run an earlier release, count as down. */
-function locateAgreed(deps: CoordinatorDeps, address: Parameters<typeof locate>[1]): RowLocation {
+function locateAgreed(deps: CoordinatorDeps, address: Parameters<typeof locate>[1]): RecordLocation {
   return withAbleReplicas(deps, locate(deps, address));
 }
 
@@ -104,7 +104,7 @@ interface AgreedReadRequest extends Omit<ReadRequest, "readRepair"> {
 function readAgreed(
   deps: CoordinatorDeps,
   request: AgreedReadRequest,
-  place: RowLocation,
+  place: RecordLocation,
   plan: Plan | NoPlan,
   done: (outcome: ReadOutcome) => void,
 ): void {
@@ -119,11 +119,17 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   constructor(
     deps: CoordinatorDeps,
     protected override readonly request: AgreedReadRequest,
-    private readonly place: RowLocation,
+    private readonly place: RecordLocation,
     plan: Plan,
     done: (outcome: ReadOutcome) => void,
   ) {
-    super(deps, request, plan, { kind: "prepare", rows: [{ row: place.row, ballot: undefined }] }, done);
+    super(
+      deps,
+      request,
+      plan,
+      { kind: "prepare", records: [{ storageKey: place.storageKey, ballot: undefined }] },
+      done,
+    );
   }
 
   protected onReply(node: NodeId, reply: AgreementReply | Refused): void {
@@ -160,9 +166,9 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   }
 
   protected respond(): void {
-    const { current, isDecided } = latestOf(this.responses, acceptorsOf(this.deps.ring, this.place.row));
+    const { current, isDecided } = latestOf(this.responses, acceptorsOf(this.deps.ring, this.place.storageKey));
     if (isDue(current, this.deps.hybridClock.nowMs())) return this.askProposer();
-    if (isDecided) return this.answerWith(current);
+    if (isDecided) return this.respondWith(current);
     this.deps.meter.count("murmur_agreement_reads_settled_total");
     this.askProposer();
   }
@@ -172,21 +178,21 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     const order = { wanted: READING, version: NO_VERSION, level, timeoutMs: this.calls.remainingMs };
     new ForwardedProposal(this.deps, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: { ...end.failure, mayHaveApplied: false } });
-      else this.answerWith(end.state);
+      else this.respondWith(end.state);
     }).begin();
   }
 
   private waitFor(lock: Lock): void {
     this.dropReplies();
     const time = new RequestTime(this.deps.clock, this.calls.remainingMs);
-    const waiter = this.request.waiter ?? new SlotWaiter(this.deps, this.place.row, time);
+    const waiter = this.request.waiter ?? new SlotWaiter(this.deps, this.place.storageKey, time);
     waiter.wait(lock, (failure) => {
       if (failure === undefined) this.beginAgain({ timeoutMs: time.remainingMs, waiter });
       else this.done({ ok: false, failure });
     });
   }
 
-  private answerWith(state: Agreed | undefined): void {
+  private respondWith(state: Agreed | undefined): void {
     const slot = state?.slot;
     // A lock without a change matters only if it holds up an expiry.
     const mayBeOutdated = hasWaitingChange(slot) || isDue(state, this.deps.hybridClock.nowMs());
@@ -232,7 +238,7 @@ export function writeAgreed(deps: CoordinatorDeps, request: WriteRequest, done: 
   const isConditional = wanted.condition.kind !== "always" || wanted.fence !== undefined;
   const droppedUs = versionsAboveUs(deps.ring.topology.drops, request.bucket);
   const begin = () => write.send(Math.max(highestTimeUs(request.context), droppedUs));
-  if (isConditional && deps.lostData.covers(() => place.row)) write.ifKnown(begin);
+  if (isConditional && deps.lostData.covers(() => place.storageKey)) write.ifKnown(begin);
   else begin();
 }
 
@@ -267,7 +273,7 @@ class AgreedWrite {
   constructor(
     private readonly deps: CoordinatorDeps,
     private readonly request: WriteRequest,
-    private readonly place: RowLocation,
+    private readonly place: RecordLocation,
     private wanted: AgreedRequest,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
@@ -317,13 +323,13 @@ class AgreedWrite {
   private get needsId(): boolean {
     const { id, op, condition } = this.wanted;
     if (id !== undefined || (op?.kind === "delete" && condition.kind === "always")) return false;
-    return this.deps.lastProposers.expectsTakeovers(bucketOfRow(this.place.row));
+    return this.deps.lastProposers.expectsTakeovers(bucketOfRow(this.place.storageKey));
   }
 
   private waitFor(lock: Slot, version: Stamp): void {
     // The deadline limits these tries.
     this.tries = 0;
-    this.waiter ??= new SlotWaiter(this.deps, this.place.row, this.time, version);
+    this.waiter ??= new SlotWaiter(this.deps, this.place.storageKey, this.time, version);
     this.waiter.wait(lock, (failure) => {
       if (failure === undefined) this.send(Math.max(version.timeUs, lock.attempt.timeUs));
       else this.done({ ok: false, failure });

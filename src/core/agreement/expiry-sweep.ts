@@ -1,9 +1,9 @@
 /**
  * The sweep of agreed values that are due, so that feeds learn of their end although nobody reads them.
  *
- * It finds them in the schedule of tombstone collection, in the order of their expiry. It deletes no value: it only has the
- * proposer look at the cell, whose value may have been renewed since (expire.ts). An entry goes when its row changes, so
- * one that has failed is tried again in the next pass.
+ * It finds them in the schedule of tombstone collection, in the order of their expiry. It deletes no value: it only has
+ * the proposer look at the cell, whose value may have been renewed since (expire.ts). An entry goes when its record
+ * changes, so one that has failed is tried again in the next pass.
  */
 
 import { each } from "../../util/each.js";
@@ -20,7 +20,7 @@ interface ExpirySweepDeps extends Pick<SyncDeps, "jobs" | "limits" | "storage"> 
   readonly schedule: Schedule;
   readonly hybridClock: Pick<HybridClock, "nowMs">;
   /** Brings a cell to a decided state. `onEnd` is called even if that fails, unless the node stops. */
-  readonly settle: (row: Uint8Array, onEnd: (isDecided: boolean) => void) => void;
+  readonly settle: (storageKey: Uint8Array, onEnd: (isDecided: boolean) => void) => void;
 }
 
 /** How many cells a pass decides at a time at first, so that clients' changes do not queue behind the sweep. */
@@ -45,7 +45,7 @@ export class ExpirySweep implements Job {
   }
 
   nextReads(): Read[] {
-    return this.pass?.entries.map(({ row }) => row) ?? [];
+    return this.pass?.entries.map(({ storageKey }) => storageKey) ?? [];
   }
 
   step(step: JobStep): void {
@@ -56,12 +56,14 @@ export class ExpirySweep implements Job {
       return step.end(this.readEntries(from, to) ? busy() : done(limits.reapIntervalMs));
     }
     const { entries, to } = this.pass;
-    const isCurrent = entries.map((entry) => unlessDamaged(() => standsFor(entry, storage.durable(entry.row)), true));
+    const isCurrent = entries.map((entry) =>
+      unlessDamaged(() => standsFor(entry, storage.durable(entry.storageKey)), true),
+    );
     const outdated = entries.filter((_, index) => !isCurrent[index]).map(({ key }) => ({ key, value: undefined }));
     if (outdated.length > 0) storage.commit(outdated, () => {});
     step.count(entries.length);
-    const rows = entries.filter((_, index) => isCurrent[index]).map(({ row }) => row);
-    each(rows, settle, (results: boolean[]) => {
+    const storageKeys = entries.filter((_, index) => isCurrent[index]).map(({ storageKey }) => storageKey);
+    each(storageKeys, settle, (results: boolean[]) => {
       if (!this.job.isRunning) return;
       const hasFailed = results.length > 0 && !results.includes(true);
       this.width = hasFailed ? WIDTH_MIN : this.width + WIDTH_GROWTH;

@@ -2,7 +2,7 @@
  * Pages of ids, at the proposer. Each change of an agreed cell sends and stores its whole state. So a busy cell keeps
  * only its last ids there, and the older ones in pages (core/crdt/id-page.ts), which are written once.
  *
- * Three rules make sure that a repeated request still gets its first answer:
+ * Three rules make sure that a repeated request still gets its first response:
  * - A page is cut from a decided state, so all that it says is true, whether or not a state ever names it.
  * - Ids leave the state only after a majority has stored their page.
  * - No request with an id is judged without all pages that the state names. So a lost page makes such requests fail
@@ -13,7 +13,7 @@ import { bytesToMapKey, copyOf } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { NodeId } from "../ports.js";
-import { rowOfPage } from "../replica/page-rows.js";
+import { storageKeyOfPage } from "../replica/page-rows.js";
 import { type Cut, cutOf, hasIdsForPage, withoutExpiredPages, withPage } from "./page-cut.js";
 import { PageIndex } from "./page-index.js";
 import { acceptorsOf, allOf, areMajorities, type ProposalDeps } from "./proposer.js";
@@ -53,45 +53,47 @@ export class IdPages {
     private readonly idsMax = IDS_MAX,
   ) {}
 
-  indexOf(row: Uint8Array): PageIndex | undefined {
-    return this.cellOf(row)?.index;
+  indexOf(storageKey: Uint8Array): PageIndex | undefined {
+    return this.cellOf(storageKey)?.index;
   }
 
   /** Whether all pages that these names lead to are in memory, as far as they are still needed. */
-  hasAll(row: Uint8Array, names: Uint8Array): boolean {
-    return (this.indexOf(row) ?? new PageIndex()).missing(names, this.deps.hybridClock.nowMs()).length === 0;
+  hasAll(storageKey: Uint8Array, names: Uint8Array): boolean {
+    return (this.indexOf(storageKey) ?? new PageIndex()).missing(names, this.deps.hybridClock.nowMs()).length === 0;
   }
 
   /** Reads the missing pages, from this node if it has them. They are sure to stay in memory only during `done`. */
-  load(row: Uint8Array, names: Uint8Array, timeoutMs: number, done: (hasAll: boolean) => void): void {
+  load(storageKey: Uint8Array, names: Uint8Array, timeoutMs: number, done: (hasAll: boolean) => void): void {
     const { self, ring, can, hybridClock, meter } = this.deps;
-    const cell = this.cellOf(row) ?? { index: new PageIndex() };
-    const others = allOf(acceptorsOf(ring, row).acceptSets).filter((node) => node !== self && can(node, "agreement"));
+    const cell = this.cellOf(storageKey) ?? { index: new PageIndex() };
+    const others = allOf(acceptorsOf(ring, storageKey).acceptSets).filter(
+      (node) => node !== self && can(node, "agreement"),
+    );
     const end = (hasAll: boolean): void => {
       if (!hasAll) meter.count("murmur_id_pages_total", { event: "missed" });
-      this.keep(row, cell);
+      this.keep(storageKey, cell);
       done(hasAll);
     };
     const goOn = (): void => {
       const missing = cell.index.missing(names, hybridClock.nowMs());
       if (missing.length === 0) return end(true);
-      const askOthers = () => this.read(others, { row, cell, missing, timeoutMs }, goOn, () => end(false));
-      this.read([self], { row, cell, missing, timeoutMs }, goOn, askOthers);
+      const askOthers = () => this.read(others, { storageKey, cell, missing, timeoutMs }, goOn, () => end(false));
+      this.read([self], { storageKey, cell, missing, timeoutMs }, goOn, askOthers);
     };
     goOn();
   }
 
   /** Stores the older ids of a decided state as a page, if they are enough. No request waits for that. */
-  onDecided(row: Uint8Array, decided: Agreed): void {
+  onDecided(storageKey: Uint8Array, decided: Agreed): void {
     const { limits, hybridClock, mayCut } = this.deps;
     if (this.cells.size > 0) this.sweep();
     if (!hasIdsForPage(decided, limits) || this.weight >= this.idsMax * CUT_SHARE_MAX || !mayCut()) return;
-    const cell: Cell = this.cellOf(row) ?? { index: new PageIndex() };
+    const cell: Cell = this.cellOf(storageKey) ?? { index: new PageIndex() };
     if (cell.next !== undefined) return;
     const next = { ...cutOf(decided, hybridClock.nowMs(), limits), isStored: false };
     cell.next = next;
-    this.cells.set(bytesToMapKey(row), cell);
-    this.store(row, next, (isStored) => {
+    this.cells.set(bytesToMapKey(storageKey), cell);
+    this.store(storageKey, next, (isStored) => {
       next.isStored = isStored;
       if (!isStored) cell.next = undefined;
       const before = cell.index.weight;
@@ -101,8 +103,8 @@ export class IdPages {
   }
 
   /** The state to propose: it names a stored page in place of its ids, and no page whose time is over. */
-  shrunk(row: Uint8Array, judged: Agreed): Agreed {
-    const cell = this.cellOf(row);
+  shrunk(storageKey: Uint8Array, judged: Agreed): Agreed {
+    const cell = this.cellOf(storageKey);
     if (cell === undefined && judged.pages === undefined) return judged;
     let state = judged;
     if (cell?.next?.isStored) {
@@ -116,15 +118,17 @@ export class IdPages {
     return state;
   }
 
-  private cellOf(row: Uint8Array): Cell | undefined {
-    return this.cells.size === 0 ? undefined : this.cells.get(bytesToMapKey(row));
+  private cellOf(storageKey: Uint8Array): Cell | undefined {
+    return this.cells.size === 0 ? undefined : this.cells.get(bytesToMapKey(storageKey));
   }
 
   /** Writes a page as a write at QUORUM is written. `done` is called once. */
-  private store(row: Uint8Array, { name, page }: Cut, done: (isStored: boolean) => void): void {
+  private store(storageKey: Uint8Array, { name, page }: Cut, done: (isStored: boolean) => void): void {
     const { call, ring, limits, entryAges, can, meter } = this.deps;
-    const entries = [{ row: rowOfPage(row, name), state: agreed.encode(page), createdAtUs: entryAges.nowUs() }];
-    const { acceptSets } = acceptorsOf(ring, row);
+    const entries = [
+      { storageKey: storageKeyOfPage(storageKey, name), state: agreed.encode(page), createdAtUs: entryAges.nowUs() },
+    ];
+    const { acceptSets } = acceptorsOf(ring, storageKey);
     const holders = new Set<NodeId>();
     let isStored = false;
     const storeAt = (node: NodeId, onEnd: (nothing: undefined) => void) =>
@@ -145,17 +149,17 @@ export class IdPages {
   /** Asks all these nodes at once, and goes on as soon as one has some of the pages. */
   private read(
     nodes: readonly NodeId[],
-    { row, cell, missing, timeoutMs }: Reading,
+    { storageKey, cell, missing, timeoutMs }: Reading,
     onSome: () => void,
     onNone: () => void,
   ): void {
     const { call, meter } = this.deps;
-    const rows = missing.map((name) => rowOfPage(row, name));
+    const storageKeys = missing.map((name) => storageKeyOfPage(storageKey, name));
     let isOver = false;
     const readAt = (node: NodeId, onEnd: (nothing: undefined) => void) =>
-      call(node, { kind: "read", rows }, timeoutMs, (reply) => {
+      call(node, { kind: "read", storageKeys }, timeoutMs, (reply) => {
         if (isOver) return;
-        for (const [index, { state }] of (reply?.kind === "read-reply" ? reply.answers : []).entries()) {
+        for (const [index, { state }] of (reply?.kind === "read-reply" ? reply.responses : []).entries()) {
           if (state === undefined) continue;
           // The copy does not keep the whole frame in memory.
           cell.index.add(missing[index] as Uint8Array, agreed.decode(copyOf(state)) as Agreed);
@@ -169,8 +173,8 @@ export class IdPages {
   }
 
   /** Keeps a cell whose pages were read, and forgets as many others as the bound demands. */
-  private keep(row: Uint8Array, cell: Cell): void {
-    this.cells.set(bytesToMapKey(row), cell);
+  private keep(storageKey: Uint8Array, cell: Cell): void {
+    this.cells.set(bytesToMapKey(storageKey), cell);
     this.weigh();
     for (const [key, other] of this.cells) {
       if (this.weight <= this.idsMax) break;
@@ -199,7 +203,7 @@ export class IdPages {
 }
 
 interface Reading {
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   readonly cell: Cell;
   readonly missing: readonly Uint8Array[];
   readonly timeoutMs: number;

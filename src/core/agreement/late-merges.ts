@@ -1,5 +1,5 @@
 /**
- * Late merges: how the decided states of agreed cells reach the rows of their replicas.
+ * Late merges: how the decided states of agreed cells reach the records of their replicas.
  *
  * Nobody waits for these merges: a majority has accepted each state, so every read of a majority finds it. So they wait
  * for one another, and cost each replica one message and one commit for many cells. Of a cell that changes all the
@@ -23,7 +23,7 @@ export interface LateMergesDeps {
 
 /** The next message to one replica. */
 interface Waiting {
-  /** The last decided state of each row. */
+  /** The last decided state of each record. */
   readonly entries: Map<string, Entry>;
   bytes: number;
   readonly cancelTimer: Cancel;
@@ -47,14 +47,14 @@ export function withLateMerges({ call, clock, limits }: LateMergesDeps): RpcCall
   };
 
   const add = (to: NodeId, entry: Entry) => {
-    const bytes = entry.row.length + entry.state.length;
+    const bytes = entry.storageKey.length + entry.state.length;
     const former = byOwner.get(to);
     const isFull =
       former !== undefined &&
       (former.entries.size >= limits.gatherItemsMax || former.bytes + bytes > limits.gatherBytesMax);
     if (isFull) send(to, former);
     const waiting = byOwner.get(to) ?? begin(to);
-    waiting.entries.set(bytesToMapKey(entry.row), entry);
+    waiting.entries.set(bytesToMapKey(entry.storageKey), entry);
     waiting.bytes += bytes;
   };
 

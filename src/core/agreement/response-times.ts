@@ -1,5 +1,5 @@
 /**
- * How long the acceptors have lately taken to answer this node's proposers.
+ * How long the acceptors have lately taken to respond to this node's proposers.
  *
  * A proposer that gives up a round ignores the responses on their way, and needs two new rounds. If it did so after a
  * fixed time, distant or overloaded replicas would get several times the work.
@@ -7,7 +7,7 @@
 
 import type { NodeId } from "../ports.js";
 
-/** The share of a slow response's time that still counts after each further answer. */
+/** The share of a slow response's time that still counts after each further response. */
 const DECAY = 0.9;
 
 export class ResponseTimes {

@@ -1,16 +1,16 @@
 /**
  * Lets the rounds of many cells share their messages: one `prepare` and one `accept` for each replica and pass of the
- * event loop. An acceptor answers each item by itself, so to Paxos this is no more than a delay.
+ * event loop. An acceptor responds to each item by itself, so to Paxos this is no more than a delay.
  */
 
 import type { Limits } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/coordinator.js";
 import type { Clock, NodeId } from "../ports.js";
-import type { Accept, AgreementReply, Prepare, PreparedRow, Proposal } from "../rpc/agreement-messages.js";
+import type { Accept, AgreementReply, Prepare, PreparedRecord, Proposal } from "../rpc/agreement-messages.js";
 import type { Refused, Request } from "../rpc/messages.js";
 import type { RpcCall } from "../rpc/rpc.js";
 
-/** With so many bytes of rows and states, a message still takes the lane of small ones (rpc/lanes.ts). */
+/** With so many bytes of storage keys and states, a message still takes the lane of small ones (rpc/lanes.ts). */
 const MESSAGE_BYTES_MAX = 56 * 1024;
 const WRONG_LAYOUT: Refused = { kind: "refused", reason: "wrong-layout" };
 
@@ -63,7 +63,7 @@ export class RoundBatcher {
     if (this.waiting.length === 0) clock.after(0, () => this.sendAll());
     const cell = cellOf(item);
     const purpose = "state" in cell ? "accept" : cell.ballot === undefined ? "read" : "promise";
-    const bytes = cell.row.length + ("state" in cell ? cell.state.length : 0);
+    const bytes = cell.storageKey.length + ("state" in cell ? cell.state.length : 0);
     const last = this.waiting.findLast((each) => each.to === to && each.purpose === purpose);
     if (
       last?.topologyVersion === ring.topologyVersion &&
@@ -92,15 +92,15 @@ export class RoundBatcher {
     const cells = items.map(cellOf);
     const request: Prepare | Accept =
       first.request.kind === "prepare"
-        ? { kind: "prepare", rows: cells as PreparedRow[] }
+        ? { kind: "prepare", records: cells as PreparedRecord[] }
         : { kind: "accept", proposals: cells as Proposal[] };
     // Each round watches its own deadline.
     const timeoutMs = items.reduce((longestMs, item) => Math.max(longestMs, item.timeoutMs), 0);
     call<"prepare" | "accept">(to, request, timeoutMs, (reply) => {
       for (const [index, item] of items.entries()) {
         if (reply?.kind !== "agreement-reply") item.onReply(reply);
-        else if (index >= reply.answers.length) this.send(to, topologyVersion, [item]);
-        else item.onReply({ kind: reply.kind, answers: reply.answers.slice(index, index + 1) });
+        else if (index >= reply.responses.length) this.send(to, topologyVersion, [item]);
+        else item.onReply({ kind: reply.kind, responses: reply.responses.slice(index, index + 1) });
       }
     });
   }
@@ -112,8 +112,8 @@ export class RoundBatcher {
   }
 }
 
-function cellOf({ request }: Item): PreparedRow | Proposal {
-  return (request.kind === "prepare" ? request.rows[0] : request.proposals[0]) as PreparedRow | Proposal;
+function cellOf({ request }: Item): PreparedRecord | Proposal {
+  return (request.kind === "prepare" ? request.records[0] : request.proposals[0]) as PreparedRecord | Proposal;
 }
 
 function ignore(): void {}

@@ -16,7 +16,7 @@ import { withLateMerges } from "./late-merges.js";
 import { Tickets } from "./tickets/tickets.js";
 import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
-import { versionIn } from "./transactions/own-rows.js";
+import { versionIn } from "./transactions/own-records.js";
 import { Transactions } from "./transactions/transactions.js";
 
 /**
@@ -74,10 +74,11 @@ export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: A
     can: single.can,
     isFirstStore: () => incarnation.isFirstStore,
     isConfirmed: () => network.peers.isConfirmed,
-    settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_TIMEOUTS * limits.requestDeadlineMs),
+    settle: (storageKey: Uint8Array) =>
+      settle(single, agreedCells, storageKey, SETTLE_TIMEOUTS * limits.requestDeadlineMs),
   };
   const tickets = new Tickets(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
-  const versionHere = (row: Uint8Array) => versionIn(world.storage, row);
+  const versionHere = (storageKey: Uint8Array) => versionIn(world.storage, storageKey);
   const closedBuckets = new ClosedBuckets(background);
   core.derived.add(closedBuckets);
   return {
@@ -93,8 +94,8 @@ export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: A
     upkeep: new AgreementUpkeep(background, hasAgreedBuckets),
     expirySweep: new ExpirySweep({
       ...background,
-      settle: (row, onEnd) =>
-        proposeRead(agreedCells, row, limits.requestDeadlineMs, ({ status }) => onEnd(status === "done")),
+      settle: (storageKey, onEnd) =>
+        proposeRead(agreedCells, storageKey, limits.requestDeadlineMs, ({ status }) => onEnd(status === "done")),
     }),
   };
 }

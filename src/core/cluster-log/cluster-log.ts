@@ -100,7 +100,7 @@ export class ClusterLog {
   private readonly driver: RaftDriver;
   private readonly waiting = new Set<PendingCall>();
   /** The reads that wait for a majority to confirm this leader, by their ids. Ids rise, and are never used again. */
-  private readonly reads = new Map<number, { readonly untilMs: number; isBegun?: true; answer(): void }>();
+  private readonly reads = new Map<number, { readonly untilMs: number; isBegun?: true; respond(): void }>();
   private lastReadId = 0;
   private ticks = 0;
   private electionDeadlineMs = 0;
@@ -124,7 +124,7 @@ export class ClusterLog {
       nodes: () => this.nodes(),
       send: (envelope) => this.tell(envelope.message.to, envelope),
       onState: (record) => this.onState(record),
-      onRead: (id) => this.reads.get(id)?.answer(),
+      onRead: (id) => this.reads.get(id)?.respond(),
       onFatal: (message) => deps.onFatal(message),
     });
   }
@@ -294,20 +294,20 @@ export class ClusterLog {
 
   onAsk({ body }: MessageOf<"log-ask">, reply: (reply: Reply) => void): void {
     const question = decode<ClusterLogQuestion>(body);
-    const answer = (value: ClusterLogResponse) => reply({ kind: "log-answer", body: encodeResponse(value) });
+    const respond = (value: ClusterLogResponse) => reply({ kind: "log-answer", body: encodeResponse(value) });
     if (question.kind === "report") {
       const holdings = question.buckets && this.deps.holdings?.(question.buckets);
-      return answer({ report: { ...this.report(question.withFacts), holdings } });
+      return respond({ report: { ...this.report(question.withFacts), holdings } });
     }
-    if (question.kind === "join") return answer({ state: this.state, first: this.deps.first });
+    if (question.kind === "join") return respond({ state: this.state, first: this.deps.first });
     const id = ++this.lastReadId;
-    const answerState = () => {
+    const respondWithState = () => {
       this.reads.delete(id);
-      answer({ state: isLater(positionOf(this.state), question.known) ? this.state : undefined });
+      respond({ state: isLater(positionOf(this.state), question.known) ? this.state : undefined });
     };
-    if (question.kind === "state") return answerState();
+    if (question.kind === "state") return respondWithState();
     const { world, limits } = this.deps;
-    this.reads.set(id, { untilMs: world.clock.nowMs() + limits.peerSilenceMsMax, answer: answerState });
+    this.reads.set(id, { untilMs: world.clock.nowMs() + limits.peerSilenceMsMax, respond: respondWithState });
     this.beginReads();
   }
 
@@ -364,7 +364,7 @@ export class ClusterLog {
     this.wait(attempt, () => done(undefined));
   }
 
-  /** Asks all nodes that are up, including this one, for their reports. Those that do not answer are left out. */
+  /** Asks all nodes that are up, including this one, for their reports. Those that do not respond are left out. */
   collectReports(withFacts: boolean, done: (reports: ProgressReports) => void, buckets?: readonly string[]): void {
     const { rpc, limits, self, world } = this.deps;
     const nodes = this.nodes();
@@ -469,8 +469,8 @@ export class ClusterLog {
     this.isPolling = true;
     this.collectReports(false, (reports) => {
       this.isPolling = false;
-      const haveAllAnswered = this.state === state && members.every((node) => reports.has(node));
-      if (haveAllAnswered && (!driver.isIdleLeader || hasJoinedLostLog(reports))) this.foundIfLost(reports);
+      const haveAllResponded = this.state === state && members.every((node) => reports.has(node));
+      if (haveAllResponded && (!driver.isIdleLeader || hasJoinedLostLog(reports))) this.foundIfLost(reports);
       else if (driver.isIdleLeader) this.lead(this.state as ClusterState, reports);
     });
   }
@@ -493,7 +493,7 @@ export class ClusterLog {
   }
 
   /**
-   * Founds a new log if none can go on. All members have answered. If their voter ids are no majority of any log, no
+   * Founds a new log if none can go on. All members have responded. If their voter ids are no majority of any log, no
    * log can go on anywhere: the cluster is new, upgraded, restored, or has lost the disks of its voters. So a new log
    * needs no operator. A leader gets here only if a member has joined a lost log: that member refuses this one, and
    * follows only a higher name.

@@ -59,7 +59,7 @@ export class RaftDriver {
   /** How often `raft` was made again. The messages of an earlier generation must not leave. */
   private generation = 0;
   private isStopped = false;
-  private readonly hadRows: boolean;
+  private readonly hadRecords: boolean;
 
   /** `stored` is the record by which the node has started. On a failing disk a second read might give another result. */
   constructor(
@@ -67,7 +67,7 @@ export class RaftDriver {
     stored: StateRecord | undefined,
     private readonly host: RaftDriverHost,
   ) {
-    this.hadRows = holdsRows(world.storage);
+    this.hadRecords = holdsRows(world.storage);
     this.stored = stored;
     this.openFromDisk();
   }
@@ -175,7 +175,7 @@ export class RaftDriver {
       this.fail(`the cluster log was recovered without changes that this node knows: ${remedy}`);
       return false;
     }
-    this.latest = { state, bornStep: this.latest?.bornStep ?? (this.hadRows ? 1 : state.topology.step) };
+    this.latest = { state, bornStep: this.latest?.bornStep ?? (this.hadRecords ? 1 : state.topology.step) };
     this.isStateUnsaved = true;
     return true;
   }

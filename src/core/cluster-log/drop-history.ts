@@ -2,7 +2,8 @@
  * Tells from the history of the cluster log whether a drop has ended a generation.
  *
  * The state has only the present generation of each name, so all others look dropped. But a creation also ends the
- * generation without a number, and a recovered log may never have had a generation of which a returning node has rows.
+ * generation without a number, and a recovered log may never have had a generation of which a returning node has
+ * records.
  */
 import { firstVersionOfGeneration, publicNameOf } from "../ring/generations.js";
 import { isFirstLog } from "./founding.js";

@@ -16,7 +16,7 @@ export type ProposalOutcome =
   | { readonly kind: "done" }
   /** The state has changed since the revision `after`, so nothing was done. This node has the newer state by now. */
   | { readonly kind: "stale" }
-  /** No leader has answered in time. The command may still take effect. */
+  /** No leader has responded in time. The command may still take effect. */
   | { readonly kind: "no-majority" }
   | { readonly kind: "refused"; readonly message: string };
 
@@ -46,13 +46,13 @@ export interface ClusterLogApi {
     done: (outcome: ProposalOutcome) => void,
     isWanted?: () => boolean,
   ): void;
-  /** Reads the state with all that was committed before the call; undefined if no majority answers. */
+  /** Reads the state with all that was committed before the call; undefined if no majority responds. */
   read(done: (state: ClusterState | undefined) => void): void;
   /**
    * Asks all nodes that are up how far they are, also those that wait to be added, and what they hold of the buckets with
    * these stored names. It needs no majority.
    */
   collectReports(done: (reports: ProgressReports) => void, buckets?: readonly string[]): void;
-  /** Makes a new log from the newest that survives. Refused while a majority of the voters answers. */
+  /** Makes a new log from the newest that survives. Refused while a majority of the voters responds. */
   recover(by: string, done: (outcome: ProposalOutcome) => void): void;
 }

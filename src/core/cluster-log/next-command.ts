@@ -16,7 +16,7 @@ import { nextDropCommand } from "./drop.js";
 import type { VoterId } from "./raft-types.js";
 import type { ClusterState, Command, Position } from "./state.js";
 
-/** What a node answers when it is polled: how far it is with the layout, and with the cluster log. */
+/** What a node replies when it is polled: how far it is with the layout, and with the cluster log. */
 export interface ProgressReport extends Progress {
   readonly voterId: VoterId;
   readonly address: NodeAddress | undefined;
@@ -38,15 +38,15 @@ export interface ProgressReport extends Progress {
 
 /** What a node holds of one generation of a bucket. */
 export interface Holding {
-  /** The definition in which rows were stored; undefined if the node knows of none. */
+  /** The definition in which records were stored; undefined if the node knows of none. */
   readonly stored: Definition | undefined;
-  /** False if the node's partitions may have rows of which it does not know. */
+  /** False if the node's partitions may have records of which it does not know. */
   readonly isCertain: boolean;
   /** The definition that the node's cluster file gives the bucket. */
   readonly inFile: Definition;
 }
 
-/** The latest report of each node that answers. */
+/** The latest report of each node that responds. */
 export type ProgressReports = ReadonlyMap<NodeId, ProgressReport>;
 
 export interface Awaited {
@@ -55,7 +55,9 @@ export interface Awaited {
   readonly why: string;
 }
 
-/** The nodes whose stores the log keeps track of: the members of both layouts, and those who still hand rows over. */
+/**
+ * The nodes whose stores the log keeps track of: the members of both layouts, and those who still hand records over.
+ */
 export function nodesOf(topology: Topology): NodeId[] {
   const members = [...topology.old.members, ...(topology.new?.members ?? [])];
   return [...new Set([...members.map(({ id }) => id), ...topology.leaving])].sort();
@@ -82,7 +84,7 @@ export function nextCommand(state: ClusterState, reports: ProgressReports): Comm
   return { kind: "next", aboveUs: topology.phase === "pause" ? highestOldBallotUs(topology, reports) : 0 };
 }
 
-/** The command that the cluster files ask for; undefined if they ask for none, or a member does not answer. */
+/** The command that the cluster files ask for; undefined if they ask for none, or a member does not respond. */
 export function declaredCommand({ topology }: ClusterState, reports: ProgressReports): Command | undefined {
   const members = livingNodesOf(topology);
   if (!members.every((node) => reports.has(node))) return undefined;
@@ -137,7 +139,9 @@ export function whyCancelWaits(
   );
 }
 
-/** The nodes that keep the change from going on. After a change, these are the nodes with rows still to hand over. */
+/**
+ * The nodes that keep the change from going on. After a change, these are the nodes with records still to hand over.
+ */
 export function awaited({ topology }: ClusterState, reports: ProgressReports): Awaited[] {
   const { phase, old, new: next, leaving, dead } = topology;
   const reportOf = (node: NodeId) => presentReport(topology, reports, node);
@@ -153,7 +157,7 @@ export function awaited({ topology }: ClusterState, reports: ProgressReports): A
   const spared = absentBystanders(old, next, reports);
   if (phase === "copy") for (const id of idsOf(next, spared)) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
   // Majorities are not enough for ONE and ALL. A write at ONE may be on any old replica, so all are copied from. And
-  // one that still takes itself for asked would answer at ONE without the writes that only the new replicas get.
+  // one that still takes itself for asked would respond at ONE without the writes that only the new replicas get.
   if (phase === "copy" || phase === "pause")
     for (const id of idsOf(old, spared)) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
   const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
@@ -180,8 +184,8 @@ export function indispensable(
 }
 
 /**
- * The members that do not answer, and that a change can do without: nothing changes in any partition that they own, and
- * enough other replicas answer there. Such a node has nothing to copy or to hand over. If it is only cut off, the
+ * The members that do not respond, and that a change can do without: nothing changes in any partition that they own,
+ * and enough other replicas respond there. Such a node has nothing to copy or to hand over. If it is only cut off, the
  * replicas of moving partitions have gone on, and refuse the requests of its earlier topology version.
  */
 export function absentBystanders(old: Layout, next: Layout, reports: ProgressReports): NodeId[] {
@@ -212,7 +216,7 @@ function idsOf({ members }: Layout, except: readonly NodeId[]): NodeId[] {
   return members.map(({ id }) => id).filter((id) => !except.includes(id));
 }
 
-/** Whether a change runs whose new replicas do not have all rows yet. */
+/** Whether a change runs whose new replicas do not have all records yet. */
 function areOldReplicasNeeded(topology: Topology, reports: ProgressReports): boolean {
   const { phase, old, new: next } = topology;
   if (phase !== "copy" || next === undefined) return canBeCancelled(topology);

@@ -1,5 +1,5 @@
 /**
- * The bodies of the cluster log's messages: what a node tells another one, what it asks, and what it is answered.
+ * The bodies of the cluster log's messages: what a node tells another one, what it asks, and what they reply.
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
@@ -19,7 +19,7 @@ export type ClusterLogQuestion =
   /** Asks for the node's `ProgressReport`, with its holdings of `buckets`. */
   | { readonly kind: "report"; readonly withFacts: boolean; readonly buckets?: readonly string[] | undefined }
   /**
-   * Asks for a state later than `known`. For `state` the node answers with its own. For `read` the leader answers,
+   * Asks for a state later than `known`. For `state` the node responds with its own. For `read` the leader responds,
    * after a majority has confirmed that it still leads.
    */
   | { readonly kind: "state" | "read"; readonly known: Position }
@@ -28,7 +28,7 @@ export type ClusterLogQuestion =
 
 export interface ClusterLogResponse {
   readonly report?: ProgressReport;
-  /** The state of the node that answers. It is left out unless it is later than the one that the asker knows. */
+  /** The state of the node that responds. It is left out unless it is later than the one that the asker knows. */
   readonly state?: ClusterState | undefined;
   /** The layout with which the cluster was created. */
   readonly first?: Layout;
@@ -40,7 +40,7 @@ export interface ClusterLogResponse {
  */
 const RESPONSE_MS_MAX = 30_000;
 
-/** Sends a question. `onResponse` is called once, with undefined if no intact answer came in time. */
+/** Sends a question. `onResponse` is called once, with undefined if no intact response came in time. */
 export function ask(
   rpc: Pick<Rpc, "call">,
   to: NodeId,

@@ -115,6 +115,6 @@ export interface Output<Command, State> {
   readonly installed: Snapshot<State> | undefined;
   /** The entries that this input has committed, in the order in which they must be applied. */
   readonly committed: readonly (Entry<Command> & { readonly index: number })[];
-  /** Reads that may be answered once the entry `index` is applied. */
+  /** Reads that may be served once the entry `index` is applied. */
   readonly reads: readonly { readonly id: number; readonly index: number }[];
 }

@@ -196,7 +196,7 @@ export class Raft<Command, State> {
     this.role = isPreVote ? "pre-candidate" : "candidate";
     this.votes = new Set();
     const last = { lastLogIndex: this.lastIndex, lastLogTerm: this.termAt(this.lastIndex) ?? 0 };
-    // Every node answers, and the candidate counts: a new voter may not know yet that it is one.
+    // Every node responds, and the candidate counts: a new voter may not know yet that it is one.
     for (const node of this.options.nodes()) this.send(node, { kind: "request-vote", isPreVote, ...last }, term);
   }
 
@@ -328,7 +328,7 @@ export class Raft<Command, State> {
     if (success) matchIndex.set(from, Math.max(index, matchIndex.get(from) ?? 0));
     nextIndex.set(nodeOfVoter(from), Math.min(this.lastIndex + 1, Math.max(1, success ? index + 1 : index)));
     this.advanceCommitIndex(leaderState);
-    this.answerReads(leaderState);
+    this.confirmReads(leaderState);
     if (!this.isVoter && !this.isChangingVoters) this.becomeFollower(this.currentTerm);
   }
 
@@ -348,7 +348,7 @@ export class Raft<Command, State> {
     this.replicate(leaderState, this.options.nodes());
   }
 
-  private answerReads(leaderState: LeaderState): void {
+  private confirmReads(leaderState: LeaderState): void {
     const isConfirmed = ({ round }: { round: number }) =>
       this.isQuorum(votersAtLeast(leaderState.ackedReadRound, round));
     this.reads.push(...leaderState.reads.filter(isConfirmed));

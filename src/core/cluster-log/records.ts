@@ -17,7 +17,7 @@ const VOTER_KEY = Uint8Array.of(SPACE.log);
 export interface StateRecord {
   /** The latest state that this node knows to be committed. */
   readonly state: ClusterState;
-  /** The topology version since which this data directory may have rows. */
+  /** The topology version since which this data directory may have records. */
   readonly bornStep: number;
 }
 
@@ -47,7 +47,7 @@ export function readVoterRecord(storage: Storage): VoterRecord | undefined {
 }
 
 export function putStateRecord(record: StateRecord): Write {
-  // Earlier releases know only the first topology version, and would serve rows of which they are no replicas.
+  // Earlier releases know only the first topology version, and would serve records of which they are no replicas.
   const format = record.state.topology.step > 1 ? 2 : undefined;
   return { key: STATE_KEY, value: encode(record), mustSync: true, format };
 }

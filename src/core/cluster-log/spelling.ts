@@ -6,7 +6,7 @@
  * keys of a state are chosen by users, who may call a node `store`.
  */
 
-/** Each row has a name in the code, and its released spelling. */
+/** Each pair has a name in the code, and its released spelling. */
 const SPELLINGS = {
   fields: [
     ["isPreVote", "isTrial"],

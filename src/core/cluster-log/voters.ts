@@ -7,7 +7,7 @@ import { canBeCancelled, type Topology } from "../ring/topology.js";
 import type { ProgressReports } from "./next-command.js";
 import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 
-/** The voters of a new log, among the members that answer. The founder is one, because only it has the log. */
+/** The voters of a new log, among the members that respond. The founder is one, because only it has the log. */
 export function foundersOf(topology: Topology, founder: NodeId, reports: ProgressReports): NodeId[] {
   const members = membersOf(topology).filter(({ id }) => id === founder || reports.has(id));
   const founders = [founder];
@@ -18,10 +18,11 @@ export function foundersOf(topology: Topology, founder: NodeId, reports: Progres
 
 /**
  * The voter that the leader adds or removes next; undefined if there is none. A member that is only down stays a voter.
- * No voter is removed before its successor is there, or if those who answer would be no majority afterwards.
+ * No voter is removed before its successor is there, or if those who respond would be no majority afterwards.
  *
- * While a change of the layout can be cancelled, the old members that answer stay a majority by themselves: a cancel is
- * needed most when the new nodes have died. To make room for a new node, a voter that is lost for good then goes first.
+ * While a change of the layout can be cancelled, the old members that respond stay a majority by themselves: a cancel
+ * is needed most when the new nodes have died. To make room for a new node, a voter that is lost for good then goes
+ * first.
  */
 export function nextVoterChange(
   topology: Topology,
@@ -30,8 +31,8 @@ export function nextVoterChange(
 ): VoterChange | undefined {
   const members = membersOf(topology);
   const voterIdOf = (node: NodeId) => reports.get(node)?.voterId;
-  const answers = (voter: VoterId) => voterIdOf(nodeOfVoter(voter)) === voter;
-  const hasAnotherId = (voter: VoterId) => reports.has(nodeOfVoter(voter)) && !answers(voter);
+  const isResponding = (voter: VoterId) => voterIdOf(nodeOfVoter(voter)) === voter;
+  const hasAnotherId = (voter: VoterId) => reports.has(nodeOfVoter(voter)) && !isResponding(voter);
   const isFit = (voter: VoterId) => members.some(({ id }) => id === nodeOfVoter(voter)) && !hasAnotherId(voter);
   const dependable = dependableOf(topology, reports);
   const mayJoin = (node: NodeId) => {
@@ -44,7 +45,7 @@ export function nextVoterChange(
   if (added !== undefined) return { kind: "add-voter", voterId: voterIdOf(added) as VoterId };
   const isLost = (voter: VoterId) => hasAnotherId(voter) || topology.dead?.includes(nodeOfVoter(voter));
   const lost = canBeCancelled(topology) ? voters.find(isLost) : undefined;
-  const spare = fit.length > wanted ? (fit.find((voter) => !answers(voter)) ?? fit.at(-1)) : undefined;
+  const spare = fit.length > wanted ? (fit.find((voter) => !isResponding(voter)) ?? fit.at(-1)) : undefined;
   const removed = lost ?? voters.find((voter) => !isFit(voter)) ?? spare;
   if (removed === undefined) return undefined;
   const rest = voters.filter((voter) => voter !== removed);

@@ -1,7 +1,7 @@
 /**
  * The settings of a bucket that operators change while the cluster runs. The cluster log keeps them, and they come
- * before those of the cluster file and of the bucket's creation. They are only defaults of requests, so no stored row
- * depends on them.
+ * before those of the cluster file and of the bucket's creation. They are only defaults of requests, so no stored
+ * record depends on them.
  */
 
 import { durationText } from "../../util/text.js";

@@ -51,7 +51,7 @@ export interface BucketSettings {
   readonly indexes?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
-/** How nodes answer DynamoDB's clients. */
+/** How nodes serve DynamoDB's clients. */
 export interface DynamoDbSettings {
   /** Whether a table may declare a stream, encryption at rest and point-in-time recovery, which have no effect. */
   readonly standIn?: boolean | undefined;

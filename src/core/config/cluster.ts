@@ -9,10 +9,12 @@ import type { Level, Limits } from "./limits.js";
 export type HedgePolicy =
   /** `always`: at once. `never`: only when the first replica refuses or fails. */
   | { readonly kind: "always" | "never" }
-  /** Hedges after twice the time of a quick answer: a replica that has not answered by then has a queue. */
+  /** Hedges after twice the time of a quick response: a replica that has not responded by then has a queue. */
   | { readonly kind: "tied" }
   | { readonly kind: "after"; readonly ms: number }
-  /** Hedges after the time in which this share of a replica's answers usually arrives: 0.95 hedges the slowest 5 %. */
+  /**
+   * Hedges after the time in which this share of a replica's responses usually arrives: 0.95 hedges the slowest 5 %.
+   */
   | { readonly kind: "quantile"; readonly share: number }
   /** The shortest or the longest of several delays. */
   | { readonly kind: "min" | "max"; readonly of: readonly HedgePolicy[] };
@@ -108,12 +110,14 @@ export interface BucketConfig {
   readonly withoutOverrides?: BucketConfig;
 }
 
-/** The lattice of the stored rows: of a key, or of a cell. */
+/** The lattice of the stored records: of a key, or of a cell. */
 export function latticeNameOf({ type, cells, isAgreed }: Pick<BucketConfig, "type" | "cells" | "isAgreed">): string {
   return isAgreed ? AGREED_NAME : (cells ?? type);
 }
 
-/** The name of the lattice of agreed registers. Stored rows are noted under it, so no other setting can open them. */
+/**
+ * The name of the lattice of agreed registers. Stored records are noted under it, so no other setting can open them.
+ */
 const AGREED_NAME = "agreed";
 
 export interface ClusterConfig {

@@ -384,7 +384,7 @@ export const CORE_LIMITS = {
     100_000,
     "the most damaged records that wait to be repaired; further ones are repaired when they are read again",
   ),
-  // A row that the disk cannot store fails the whole group commit, so it is not tried again at once.
+  // A record that the disk cannot store fails the whole group commit, so it is not tried again at once.
   healRetryMs: limit(
     SECOND_MS,
     1,
@@ -427,7 +427,7 @@ export const CORE_LIMITS = {
     MINUTE_MS,
     "how long a node waits for a peer's next request of anti-entropy before it ends their exchange; during a long transfer it waits for syncDeadlineMs",
   ),
-  // The default takes 1.3 MB, and gives each leaf 150 rows at 10 million rows.
+  // The default takes 1.3 MB, and gives each leaf 150 records at 10 million records.
   treeLeavesMax: limit(65_536, 1, 4_194_304, "the most leaves of a node's Merkle trees, at 20 bytes of memory each"),
   treeNoteIntervalMs: limit(
     10 * MINUTE_MS,

@@ -10,11 +10,11 @@ export const HEDGE_EXPECTED =
   "p50 to p999, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
 
 /**
- * The quantile that stands for a quick answer. The quickest answers found no queue, so their time is that of the
+ * The quantile that stands for a quick response. The quickest responses found no queue, so their time is that of the
  * network.
  */
 const QUICK_SHARE = 0.01;
-/** A replica has a queue if it takes this many times as long as for a quick answer. */
+/** A replica has a queue if it takes this many times as long as for a quick response. */
 const QUEUED_FACTOR = 2;
 /** The most terms of a `min` or `max`. Each read computes all of them, and a batch has room for a million. */
 const TERMS_MAX = 64;

@@ -10,7 +10,7 @@
  * | in a name | means |
  * |---|---|
  * | carrier | a state on its way between nodes |
- * | heal | row repair, of one damaged row |
+ * | heal | record repair, of one damaged record |
  * | mend | read repair |
  * | mint | an update of a counter, a set, a map or siblings |
  * | overwrite | a lost update |
@@ -391,8 +391,8 @@ export const LEVEL_NAMES = [
   "EACH_QUORUM",
 ] as const;
 
-/** A consistency level: how many replicas must answer a request. A number is a count of replicas. */
+/** A consistency level: how many replicas must respond to a request. A number is a count of replicas. */
 export type Level = (typeof LEVEL_NAMES)[number] | number;
 
-/** The levels that a read may have: all but ANY, because a hint cannot answer a read. */
+/** The levels that a read may have: all but ANY, because a hint cannot serve a read. */
 export const READ_LEVEL_NAMES: readonly (typeof LEVEL_NAMES)[number][] = LEVEL_NAMES.filter((name) => name !== "ANY");

@@ -1,9 +1,9 @@
 /**
  * Asks all nodes one question, within one topology version.
  *
- * Feeds and indexes are kept by each node for its own rows, so their readers need all nodes and not the replicas of one
- * key. Which replies are enough is left to the caller. All of them are from the version at which this node is in the
- * end, so the caller can judge them by the ring as it is then.
+ * Feeds and indexes are kept by each node for its own records, so their readers need all nodes and not the replicas of
+ * one key. Which replies are enough is left to the caller. All of them are from the version at which this node is in
+ * the end, so the caller can judge them by the ring as it is then.
  */
 
 import { RequestTime } from "../../util/request-time.js";
@@ -30,8 +30,9 @@ export interface Question<Kind extends Request["kind"]> {
   /** Whether the replies so far are enough, so that there is no need to wait for the others. */
   isEnough(replies: ReadonlyMap<NodeId, ReplyTo[Kind]>): boolean;
   /**
-   * The nodes that have missed the patience of an earlier question, and have answered none in time since. The question
-   * keeps this set up to date. It asks these nodes too, but does not wait for them once most nodes have answered.
+   * The nodes that have missed the patience of an earlier question, and have responded to none in time since. The
+   * question keeps this set up to date. It asks these nodes too, but does not wait for them once most nodes have
+   * responded.
    */
   readonly stalled?: Set<NodeId> | undefined;
   /** The memory for the replies. If one of them has no room, the question ends without any. */
@@ -40,7 +41,7 @@ export interface Question<Kind extends Request["kind"]> {
 
 export interface AllReplies<Kind extends Request["kind"]> {
   readonly topology: Topology;
-  /** All nodes that may have rows. */
+  /** All nodes that may have records. */
   readonly nodes: readonly NodeId[];
   readonly replies: ReadonlyMap<NodeId, ReplyTo[Kind]>;
   /** Why each other node has no reply, as words that follow its name: "is down". */
@@ -53,8 +54,8 @@ export const IS_DOWN = "is down";
 /** The first wait for a node that is at another topology version. It doubles each time. */
 const PAUSE_MS = 5;
 
-/** The members of both layouts, and the nodes that leave but may still have rows. */
-export function nodesWithRows({ members, topology }: AskAllDeps["ring"]): NodeId[] {
+/** The members of both layouts, and the nodes that leave but may still have records. */
+export function nodesWithRecords({ members, topology }: AskAllDeps["ring"]): NodeId[] {
   return [...new Set([...members.map(({ id }) => id), ...topology.leaving])];
 }
 
@@ -98,7 +99,7 @@ class AskAll<Kind extends Request["kind"]> {
 
   private newRound(): Round<Kind> {
     const { ring } = this.deps;
-    const nodes = nodesWithRows(ring);
+    const nodes = nodesWithRecords(ring);
     const missing = new Map(nodes.map((node) => [node, "is late"]));
     return { topologyVersion: ring.topologyVersion, nodes, replies: new Map(), missing, awaited: new Set() };
   }

@@ -1,11 +1,11 @@
 /**
- * A circuit breaker for each peer (Nygard, Release It!, 2007): after several failures in a row a peer gets no requests for a
- * while, and counts as down.
+ * A circuit breaker for each peer (Nygard, Release It!, 2007): after several failures in a row a peer gets no requests
+ * for a while, and counts as down.
  *
- * Membership cannot replace it: a peer whose disk hangs, or that is overloaded, still answers every ping. The ranking by
- * latency (replica-latency.ts) cannot either: it asks other replicas first, but a write goes to all replicas, and a
- * level that needs the slow one waits for it. With an open breaker other nodes keep hints, and a level that cannot be
- * met fails at once, not at its deadline.
+ * Membership cannot replace it: a peer whose disk hangs, or that is overloaded, still responds to every ping. The
+ * ranking by latency (replica-latency.ts) cannot either: it asks other replicas first, but a write goes to all
+ * replicas, and a level that needs the slow one waits for it. With an open breaker other nodes keep hints, and a level
+ * that cannot be met fails at once, not at its deadline.
  */
 
 import { jitter, type Random } from "../../util/seeded-random.js";
@@ -14,7 +14,7 @@ import type { Clock, Meter, NodeId } from "../ports.js";
 import { isOverload, type Refused, traitsOf } from "../rpc/messages.js";
 import type { RpcCall } from "../rpc/rpc.js";
 
-/** Reads and writes have circuits of their own, because a peer whose disk hangs may still answer every read. */
+/** Reads and writes have circuits of their own, because a peer whose disk hangs may still respond to every read. */
 const WORKS = ["read", "write"] as const;
 type Work = (typeof WORKS)[number];
 
@@ -24,7 +24,7 @@ interface Circuit {
   openings: number;
   openUntilMs: number;
   /**
-   * When the peer last answered, or the circuit was last opened. Failures of requests that were sent earlier do not
+   * When the peer last responded, or the circuit was last opened. Failures of requests that were sent earlier do not
    * count.
    */
   judgedMs: number;
@@ -37,8 +37,8 @@ const JITTER = 0.3;
 /**
  * The state of all circuits. Pure: time comes as an argument.
  *
- * When its time is over, a circuit is half open: the peer counts as up again. The first answer closes the circuit, and
- * the next failure opens it for twice as long, up to a bound. The times have a random part, so that not all
+ * When its time is over, a circuit is half open: the peer counts as up again. The first response closes the circuit,
+ * and the next failure opens it for twice as long, up to a bound. The times have a random part, so that not all
  * coordinators try the peer again at the same moment.
  */
 export class CircuitBreaker {
@@ -55,7 +55,7 @@ export class CircuitBreaker {
     return nowMs < (read.get(node)?.openUntilMs ?? 0) || nowMs < (write.get(node)?.openUntilMs ?? 0);
   }
 
-  /** The peer has answered. Returns whether that closed its circuit. */
+  /** The peer has responded. Returns whether that closed its circuit. */
   onAnswered(node: NodeId, work: Work, nowMs: number): boolean {
     const circuit = this.circuitOf(node, work);
     const wasOpened = circuit.openings > 0;
@@ -68,7 +68,7 @@ export class CircuitBreaker {
 
   /**
    * Notes that the peer was overloaded, or silent until the deadline of a request that was sent at `askedMs`. Returns
-   * whether that opened its circuit. If the peer has answered other requests since `askedMs`, for example after a
+   * whether that opened its circuit. If the peer has responded to other requests since `askedMs`, for example after a
    * restart, this counts as no failure.
    */
   onFailed(node: NodeId, work: Work, askedMs: number, nowMs: number): boolean {
@@ -86,8 +86,8 @@ export class CircuitBreaker {
   }
 
   /**
-   * The peer is up again after it was down: its circuits are half open at once. What it did not answer before says nothing
-   * about it now.
+   * The peer is up again after it was down: its circuits are half open at once. What it left without a response before
+   * says nothing about it now.
    */
   onUp(node: NodeId, nowMs: number): void {
     for (const work of WORKS) {

@@ -1,14 +1,16 @@
 /**
- * Clears a range of a key's cells in one write, whatever their number. The rules for replicas are in core/replica/marks.ts.
+ * Clears a range of a key's cells in one write, whatever their number. The rules for replicas are in
+ * core/replica/marks.ts.
  *
- * 1. A quorum is asked for a bound of its cells' stamps, and the clear is stamped above it. So it covers every cell that was
- *    acknowledged before, although clocks differ.
+ * 1. A quorum is asked for a bound of its cells' stamps, and the clear is stamped above it. So it covers every cell
+ *    that was acknowledged before, although clocks differ.
  * 2. The mark is written at the level, like any value.
- * 3. The client gets its response when no member can stamp a write below the mark any more. A later put at a quorum would meet the
- *    mark and be stamped again, but one at a lower level may not, and would be lost.
+ * 3. The client gets its response when no member can stamp a write below the mark any more. A later put at a quorum
+ *    would meet the mark and be stamped again, but one at a lower level may not, and would be lost.
  *
- * Step 3 mostly costs nothing, because all wall clocks have passed the stamp by then. Otherwise a member is asked to raise its
- * hybrid clock. If it does not answer, the clear waits until that member's wall clock has passed the stamp (Spanner's commit wait).
+ * Step 3 mostly costs nothing, because all wall clocks have passed the stamp by then. Otherwise a member is asked to
+ * raise its hybrid clock. If it does not respond, the clear waits until that member's wall clock has passed the stamp
+ * (Spanner's commit wait).
  */
 
 import { compareBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
@@ -28,7 +30,7 @@ import {
   failureBeforeSending,
   hereOf,
   locate,
-  locateRow,
+  locateRecord,
   type ReadRequest,
   type RestartOptions,
   refusalToBegin,
@@ -77,13 +79,13 @@ export function clear(deps: ClearDeps, request: ClearRequest, done: (outcome: Wr
     const remedy = `start ${unable} with 0.3.0 or later, or delete the cells page by page`;
     return refuse("unavailable", `a range can be cleared in one write only when all members know how: ${remedy}`);
   }
-  const { row, replicas, otherLayoutReplicas } = locate(deps, { bucket, key: request.key });
+  const { storageKey, replicas, otherLayoutReplicas } = locate(deps, { bucket, key: request.key });
   const plan = planFor(level, replicas, hereOf(deps), otherLayoutReplicas);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, level, plan.detail, plan) });
   if (compareBytes(from, to) >= 0) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
   const path = new ClearPath(deps, request, { from, to }, done);
   const asking = {
-    row,
+    storageKey,
     level: readLevelBefore(level, replicas.length),
     timeoutMs: request.timeoutMs,
     hedge: DEFAULT_HEDGE,
@@ -99,19 +101,19 @@ interface Found {
 }
 
 interface Asking extends Pick<ReadRequest, "level" | "timeoutMs" | "hedge" | "restarts"> {
-  /** The row of the key's mark. */
-  readonly row: Uint8Array;
+  /** The storage key of the key's mark. */
+  readonly storageKey: Uint8Array;
 }
 
 function askReplicas(deps: CoordinatorDeps, request: Asking, done: (found: Found | Failed) => void): void {
-  const plan = planFor(request.level, locateRow(deps, request.row).replicas, hereOf(deps));
+  const plan = planFor(request.level, locateRecord(deps, request.storageKey).replicas, hereOf(deps));
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
-  new BoundQuestion(deps, request, plan, { kind: "before-clear", row: request.row }, done).begin();
+  new BoundQuestion(deps, request, plan, { kind: "before-clear", storageKey: request.storageKey }, done).begin();
 }
 
 class BoundQuestion extends QuorumRequest<"before-clear", Found> {
   declare protected readonly request: Asking;
-  private readonly answered = new Set<NodeId>();
+  private readonly responded = new Set<NodeId>();
   private boundUs = 0;
   private mark: ClearMark | undefined;
 
@@ -129,13 +131,13 @@ class BoundQuestion extends QuorumRequest<"before-clear", Found> {
       return this.onUncounted(node, reply);
     }
     this.boundUs = Math.max(this.boundUs, reply.boundUs);
-    this.answered.add(node);
+    this.responded.add(node);
   }
 
   protected received(): number {
     return countedResponses(
       this.plan.groups,
-      ({ replicas }) => replicas.filter(({ node }) => this.answered.has(node)).length,
+      ({ replicas }) => replicas.filter(({ node }) => this.responded.has(node)).length,
     );
   }
 
@@ -216,7 +218,7 @@ class ClearPath {
     });
   }
 
-  /** Answers when each member has raised its hybrid clock above the stamp, or its wall clock has passed it. */
+  /** Responds when each member has raised its hybrid clock above the stamp, or its wall clock has passed it. */
   private awaitClocks(stamp: Stamp, written: Written): void {
     const { deps } = this;
     const behind = new Set(deps.peers.others.filter((node) => this.behindMs(node, stamp) > 0));

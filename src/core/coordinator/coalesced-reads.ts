@@ -2,7 +2,7 @@
  * Coalesced reads: identical reads of one key share one request to its replicas.
  *
  * A read never joins one that is already running: another client's write may have been acknowledged after the replicas
- * answered. Instead, all reads that come in the meantime wait, and share the next request. It begins when the running
+ * responded. Instead, all reads that come in the meantime wait, and share the next request. It begins when the running
  * read has its response, or after `coalesceWaitMs`, so that reads do not wait long for a slow replica when another one
  * is fast. So a key costs its replicas a bounded number of requests, however many clients read it.
  *
@@ -77,7 +77,7 @@ export class CoalescedReads {
     if (shared !== undefined) return this.wait(name, shared, request, done);
     const first = { request, running: 0, waiting: [], allowances: [], waitingSinceMs: 0 };
     this.start(name, first, request, [done]);
-    // A read that this node could answer alone has ended already.
+    // A read that this node could serve alone has ended already.
     if (first.running === 0) return;
     if (sameCell === undefined) this.shared.set(name, [first]);
     else sameCell.push(first);

@@ -4,28 +4,31 @@
  */
 
 import { withFields } from "../../util/with-fields.js";
-import type { OnReply, RowResponse } from "../rpc/messages.js";
+import type { OnReply, RecordResponse } from "../rpc/messages.js";
 import type { RpcCall } from "../rpc/rpc.js";
 import type { CoordinatorDeps } from "./coordinator.js";
 
-/** The dependencies for one read of `row`. They hold the compared state, which the cache may evict meanwhile. */
-export function withConditionalReads(deps: CoordinatorDeps, row: Uint8Array): CoordinatorDeps {
-  const expected = deps.collections.expected(row);
+/** The dependencies for one read of `storageKey`. They hold the compared state, which the cache may evict meanwhile. */
+export function withConditionalReads(deps: CoordinatorDeps, storageKey: Uint8Array): CoordinatorDeps {
+  const expected = deps.collections.expected(storageKey);
   if (expected === undefined) return deps;
-  const conditional = { kind: "conditional-read", rows: [{ row, digest: expected.digestIn(row) }] } as const;
+  const conditional = {
+    kind: "conditional-read",
+    records: [{ storageKey, digest: expected.digestIn(storageKey) }],
+  } as const;
 
   const call: RpcCall = (to, request, timeoutMs, onReply) => {
     if (request.kind !== "read" || !deps.can(to, "same-state")) return deps.call(to, request, timeoutMs, onReply);
     const onRead = onReply as OnReply<"read">;
     return deps.call(to, conditional, timeoutMs, (reply) => {
       if (reply?.kind !== "conditional-read-reply") return onRead(reply);
-      const responses = reply.answers.map(({ status, isReady, state }): RowResponse => {
+      const responses = reply.responses.map(({ status, isReady, state }): RecordResponse => {
         deps.meter.count("murmur_conditional_reads_total", { outcome: status === "same" ? "same" : "changed" });
         return status === "same"
           ? { status: "found", isReady, state: expected.value.bytes }
           : { status, isReady, state };
       });
-      onRead({ kind: "read-reply", answers: responses });
+      onRead({ kind: "read-reply", responses });
     });
   };
   return withFields(deps, { call });

@@ -65,9 +65,9 @@ export type Takeover = "idle" | "unlocked";
 /** Who proposes the changes of agreed keys; see core/agreement/last-proposers.ts. */
 export interface ProposerChoice {
   /** These replicas, in the order in which they are asked to propose. */
-  ordered(row: Uint8Array, replicas: NodeId[], isSingleWrite: boolean, takeover?: Takeover): NodeId[];
+  ordered(storageKey: Uint8Array, replicas: NodeId[], isSingleWrite: boolean, takeover?: Takeover): NodeId[];
   /** Whether a higher ballot was sent, so that the promise of this one is worthless. */
-  isOutbid(row: Uint8Array, ballot: Stamp): boolean;
+  isOutbid(storageKey: Uint8Array, ballot: Stamp): boolean;
   /** Whether a write may meet a second proposer although no node fails. */
   expectsTakeovers(bucket: string): boolean;
 }
@@ -130,37 +130,37 @@ export interface CoordinatorDeps {
   readonly isBeforeAgreement: (node: NodeId) => boolean;
   /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
   readonly expiryRefusal: () => string | undefined;
-  /** Whether a node counts as down because it stops, and still answers the requests that are running here. */
+  /** Whether a node counts as down because it stops, and still serves the requests that are running here. */
   readonly isDraining?: (node: NodeId) => boolean;
-  /** The size of this node's copy of a row, or 0 if that cannot be told at once. */
-  readonly storedBytesOf?: (row: Uint8Array) => number;
+  /** The size of this node's copy of a record, or 0 if that cannot be told at once. */
+  readonly storedBytesOf?: (storageKey: Uint8Array) => number;
   /** Runs a callback later in this turn of the node; see turn.ts. */
   readonly later: (callback: () => void) => void;
 }
 
-/** A row or a position, and its replicas in preference order. */
-export interface RowLocation {
-  readonly row: Uint8Array;
+/** A storage key or a position, and its replicas in preference order. */
+export interface RecordLocation {
+  readonly storageKey: Uint8Array;
   /** The replicas that reads ask. */
   readonly replicas: readonly ReplicaNode[];
-  /** While the row moves, its replicas in the other layout, where a write must meet its level too. */
+  /** While the record moves, its replicas in the other layout, where a write must meet its level too. */
   readonly otherLayoutReplicas: readonly ReplicaNode[] | undefined;
 }
 
 type CellAddress = Pick<ReadRequest, "bucket" | "key" | "sort">;
 
-/** The row of a key or cell, and its replicas in preference order. */
-export function locate(deps: CoordinatorDeps, address: CellAddress, lateNode?: NodeId): RowLocation {
-  return locateRow(deps, rowOf(deps, address), lateNode);
+/** The storage key of a key or cell, and its replicas in preference order. */
+export function locate(deps: CoordinatorDeps, address: CellAddress, lateNode?: NodeId): RecordLocation {
+  return locateRecord(deps, storageKeyOf(deps, address), lateNode);
 }
 
-/** A *row* is the storage key of a value: placement, token, bucket, key and sort key. The key is hashed here. */
-export function rowOf({ ring }: CoordinatorDeps, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
+/** A *storage key* is the address of a record: placement, token, bucket, key and sort key. The key is hashed here. */
+export function storageKeyOf({ ring }: CoordinatorDeps, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
   return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
 }
 
-/** The replicas of a row, or of a position. For `lateNode`, see `ReadRequest`. */
-export function locateRow(deps: CoordinatorDeps, row: Uint8Array, lateNode?: NodeId): RowLocation {
+/** The replicas of a record, or of a position. For `lateNode`, see `ReadRequest`. */
+export function locateRecord(deps: CoordinatorDeps, storageKey: Uint8Array, lateNode?: NodeId): RecordLocation {
   const { ring } = deps;
   const nowMs = deps.clock.nowMs();
   const canHedge = deps.budget.canSpend;
@@ -171,8 +171,11 @@ export function locateRow(deps: CoordinatorDeps, row: Uint8Array, lateNode?: Nod
     avoided: node !== deps.self && (node === lateNode || deps.latencies.isAvoided(node, nowMs, canHedge)),
   });
 
-  const [asked = [], other] = ring.writeReplicaSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  return { row, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
+  const [asked = [], other] = ring.writeReplicaSetsOf(
+    placementOfRow(storageKey),
+    partitionOfRow(storageKey, ring.partitions),
+  );
+  return { storageKey, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
 }
 
 /** Whether a bucket has `writes: agreed`, so that its writes go through Paxos. */
@@ -343,7 +346,7 @@ export interface ReplicaCall {
   readonly node: NodeId;
   /** When the replica was asked, in milliseconds since the request began. */
   readonly askedMs: number;
-  /** When the replica answered, in milliseconds since the request began; undefined while there is no response. */
+  /** When the replica responded, in milliseconds since the request began; undefined while there is no response. */
   readonly answeredMs: number | undefined;
   /**
    * - `first`: asked at once.
@@ -354,7 +357,7 @@ export interface ReplicaCall {
    */
   readonly role: "first" | "hedge" | "self" | "late" | "hint";
   /**
-   * - `same`: has what the client was answered.
+   * - `same`: has what the client got.
    * - `behind`: had less, and is repaired.
    * - `failed`: refused or damaged.
    * - `pending`: no response yet.
@@ -367,11 +370,11 @@ export interface ReplicaCall {
 export type FailureKind =
   /** Too few replicas are reachable, and nothing was sent. */
   | "unavailable"
-  /** Too few replicas answered before the deadline. */
+  /** Too few replicas responded before the deadline. */
   | "timeout"
   /** None of the replicas that have responded has what the session has seen. */
   | "behind"
-  /** So many replicas refused (a full disk, a damaged row) that the level cannot be met any more. */
+  /** So many replicas refused (a full disk, a damaged record) that the level cannot be met any more. */
   | "failed"
   /** No replica has the key, but the disks of all of them were replaced at the same time: it may have existed. */
   | "data-lost"
@@ -421,7 +424,7 @@ export interface Failure {
   readonly replicas: readonly ReplicaCall[];
   /** With the kinds `unmet` and `fenced`, the context of the present value. */
   readonly context?: Context | undefined;
-  /** With the kind `unmet`, whether it is the client's turn to try again, if the refusal has waited for that. */
+  /** With the kind `unmet`, whether the client may try again now, if the refusal has waited for that. */
   readonly turn?: "now" | "later";
 }
 

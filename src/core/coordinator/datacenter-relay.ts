@@ -7,7 +7,7 @@
  *
  * Traffic between datacenters is slow and costs money. So a write for several replicas in another datacenter is one
  * message to one of them, the relay. It stores the write and forwards it to the others (as Cassandra does). Each
- * replica answers the coordinator directly: a relay's response counts for itself only.
+ * replica replies to the coordinator directly: a relay's response counts for itself only.
  *
  * A bad relay must not make a write fail. A replica with a late response is sent the write directly, and at once if the
  * relay refused; to merge a write twice does no harm. A relay that was silent, or did not forward, is not chosen for a
@@ -52,21 +52,21 @@ interface Delivery {
   readonly call: TrackedCall;
   /** Paths (relayed, direct) that may still bring a response. */
   openPaths: number;
-  isAnswered: boolean;
+  hasResponse: boolean;
   /** Whether a response came through the relay, which shows that it has forwarded the write. */
   isForwarded: boolean;
 }
 
 /**
- * One write on its way through a relay, until every replica has answered or its time is over.
+ * One write on its way through a relay, until every replica has responded or its time is over.
  *
  * The write may reach a replica on two paths: through the relay, and directly if that is late. The replica's first
- * answer counts. It is silent only if neither path brought a response.
+ * response counts. It is silent only if neither path brought a response.
  */
 class RelayedWrite {
   private readonly time: RequestTime;
   private readonly deliveries: readonly Delivery[];
-  private unanswered: number;
+  private outstanding: number;
   private cancelPatience: Cancel | undefined;
   private isRelayLate = false;
 
@@ -79,8 +79,8 @@ class RelayedWrite {
     private readonly patienceMs: number,
   ) {
     this.time = new RequestTime(host.clock, timeoutMs);
-    this.deliveries = calls.map((call) => ({ call, openPaths: 1, isAnswered: false, isForwarded: false }));
-    this.unanswered = calls.length;
+    this.deliveries = calls.map((call) => ({ call, openPaths: 1, hasResponse: false, isForwarded: false }));
+    this.outstanding = calls.length;
   }
 
   send(): void {
@@ -110,20 +110,20 @@ class RelayedWrite {
   }
 
   private onLate(): void {
-    this.isRelayLate = this.deliveries.some(({ call, isAnswered }) => call.to === this.relay && !isAnswered);
+    this.isRelayLate = this.deliveries.some(({ call, hasResponse }) => call.to === this.relay && !hasResponse);
     if (this.isRelayLate) this.host.avoidRelay();
     this.askOthers("late", this.isRelayLate);
   }
 
   /**
-   * Sends the write directly to the replicas that have not answered. If the relay itself has answered, the replicas are
-   * probably slow, and a second message makes that worse: then it is paid from the budget.
+   * Sends the write directly to the replicas that have not responded. If the relay itself has responded, the replicas
+   * are probably slow, and a second message makes that worse: then it is paid from the budget.
    */
   private askOthers(reason: "late" | "refused", isFree: boolean): void {
     const { budget, meter, rpc } = this.host;
     this.cancelPatience?.();
     const missing = this.deliveries.filter(
-      ({ call, isAnswered }) => !isAnswered && call.to !== this.relay && (isFree || budget.spend()),
+      ({ call, hasResponse }) => !hasResponse && call.to !== this.relay && (isFree || budget.spend()),
     );
     if (missing.length > 0) meter.count("murmur_relay_fallbacks_total", { reason });
     const { remainingMs } = this.time;
@@ -137,7 +137,8 @@ class RelayedWrite {
   }
 
   /**
-   * A replica has answered directly. If its response through the relay does not follow soon, the relay did not forward.
+   * A replica has responded directly. If its response through the relay does not follow soon, the relay did not
+   * forward.
    */
   private checkForwarded(delivery: Delivery): void {
     this.host.clock.after(this.patienceMs, () => {
@@ -147,10 +148,10 @@ class RelayedWrite {
 
   private onReply(delivery: Delivery, reply: Reply): void {
     delivery.openPaths--;
-    if (delivery.isAnswered || (reply === undefined && delivery.openPaths > 0)) return;
-    delivery.isAnswered = true;
-    this.unanswered--;
-    if (this.unanswered === 0) this.cancelPatience?.();
+    if (delivery.hasResponse || (reply === undefined && delivery.openPaths > 0)) return;
+    delivery.hasResponse = true;
+    this.outstanding--;
+    if (this.outstanding === 0) this.cancelPatience?.();
     delivery.call.onReply(reply);
   }
 
@@ -193,7 +194,7 @@ const PATIENCE_OF_TIMEOUT = 1 / 4;
 const BUDGET_PERCENT = 10;
 const NO_CANCEL = () => {};
 
-/** Sends writes to other datacenters through relays. Its callers see only replicas and answers. */
+/** Sends writes to other datacenters through relays. Its callers see only replicas and replies. */
 export function withRelays(host: RelayHost, rpc: Pick<Rpc, "call" | "callThrough">): RpcCall {
   const relays = new Relays(host, rpc);
   const { self, ring } = host;
@@ -214,7 +215,7 @@ class Relays {
   private groups: Group[] = [];
   /** Until when a replica is not chosen as a relay. */
   private readonly avoidedUntilMs = new Map<NodeId, number>();
-  /** Relays that have answered late, and not in time since. */
+  /** Relays that have responded late, and not in time since. */
   private readonly lateBefore = new Set<NodeId>();
   /** How long responses take through a relay, by datacenter. */
   private readonly quantiles = new Map<string, Quantiles>();

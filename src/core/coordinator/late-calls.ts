@@ -21,9 +21,11 @@ const CALLS_MAX = 2048;
  */
 const SAMPLED_PER_SECOND = 100;
 
-/** The calls that a request makes: those about its rows and tickets, and those of its kinds in its bucket or in any. */
+/**
+ * The calls that a request makes: those about its records and tickets, and those of its kinds in its bucket or in any.
+ */
 export interface CallFilter {
-  readonly rows: readonly Uint8Array[];
+  readonly storageKeys: readonly Uint8Array[];
   readonly tickets: readonly string[];
   readonly kinds: readonly Request["kind"][];
   readonly bucket: string | undefined;
@@ -33,14 +35,14 @@ export interface ReplicaWait {
   readonly node: NodeId;
   /** For how long at least one late call to this node was open. */
   readonly ms: number;
-  /** Whether the node has answered all of these calls. */
+  /** Whether the node has responded to all of these calls. */
   readonly answered: boolean;
 }
 
 /** What a call is about. It has no bytes of the request, which would keep large buffers alive. */
 interface Subject {
   readonly bucket: string | undefined;
-  /** Half of the token of each row, or the name of each ticket. */
+  /** Half of the token of each record, or the name of each ticket. */
   readonly names: readonly (number | string)[];
 }
 
@@ -49,7 +51,7 @@ interface LateCall extends Subject {
   readonly kind: Request["kind"];
   readonly sentMs: number;
   readonly endedMs: number;
-  readonly isAnswered: boolean;
+  readonly hasResponse: boolean;
 }
 
 export class LateCalls {
@@ -63,10 +65,10 @@ export class LateCalls {
     this.lateMs = slowRequestMs * LATE_SHARE;
   }
 
-  onEnded(sent: SentCall, nowMs: number, isAnswered: boolean): void {
+  onEnded(sent: SentCall, nowMs: number, hasResponse: boolean): void {
     const tookMs = nowMs - sent.sentMs;
     if (tookMs < this.lateMs || (tookMs < this.slowRequestMs && !this.takesSample(nowMs))) return;
-    const call = this.ifLate(sent, nowMs, isAnswered);
+    const call = this.ifLate(sent, nowMs, hasResponse);
     if (call === undefined) return;
     this.calls[this.next] = call;
     this.next = (this.next + 1) % CALLS_MAX;
@@ -76,13 +78,13 @@ export class LateCalls {
   waits(filter: CallFilter, open: Iterable<SentCall>, sinceMs: number, nowMs: number): ReplicaWait[] {
     // A request may have queued behind an earlier call, but not behind one whose response nobody has needed.
     const calls = this.calls.filter(
-      (call) => call.endedMs - sinceMs >= this.lateMs && (call.isAnswered || call.sentMs >= sinceMs),
+      (call) => call.endedMs - sinceMs >= this.lateMs && (call.hasResponse || call.sentMs >= sinceMs),
     );
     for (const sent of open) {
       const call = sent.sentMs >= sinceMs ? this.ifLate(sent, nowMs, false) : undefined;
       if (call !== undefined) calls.push(call);
     }
-    const wanted = new Set([...filter.rows.map(nameOf), ...filter.tickets]);
+    const wanted = new Set([...filter.storageKeys.map(nameOf), ...filter.tickets]);
     const isOwn = ({ names, kind, bucket = filter.bucket }: LateCall): boolean =>
       names.some((name) => wanted.has(name)) || (filter.kinds.includes(kind) && bucket === (filter.bucket ?? bucket));
     const own = calls.filter(isOwn).sort((one, other) => one.sentMs - other.sentMs);
@@ -97,10 +99,10 @@ export class LateCalls {
     return this.samples.spend();
   }
 
-  private ifLate({ to, request, sentMs }: SentCall, endedMs: number, isAnswered: boolean): LateCall | undefined {
+  private ifLate({ to, request, sentMs }: SentCall, endedMs: number, hasResponse: boolean): LateCall | undefined {
     const subject = endedMs - sentMs < this.lateMs ? undefined : subjectOf(request);
     if (subject === undefined) return undefined;
-    return { to, kind: request.kind, bucket: subject.bucket, names: subject.names, sentMs, endedMs, isAnswered };
+    return { to, kind: request.kind, bucket: subject.bucket, names: subject.names, sentMs, endedMs, hasResponse };
   }
 }
 
@@ -108,10 +110,10 @@ export class LateCalls {
 function waitFor(node: NodeId, calls: readonly LateCall[], sinceMs: number): ReplicaWait {
   const wait = { node, ms: 0, answered: true };
   let countedMs = sinceMs;
-  for (const { to, sentMs, endedMs, isAnswered } of calls) {
+  for (const { to, sentMs, endedMs, hasResponse } of calls) {
     if (to !== node) continue;
     wait.ms += Math.max(0, endedMs - Math.max(countedMs, sentMs));
-    wait.answered &&= isAnswered;
+    wait.answered &&= hasResponse;
     countedMs = Math.max(countedMs, endedMs);
   }
   return wait;
@@ -121,22 +123,22 @@ function waitFor(node: NodeId, calls: readonly LateCall[], sinceMs: number): Rep
 function subjectOf(request: Request): Subject | undefined {
   switch (request.kind) {
     case "read":
-      return ofRows(request.rows);
+      return ofStorageKeys(request.storageKeys);
     case "merge":
       return request.cause === "write" || request.cause === "read-repair" ? ofItems(request.entries) : undefined;
     case "update":
       return ofItems(request.changes);
     case "conditional-read":
     case "prepare":
-      return ofItems(request.rows);
+      return ofItems(request.records);
     case "accept":
       return ofItems(request.proposals);
     case "propose":
     case "before-clear":
-      return ofRows([request.row]);
+      return ofStorageKeys([request.storageKey]);
     case "range":
     case "reverse-range":
-      return ofRows(request.spans.map(({ from }) => from));
+      return ofStorageKeys(request.spans.map(({ from }) => from));
     case "take-ticket":
       return { bucket: undefined, names: request.keys.map(({ name }) => name) };
     case "scan":
@@ -150,14 +152,14 @@ function subjectOf(request: Request): Subject | undefined {
   }
 }
 
-function ofItems(items: readonly { readonly row: Uint8Array }[]): Subject {
-  return ofRows(items.map(({ row }) => row));
+function ofItems(items: readonly { readonly storageKey: Uint8Array }[]): Subject {
+  return ofStorageKeys(items.map(({ storageKey }) => storageKey));
 }
 
-function ofRows(rows: readonly Uint8Array[]): Subject {
-  return { bucket: rows[0] && bucketOfRow(rows[0]), names: rows.map(nameOf) };
+function ofStorageKeys(storageKeys: readonly Uint8Array[]): Subject {
+  return { bucket: storageKeys[0] && bucketOfRow(storageKeys[0]), names: storageKeys.map(nameOf) };
 }
 
-function nameOf(row: Uint8Array): number {
-  return wordAt(row, TOKEN_OFFSET) | 0;
+function nameOf(storageKey: Uint8Array): number {
+  return wordAt(storageKey, TOKEN_OFFSET) | 0;
 }

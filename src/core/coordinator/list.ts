@@ -5,9 +5,9 @@
  * replicas differ are read at the same level, which also repairs them. So a key that exists the whole time is listed
  * exactly once, and a key whose delete was acknowledged before is not listed, as with single reads.
  *
- * The work for one page is bounded: after `listRowsMax` rows, or half of the deadline, the page ends and says where to go on.
- * So a bucket with few keys among many of other buckets does not time out. The scans of one wave share their messages, as in
- * a batch.
+ * The work for one page is bounded: after `listRowsMax` records, or half of the deadline, the page ends and says where
+ * to go on. So a bucket with few keys among many of other buckets does not time out. The scans of one wave share their
+ * messages, as in a batch.
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES } from "../../util/bytes.js";
@@ -28,7 +28,7 @@ import {
   positionAt,
   positionBehindKey,
   sortOfRow,
-  tokenOfRow,
+  tokenOfStorageKey,
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
@@ -42,7 +42,7 @@ import {
   failureBeforeSending,
   hereOf,
   isAgreed,
-  locateRow,
+  locateRecord,
   type ReadOutcome,
   type RestartOptions,
   refusalToBegin,
@@ -62,21 +62,21 @@ interface ScanRequest {
 }
 
 interface Candidate {
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   /**
-   * Whether all replicas that count have the row with the same digest, so that it exists. Otherwise only a read can
+   * Whether all replicas that count have the record with the same digest, so that it exists. Otherwise only a read can
    * tell.
    */
   readonly isUnanimous: boolean;
 }
 
 interface JoinedPage {
-  /** The keys that any replica has listed, in the order of their rows. */
+  /** The keys that any replica has listed, in the order of their records. */
   readonly candidates: readonly Candidate[];
   /** Where the page ends, or undefined if it reaches the end of the partition. */
   readonly next: Uint8Array | undefined;
-  /** The largest number of rows that one replica has looked at. */
-  readonly rowsSeen: number;
+  /** The largest number of records that one replica has looked at. */
+  readonly recordsSeen: number;
 }
 
 interface Scanned {
@@ -89,12 +89,12 @@ type ScanOutcome = Scanned | Failed;
 /**
  * Scans one page of a bucket's keys in one partition, at a level; `done` is called exactly once.
  *
- * The path is that of a read: plan, ask, answer or fail. If all replicas have the same digest of a row, a read of that
- * key would find the same.
+ * The path is that of a read: plan, ask, respond or fail. If all replicas have the same digest of a record, a read of
+ * that key would find the same.
  */
 function scan(deps: CoordinatorDeps, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
   const { bucket, keysMax, position } = request;
-  const plan = planFor(request.level, locateRow(deps, position).replicas, hereOf(deps));
+  const plan = planFor(request.level, locateRecord(deps, position).replicas, hereOf(deps));
   if (plan.ok)
     new ScanPath(deps, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
@@ -127,7 +127,7 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
 }
 
 function isWellFormed({ keys, next }: ScanPage): boolean {
-  return keys.every(({ row }) => isRow(row)) && (next === undefined || isPosition(next));
+  return keys.every(({ storageKey }) => isRow(storageKey)) && (next === undefined || isPosition(next));
 }
 
 /**
@@ -138,23 +138,23 @@ export function joinPages(pages: readonly ScanPage[]): JoinedPage {
   const next = pages
     .map((page) => page.next)
     .reduce((least, end) => (least === undefined || (end && compareBytes(end, least) < 0) ? end : least), undefined);
-  const responses = new Map<string, { row: Uint8Array; digest: Uint8Array | undefined; count: number }>();
-  for (const { row, digest } of pages.flatMap((page) => page.keys)) {
-    if (next !== undefined && compareBytes(row, next) >= 0) continue;
-    const mapKey = bytesToMapKey(row);
+  const responses = new Map<string, { storageKey: Uint8Array; digest: Uint8Array | undefined; count: number }>();
+  for (const { storageKey, digest } of pages.flatMap((page) => page.keys)) {
+    if (next !== undefined && compareBytes(storageKey, next) >= 0) continue;
+    const mapKey = bytesToMapKey(storageKey);
     const known = responses.get(mapKey);
-    if (known === undefined) responses.set(mapKey, { row, digest, count: digest === undefined ? 0 : 1 });
+    if (known === undefined) responses.set(mapKey, { storageKey, digest, count: digest === undefined ? 0 : 1 });
     else if (digest !== undefined && known.digest !== undefined && equalBytes(digest, known.digest)) known.count++;
   }
   const candidates = [...responses.values()]
-    .map(({ row, count }) => ({ row, isUnanimous: count === pages.length }))
-    .sort((a, b) => compareBytes(a.row, b.row));
-  return { candidates, next, rowsSeen: Math.max(...pages.map((page) => page.rowsSeen)) };
+    .map(({ storageKey, count }) => ({ storageKey, isUnanimous: count === pages.length }))
+    .sort((a, b) => compareBytes(a.storageKey, b.storageKey));
+  return { candidates, next, recordsSeen: Math.max(...pages.map((page) => page.recordsSeen)) };
 }
 
 /** Where a page begins: after the cells of `key` up to `sort`, or at the first key of `token` if `key` is empty. */
 export interface ListPosition {
-  /** The key's token, unsigned as in the order of rows. */
+  /** The key's token, unsigned as in the order of records. */
   readonly token: bigint;
   readonly key: Uint8Array;
   /** A position after a sort key, and not a sort key itself. After a listed key it is behind all cells of the key. */
@@ -213,7 +213,7 @@ class ListPath {
   /** The position before which everything is listed. It is undefined at the end of the bucket. */
   private cursor: Uint8Array | undefined;
   private hasAdvanced = false;
-  private rowsSeen = 0;
+  private recordsSeen = 0;
   private partitionsSeen = 0;
   private width = 1;
   /** How many keys on which the replicas differ are read at once. */
@@ -261,9 +261,9 @@ class ListPath {
       if (!outcome.ok) failure = outcome.failure;
       if (!outcome.ok) break;
       const { page } = outcome;
-      candidates.push(...page.candidates.filter(({ row }) => this.hasPrefix(row)));
+      candidates.push(...page.candidates.filter(({ storageKey }) => this.hasPrefix(storageKey)));
       found += page.candidates.length;
-      this.rowsSeen += page.rowsSeen;
+      this.recordsSeen += page.recordsSeen;
       cursor = this.endOf(page) ?? this.nextPartitionStart(positions[index] as Uint8Array);
       taken++;
       if (page.next !== undefined) break;
@@ -273,19 +273,19 @@ class ListPath {
     if (outcomes.some((outcome) => outcome.ok && outcome.page.next !== undefined)) this.width = Math.max(1, taken);
     const last = candidates[this.wanted - 1];
     if (last === undefined) this.resolve(candidates, cursor, failure);
-    else this.resolve(candidates.slice(0, this.wanted), positionAfter(last.row), undefined);
+    else this.resolve(candidates.slice(0, this.wanted), positionAfter(last.storageKey), undefined);
   }
 
-  private hasPrefix(row: Uint8Array): boolean {
+  private hasPrefix(storageKey: Uint8Array): boolean {
     const { prefix } = this.request;
-    return prefix === undefined || equalBytes(keyOfRow(row).subarray(0, prefix.length), prefix);
+    return prefix === undefined || equalBytes(keyOfRow(storageKey).subarray(0, prefix.length), prefix);
   }
 
   /** Where the scan goes on after a page that is cut. The other cells of a key without the prefix are skipped. */
   private endOf({ candidates, next }: JoinedPage): Uint8Array | undefined {
     const last = candidates.at(-1);
-    if (next === undefined || last === undefined || this.hasPrefix(last.row)) return next;
-    const behind = positionBehindKey(last.row);
+    if (next === undefined || last === undefined || this.hasPrefix(last.storageKey)) return next;
+    const behind = positionBehindKey(last.storageKey);
     return compareBytes(next, behind) < 0 ? behind : next;
   }
 
@@ -297,13 +297,13 @@ class ListPath {
     this.width = Math.max(1, Math.min(needed, Math.max(grown, this.sparseWidth())));
   }
 
-  /** For a slow page, the number of partitions that probably have no more rows together than one scan may read. */
+  /** For a slow page, the number of partitions that probably have no more records together than one scan may read. */
   private sparseWidth(): number {
     if (this.time.elapsedMs < SLOW_PAGE_MS) return 0;
     const { scanRowsMax, listRangesMax } = this.deps.limits;
     // The rest of a partition behind a key may be empty in a full bucket too.
     const wholePartitions = this.partitionsSeen - (this.request.after?.key.length ? 1 : 0);
-    const fitting = Math.floor((scanRowsMax * wholePartitions) / (this.rowsSeen + 1));
+    const fitting = Math.floor((scanRowsMax * wholePartitions) / (this.recordsSeen + 1));
     return Math.min(fitting, SPARSE_WAVE_FACTOR * listRangesMax);
   }
 
@@ -314,7 +314,7 @@ class ListPath {
     const over = candidates.indexOf(disputed[this.disputedMax] as Candidate);
     if (over > 0) {
       const last = candidates[over - 1] as Candidate;
-      return this.resolve(candidates.slice(0, over), positionAfter(last.row));
+      return this.resolve(candidates.slice(0, over), positionAfter(last.storageKey));
     }
     const rest = {
       bucket,
@@ -325,7 +325,11 @@ class ListPath {
       readRepair: true,
       isInParts: true,
     };
-    const reads = disputed.map(({ row }) => ({ ...rest, key: keyOfRow(row), sort: sortOfRow(row) }));
+    const reads = disputed.map(({ storageKey }) => ({
+      ...rest,
+      key: keyOfRow(storageKey),
+      sort: sortOfRow(storageKey),
+    }));
     batch(this.alone, { reads, writes: [] }, (outcome) => {
       const outcomes = new Map(disputed.map((candidate, index) => [candidate, outcome.reads[index] as ReadOutcome]));
       this.take(candidates, outcomes, cursor, failure);
@@ -342,8 +346,12 @@ class ListPath {
       const outcome = outcomes.get(candidate);
       if (outcome?.ok === false) return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
       const isAlive = outcome === undefined || hasValue(outcome.view);
-      if (isAlive) this.list(candidate.row);
-      this.moveTo(isAlive && !this.request.isOfCells ? positionBehindKey(candidate.row) : positionAfter(candidate.row));
+      if (isAlive) this.list(candidate.storageKey);
+      this.moveTo(
+        isAlive && !this.request.isOfCells
+          ? positionBehindKey(candidate.storageKey)
+          : positionAfter(candidate.storageKey),
+      );
     }
     this.moveTo(cursor);
     this.goOn(failure);
@@ -375,11 +383,11 @@ class ListPath {
   }
 
   /** Adds a key to the page. A key exists if one of its cells does, and is listed once. */
-  private list(row: Uint8Array): void {
+  private list(storageKey: Uint8Array): void {
     const { isOfCells } = this.request;
-    const key = keyOfRow(row);
+    const key = keyOfRow(storageKey);
     const last = this.keys.at(-1);
-    if (isOfCells) this.sorts.push(sortOfRow(row));
+    if (isOfCells) this.sorts.push(sortOfRow(storageKey));
     if (isOfCells || last === undefined || !equalBytes(last, key)) this.keys.push(key);
   }
 
@@ -423,11 +431,11 @@ class ListPath {
   }
 
   private hasWorkedEnough(): boolean {
-    return this.hasAdvanced && (this.time.isMostlyOver || this.rowsSeen >= this.deps.limits.listRowsMax);
+    return this.hasAdvanced && (this.time.isMostlyOver || this.recordsSeen >= this.deps.limits.listRowsMax);
   }
 }
 
 function listPositionOf(position: Uint8Array): ListPosition {
   const key = keyOfRow(position);
-  return { token: tokenOfRow(position), key, sort: key.length === 0 ? NO_BYTES : sortOfRow(position) };
+  return { token: tokenOfStorageKey(position), key, sort: key.length === 0 ? NO_BYTES : sortOfRow(position) };
 }

@@ -42,7 +42,7 @@ export interface LostUpdate {
 }
 
 interface Noted extends Pick<LostUpdate, "kind" | "atMs"> {
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   readonly lost: Stamp;
   readonly kept: Stamp;
 }
@@ -69,12 +69,12 @@ export class LostUpdates {
 
   constructor(private readonly host: LostUpdatesHost) {}
 
-  note(row: Uint8Array, kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
+  note(storageKey: Uint8Array, kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
     const { meter, limits, wallMs } = this.host;
     meter.count("murmur_lost_updates_total", { kind });
     const list = kind === "blind" ? this.blind : this.withContext;
-    // A row is often a view of a whole frame: the copy does not keep the frame in memory.
-    list.add({ row: new Uint8Array(row), kind, lost, kept, atMs: wallMs() }, limits.overwriteItemsMax);
+    // A storage key is often a view of a whole frame: the copy does not keep the frame in memory.
+    list.add({ storageKey: new Uint8Array(storageKey), kind, lost, kept, atMs: wallMs() }, limits.overwriteItemsMax);
   }
 
   /**
@@ -83,26 +83,26 @@ export class LostUpdates {
    * Usually its writer had read `lost`, and this replica had missed the write. The two are concurrent if the writer of
    * `kept` was cut off from this node while both were made, and that of `lost` was not.
    */
-  onReplaced(row: Uint8Array, lost: Stamp, kept: Stamp): void {
+  onReplaced(storageKey: Uint8Array, lost: Stamp, kept: Stamp): void {
     const { self, ring, nodeOf, wasCutOff } = this.host;
     const fromMs = lost.timeUs / US_PER_MS;
     const untilMs = kept.timeUs / US_PER_MS;
     const isFar = (node: NodeId | undefined) => node !== undefined && wasCutOff(node, fromMs, untilMs);
     if (!isFar(nodeOf(kept.actor)) || isFar(nodeOf(lost.actor))) return;
-    const replicas = ring.replicasOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+    const replicas = ring.replicasOf(placementOfRow(storageKey), partitionOfRow(storageKey, ring.partitions));
     // All replicas on this side find out, so only the first of them notes it.
-    if (replicas.find((replica) => !isFar(replica)) === self) this.note(row, "apart", lost, kept);
+    if (replicas.find((replica) => !isFar(replica)) === self) this.note(storageKey, "apart", lost, kept);
   }
 
   /** The last lost updates of one bucket, or of all buckets, the newest first. */
   last(bucket: string | undefined, itemsMax: number): LostUpdate[] {
     const all = [...this.withContext.items, ...this.blind.items];
-    const found = bucket === undefined ? all : all.filter(({ row }) => bucketOfRow(row) === bucket);
+    const found = bucket === undefined ? all : all.filter(({ storageKey }) => bucketOfRow(storageKey) === bucket);
     found.sort((a, b) => b.atMs - a.atMs);
-    return found.slice(0, itemsMax).map(({ row, lost, kept, ...noted }) => ({
-      bucket: bucketOfRow(row),
-      key: keyOfRow(row),
-      sort: sortOfRow(row),
+    return found.slice(0, itemsMax).map(({ storageKey, lost, kept, ...noted }) => ({
+      bucket: bucketOfRow(storageKey),
+      key: keyOfRow(storageKey),
+      sort: sortOfRow(storageKey),
       ...noted,
       lost: this.writtenBy(lost),
       kept: this.writtenBy(kept),
@@ -152,14 +152,14 @@ export class WriteLosses {
   private supersededBy: Stamp | undefined;
   private isAcknowledged = false;
   private isOver = false;
-  /** The last stamp of this node when the client was answered. */
-  private answeredAt: Stamp | undefined;
+  /** The last stamp of this node when the client got its response. */
+  private respondedAt: Stamp | undefined;
   private isNoted = false;
 
   /** `isValue` says whether the write has a value to lose; a delete has none. */
   constructor(
     private readonly host: WriteLossesHost,
-    private readonly row: Uint8Array,
+    private readonly storageKey: Uint8Array,
     context: Context,
     private readonly isValue: boolean,
   ) {
@@ -173,7 +173,7 @@ export class WriteLosses {
     this.supersededBy = undefined;
   }
 
-  /** A replica has answered in this round. */
+  /** A replica has responded in this round. */
   onResult({ status, stamp }: MergeResult): void {
     if (stamp === undefined || this.isLater(stamp)) return;
     if (status === "superseded") this.supersededBy = later(this.supersededBy, stamp);
@@ -185,13 +185,13 @@ export class WriteLosses {
   finish(isAcknowledged: boolean): void {
     this.isOver = true;
     this.isAcknowledged = isAcknowledged;
-    this.answeredAt = this.host.hybridClock.last;
+    this.respondedAt = this.host.hybridClock.last;
     this.noteOnce();
   }
 
   /** Whether this node made the stamp after the client got its response. */
   private isLater({ timeUs, actor }: Stamp): boolean {
-    return this.answeredAt?.actor === actor && timeUs > this.answeredAt.timeUs;
+    return this.respondedAt?.actor === actor && timeUs > this.respondedAt.timeUs;
   }
 
   private noteOnce(): void {
@@ -203,7 +203,7 @@ export class WriteLosses {
 
   private note(kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
     this.isNoted = true;
-    this.host.lostUpdates.note(this.row, kind, lost, kept);
+    this.host.lostUpdates.note(this.storageKey, kind, lost, kept);
   }
 }
 

@@ -1,24 +1,24 @@
 /**
  * Reads a range: the existing cells of one key, in the order of their sort keys.
  *
- * Page after page is read at the level (`rangePage`), until there are as many cells as the client asked for. This limit counts
- * cells after the replicas' responses are merged, not the cells that one replica has; where many were deleted, the next
- * page is larger. So a cell that exists the whole time is returned exactly once. A range is no snapshot: a write that
- * is made during it may be in one page and not in another.
+ * Page after page is read at the level (`rangePage`), until there are as many cells as the client asked for. This limit
+ * counts cells after the replicas' responses are merged, not the cells that one replica has; where many were deleted,
+ * the next page is larger. So a cell that exists the whole time is returned exactly once. A range is no snapshot: a
+ * write that is made during it may be in one page and not in another.
  *
- * A reverse range begins with the last cell. No position lies just before a sort key, so it goes on with a lower `to`, where a
- * forward range goes on with a higher `from`.
+ * A reverse range begins with the last cell. No position lies just before a sort key, so it goes on with a lower `to`,
+ * where a forward range goes on with a higher `from`.
  *
- * In an agreed bucket the replicas name the cells whose last write may be in no row yet. At a level of a majority these
- * are read one by one, so that the range has every write that was acknowledged before it began. So are the cells that
- * are due, which must not be left out before the replicas have agreed on their expiry.
+ * In an agreed bucket the replicas name the cells whose last write may be in no record yet. At a level of a majority
+ * these are read one by one, so that the range has every write that was acknowledged before it began. So are the cells
+ * that are due, which must not be left out before the replicas have agreed on their expiry.
  *
  * Replicas send the registers that have expired by the coordinator's clock without their values (crdt/stripped.ts). The
  * stamps still travel, or a replica that is behind would bring an older value back. One clock must not destroy a value,
  * so no repair stores such a cell: if a replica lacks one, the page is read again with its values.
  *
- * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range answers with what it has, and says where
- * to go on.
+ * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range responds with what it has, and
+ * says where to go on.
  */
 
 import { bytesToMapKey, compareBytes, NO_BYTES } from "../../util/bytes.js";
@@ -46,7 +46,7 @@ import {
   failureBeforeSending,
   hereOf,
   locate,
-  locateRow,
+  locateRecord,
   type MergedState,
   type ReplicaCall,
   type RestartOptions,
@@ -90,7 +90,7 @@ type RangePageOutcome = MergedPage | Failed;
  *
  * The path is that of a read (read.ts), with all cells of the page as one state. The replicas' pages end at different
  * cells, so the merged page is cut where the shortest one ends: behind it one replica has not looked. The cut is made
- * once, when every group has the responses it needs. Of later answers only the cells before the cut count.
+ * once, when every group has the responses it needs. Of later responses only the cells before the cut count.
  */
 function rangePage(deps: CoordinatorDeps, request: RangePageRequest, done: (outcome: RangePageOutcome) => void): void {
   const plan = planOfPage(deps, request);
@@ -103,7 +103,7 @@ function rangePage(deps: CoordinatorDeps, request: RangePageRequest, done: (outc
  * the level.
  */
 function planOfPage(deps: CoordinatorDeps, { span, isReverse, level, readRepair }: RangePageRequest): Plan | NoPlan {
-  const { replicas, otherLayoutReplicas } = locateRow(deps, span.from);
+  const { replicas, otherLayoutReplicas } = locateRecord(deps, span.from);
   const holders = readRepair ? otherLayoutReplicas : undefined;
   const plan = planFor(level, replicas, hereOf(deps), holders);
   const unable = isReverse ? replicas.filter(({ node, alive }) => alive && !deps.can(node, "reverse-range")) : [];
@@ -182,7 +182,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const sent = reply.kind === "range-reply" ? reply.pages[0] : undefined;
     const page = sent?.next === undefined || this.mayEndAt(sent.next) ? sent : undefined;
     if (reply.kind === "range-reply")
-      for (const row of reply.unsettled ?? []) this.unsettled.set(bytesToMapKey(row), row);
+      for (const storageKey of reply.unsettled ?? []) this.unsettled.set(bytesToMapKey(storageKey), storageKey);
     if (page !== undefined) this.take(node, page);
     if (!page?.isReady) {
       if (page?.state === undefined) this.calls.setState(node, "failed");
@@ -271,13 +271,13 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     let due = 0;
     for (const [index, { sort, state }] of (isReverse ? merged.toReversed() : merged).entries()) {
       if (!isDue(state as Agreed, nowMs)) continue;
-      const row = rowWithSort(this.from, sort);
+      const storageKey = rowWithSort(this.from, sort);
       if (++due > EXPIRIES_AT_ONCE_MAX) {
         const kept = isReverse ? merged.slice(-index) : merged.slice(0, index);
-        this.cut = isReverse ? rowWithSort(this.from, (kept[0] as Cell<unknown>).sort) : row;
+        this.cut = isReverse ? rowWithSort(this.from, (kept[0] as Cell<unknown>).sort) : storageKey;
         return kept;
       }
-      this.unsettled.set(bytesToMapKey(row), row);
+      this.unsettled.set(bytesToMapKey(storageKey), storageKey);
     }
     return merged;
   }
@@ -286,11 +286,11 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const { cut, plan, unsettled } = this;
     if (unsettled.size === 0) return [];
     const { span, isReverse } = this.request;
-    if (plan.required < quorumOf(locateRow(this.deps, span.from).replicas.length)) return [];
+    if (plan.required < quorumOf(locateRecord(this.deps, span.from).replicas.length)) return [];
     const from = (isReverse ? cut : undefined) ?? span.from;
     const to = (isReverse ? undefined : cut) ?? span.to;
     return [...unsettled.values()]
-      .filter((row) => compareBytes(from, row) <= 0 && compareBytes(row, to) < 0)
+      .filter((storageKey) => compareBytes(from, storageKey) <= 0 && compareBytes(storageKey, to) < 0)
       .map(sortOfRow);
   }
 
@@ -308,7 +308,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const storable = lacking.filter(({ state }) => !(this.isStripped && isStrippedRegister(this.cellLattice, state)));
     this.isRepairIncomplete ||= storable.length < lacking.length;
     return storable.map(({ sort, state }) => ({
-      row: rowWithSort(this.from, sort),
+      storageKey: rowWithSort(this.from, sort),
       createdAtUs,
       state: this.cellLattice.encode(state),
     }));
@@ -398,8 +398,11 @@ class RangePath {
     private readonly request: RangeRequest,
     private readonly done: (outcome: RangeOutcome) => void,
   ) {
-    const { row } = locate(deps, { ...request, sort: request.from ?? NO_BYTES });
-    this.span = { from: row, to: request.to === undefined ? positionBehindKey(row) : rowWithSort(row, request.to) };
+    const { storageKey } = locate(deps, { ...request, sort: request.from ?? NO_BYTES });
+    this.span = {
+      from: storageKey,
+      to: request.to === undefined ? positionBehindKey(storageKey) : rowWithSort(storageKey, request.to),
+    };
     this.pageCells = request.cellsMax;
     this.time = new RequestTime(deps.clock, request.timeoutMs);
   }
@@ -458,8 +461,8 @@ class RangePath {
     const { next } = outcome;
     const last = this.takeUntilFull(this.cellsOf(outcome, settled));
     if (last !== undefined) {
-      const row = rowWithSort(from, last);
-      return this.respond(isReverse ? row : positionAfter(row));
+      const storageKey = rowWithSort(from, last);
+      return this.respond(isReverse ? storageKey : positionAfter(storageKey));
     }
     if (next === undefined) return this.respond(undefined);
     this.span = isReverse ? { from, to: next } : { from: next, to };

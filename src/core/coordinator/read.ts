@@ -17,7 +17,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
-import type { Entry, ReadReply, Refused, RowResponse } from "../rpc/messages.js";
+import type { Entry, ReadReply, Refused, RecordResponse } from "../rpc/messages.js";
 import { withConditionalReads } from "./conditional-read.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
 import {
@@ -28,17 +28,17 @@ import {
   isAgreed,
   locate,
   refusalToBegin,
-  rowOf,
+  storageKeyOf,
 } from "./coordinator.js";
 import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
-/** The merged state of a key, from the replicas that answered. */
+/** The merged state of a key, from the replicas that responded. */
 export type StateOutcome = (Repaired & MergedState) | Failed;
 type FoundState = (Repaired & Pick<MergedState, "state">) | Failed;
 
-/** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
-export type OwnResponse = (row: Uint8Array, mayUseCache: boolean) => RowResponse | undefined;
+/** This node's durable state of a record; undefined if it cannot be had at once, or does not count toward a level. */
+export type OwnResponse = (storageKey: Uint8Array, mayUseCache: boolean) => RecordResponse | undefined;
 
 /** Reads one key; `done` is called exactly once. */
 export function read(deps: CoordinatorDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
@@ -57,13 +57,13 @@ export function readOwnReplica(
 ): ReadOutcome | undefined {
   const { self, clock } = deps;
   const { bucket, level, allowance, hedge } = request;
-  // While memory is tight, `read` looks up the size of a row before it fetches the row.
+  // While memory is tight, `read` looks up the size of a record before it fetches the record.
   if (allowance?.isTight || isAgreed(deps, bucket)) return undefined;
   if (refusalToBegin(deps, request, deps.refusal()) !== undefined) return undefined;
 
   const askedMs = clock.nowMs();
-  const row = rowOf(deps, request);
-  const response = ownResponse(row, request.isInParts === true);
+  const storageKey = storageKeyOf(deps, request);
+  const response = ownResponse(storageKey, request.isInParts === true);
   if (response === undefined || response.status === "damaged") return undefined;
   const noRoom = allowance?.take(response.state?.length ?? 0, "arrived");
   if (noRoom !== undefined) return { ok: false, failure: failureBeforeSending(noRoom.kind, level, noRoom.detail) };
@@ -71,7 +71,7 @@ export function readOwnReplica(
   deps.budget.earn(hedge.budgetPercent);
   const lattice = deps.latticeOf(bucket);
   const { state } = request.isInParts
-    ? deps.collections.stateOf(row, lattice, response.state)
+    ? deps.collections.stateOf(storageKey, lattice, response.state)
     : StateInBytes.of(lattice, response.state);
   const own = { node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" } as const;
   return outcomeOf(deps, request, { ok: true, state, replicas: [own], repaired: [] });
@@ -87,7 +87,7 @@ export function outcomeOf(deps: CoordinatorDeps, request: ReadRequest, found: Fo
 
   const { state, replicas, repaired } = found;
   const lattice = deps.latticeOf(request.bucket);
-  if (state === lattice.bottom && deps.lostData.covers(() => rowOf(deps, request))) {
+  if (state === lattice.bottom && deps.lostData.covers(() => storageKeyOf(deps, request))) {
     return { ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } };
   }
 
@@ -100,21 +100,23 @@ export function readState(deps: CoordinatorDeps, request: ReadRequest, done: (fo
   const refusal = refusalToBegin(deps, request, deps.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
 
-  const { row, replicas, otherLayoutReplicas } = locate(deps, request, request.lateNode);
+  const { storageKey, replicas, otherLayoutReplicas } = locate(deps, request, request.lateNode);
   const plan = planFor(request.level, replicas, hereOf(deps), request.readRepair ? otherLayoutReplicas : undefined);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 
-  new ReadPath(deps, request, row, plan, done).begin();
+  new ReadPath(deps, request, storageKey, plan, done).begin();
 }
 
-/** Reads a row from all its replicas, only to repair those that are behind. */
-export function repairByRead(deps: CoordinatorDeps, row: Uint8Array, onDone: () => void): void {
-  const address = { bucket: bucketOfRow(row), key: keyOfRow(row), sort: sortOfRow(row) };
+/** Reads a record from all its replicas, only to repair those that are behind. */
+export function repairByRead(deps: CoordinatorDeps, storageKey: Uint8Array, onDone: () => void): void {
+  const address = { bucket: bucketOfRow(storageKey), key: keyOfRow(storageKey), sort: sortOfRow(storageKey) };
   const timeoutMs = deps.limits.requestDeadlineMs;
   readState(deps, { ...address, level: "ALL", timeoutMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
 }
 
-/** One read on its way. The base classes send, hedge and repair, and this class handles the state of a single row. */
+/**
+ * One read on its way. The base classes send, hedge and repair, and this class handles the state of a single record.
+ */
 export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
   declare protected readonly lattice: AnyLattice;
   private readonly responseAges: ResponseAges;
@@ -122,13 +124,13 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
   constructor(
     deps: CoordinatorDeps,
     protected override readonly request: ReadRequest,
-    private readonly row: Uint8Array,
+    private readonly storageKey: Uint8Array,
     plan: Plan,
     done: (found: StateOutcome) => void,
   ) {
     const lattice = deps.latticeOf(request.bucket);
-    const reading = request.isInParts === true ? withConditionalReads(deps, row) : deps;
-    super(reading, request, plan, { kind: "read", rows: [row] }, lattice, done);
+    const reading = request.isInParts === true ? withConditionalReads(deps, storageKey) : deps;
+    super(reading, request, plan, { kind: "read", storageKeys: [storageKey] }, lattice, done);
     this.responseAges = new ResponseAges(deps.entryAges, lattice);
     if (request.known === undefined) return;
 
@@ -139,7 +141,7 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
   }
 
   protected onReply(node: NodeId, reply: ReadReply | Refused): void {
-    const response = reply.kind === "read-reply" ? reply.answers[0] : undefined;
+    const response = reply.kind === "read-reply" ? reply.responses[0] : undefined;
     const isReadable = response !== undefined && response.status !== "damaged";
     if (isReadable) this.tally.onAnswered(node, this.stateIn(response), response.isReady);
     else this.calls.setState(node, "failed");
@@ -150,8 +152,8 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
   }
 
   protected override decode(bytes: Uint8Array): unknown {
-    const { deps, request, row, lattice } = this;
-    return request.isInParts ? deps.collections.stateOf(row, lattice, bytes).state : lattice.decode(bytes);
+    const { deps, request, storageKey, lattice } = this;
+    return request.isInParts ? deps.collections.stateOf(storageKey, lattice, bytes).state : lattice.decode(bytes);
   }
 
   protected received(): number {
@@ -172,14 +174,14 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
   protected entriesFor(): Entry[] {
     const { merged } = this.tally;
     assert(merged !== this.lattice.bottom, "no owner is behind an empty state");
-    return [{ row: this.row, state: this.encoded(merged), createdAtUs: this.responseAges.oldestUs }];
+    return [{ storageKey: this.storageKey, state: this.encoded(merged), createdAtUs: this.responseAges.oldestUs }];
   }
 
   /**
    * The state in a response. An old state of a replica that is not ready counts as empty: the key may have been deleted
    * since, and all other replicas may have collected the tombstone.
    */
-  private stateIn({ state: bytes, isReady }: RowResponse): unknown {
+  private stateIn({ state: bytes, isReady }: RecordResponse): unknown {
     const state = this.decoded(bytes);
     return this.responseAges.admits(state, isReady) ? state : this.lattice.bottom;
   }

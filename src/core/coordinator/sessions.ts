@@ -5,11 +5,11 @@
  * replicas that are up are asked, in every datacenter. That second read ends in one of three ways:
  *
  *     the merged state has it                    the response, and read repair makes the next read cheap again
- *     every replica has answered, and none has it  the response, as a reset: the state was lost, collected or restored
- *     some replica has not answered                the failure `behind`
+ *     every replica has replied, and none has it   the response, as a reset: the state was lost, collected or restored
+ *     some replica has not replied                 the failure `behind`
  *
- * What a client says it has seen is only compared. Nobody waits for it, and it raises no stamp above a stored one or the
- * present time, so it needs no signature. Replicas know nothing of sessions.
+ * What a client says it has seen is only compared. Nobody waits for it, and it raises no stamp above a stored one or
+ * the present time, so it needs no signature. Replicas know nothing of sessions.
  */
 
 import { RequestTime } from "../../util/request-time.js";
@@ -29,7 +29,7 @@ import {
   type ReadOutcome,
   type ReadRequest,
   type RestartOptions,
-  type RowLocation,
+  type RecordLocation,
   refusalToBegin,
   type WriteOutcome,
   type WriteRequest,
@@ -166,17 +166,17 @@ function askAllReplicas(
 
 /** A read that asks all replicas, and needs what its session has seen beside the responses of its level. */
 class CatchUp extends ReadPath {
-  private readonly replicas: RowLocation["replicas"];
+  private readonly replicas: RecordLocation["replicas"];
 
   constructor(
     deps: CoordinatorDeps,
     request: ReadRequest,
     private readonly seen: Seen,
-    { row, replicas }: RowLocation,
+    { storageKey, replicas }: RecordLocation,
     plan: Plan,
     private readonly onDone: (found: CaughtUp) => void,
   ) {
-    super(deps, request, row, plan, (found) => onDone(this.judged(found)));
+    super(deps, request, storageKey, plan, (found) => onDone(this.judged(found)));
     this.replicas = replicas;
   }
 
@@ -192,7 +192,7 @@ class CatchUp extends ReadPath {
   }
 
   protected override get canSucceed(): boolean {
-    const isAwaited = (node: NodeId) => this.calls.hasAsked(node) && !this.calls.hasAnswered(node);
+    const isAwaited = (node: NodeId) => this.calls.hasAsked(node) && !this.calls.hasResponded(node);
     return super.canSucceed && (this.missing.some(isAwaited) || this.isSettled);
   }
 
@@ -202,7 +202,7 @@ class CatchUp extends ReadPath {
 
   /** The replicas whose state is not known. One that is being rebuilt may still lack what it had. */
   private get missing(): NodeId[] {
-    return this.replicas.flatMap(({ node }) => (this.tally.hasAnswered(node) ? [] : node));
+    return this.replicas.flatMap(({ node }) => (this.tally.hasResponded(node) ? [] : node));
   }
 
   private get isFound(): boolean {

@@ -1,7 +1,7 @@
 /**
  * Updates: changes that depend on the present value, of a counter, set, map or siblings.
  *
- * One ready replica makes the change (core/replica/apply-update.ts) and answers with the new state. The coordinator
+ * One ready replica makes the change (core/replica/apply-update.ts) and responds with the new state. The coordinator
  * then sends that state to the other replicas (write.ts).
  */
 
@@ -19,7 +19,7 @@ import {
   isOverload,
   type ReadReply,
   type Refused,
-  type RowChange,
+  type KeyChange,
   type Updated,
   type UpdateReply,
   type UpdateResult,
@@ -43,7 +43,7 @@ interface UpdateHost {
    * Called with the state that a quorum has, for a change with its own stamp, which the coordinator can make itself.
    */
   onRead(found: MergedState): void;
-  /** Called when a replica has just answered, and was of no help. */
+  /** Called when a replica has just responded, and was of no help. */
   onUncounted(replica: NodeId): void;
   /** Called when no replica made the change. */
   onNotUpdated(kind: FailureKind, detail: string): void;
@@ -55,14 +55,14 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
 /**
  * Finds one replica that makes the change: this node if it is a ready replica, otherwise the nearest one that is up.
  *
- * If a replica answers that it did nothing, the next one is asked. A silent replica may have made the change. Then no
+ * If a replica replies that it did nothing, the next one is asked. A silent replica may have made the change. Then no
  * other is asked, because a change that is made twice counts twice, and the client is told that the outcome is unknown.
  * A change with an id (core/crdt/idempotency.ts) counts once even if two replicas make it, so there the next replica is
  * asked as well, unless the change removes whatever its replica has.
  *
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica
  * knows. For these a quorum is read first (read.ts), and the merged state is sent along. The same is done if the
- * replica has no copy of the row (`OtherReplicas`).
+ * replica has no copy of the record (`OtherReplicas`).
  */
 export class UpdatePath {
   /** Replicas that were asked, and may have made the change. */
@@ -75,7 +75,7 @@ export class UpdatePath {
   constructor(
     private readonly deps: CoordinatorDeps,
     private readonly request: WriteRequest,
-    private readonly row: Uint8Array,
+    private readonly storageKey: Uint8Array,
     private readonly replicas: readonly ReplicaNode[],
     private readonly calls: ReplicaCalls,
     private readonly host: UpdateHost,
@@ -98,7 +98,7 @@ export class UpdatePath {
     this.deps.budget.earn(DEFAULT_HEDGE.budgetPercent);
     const { op, context, bucket, id, found, follows } = this.request;
     const known = follows && { state: follows.encoded(), createdAtUs: follows.createdAtUs };
-    const change = { row: this.row, op, context, id, known, hasRead: false };
+    const change = { storageKey: this.storageKey, op, context, id, known, hasRead: false };
     const lattice = this.deps.latticeOf(bucket);
     if (id !== undefined || lattice.readsFirst(op, context)) {
       if (found === undefined) this.readFirst(lattice, change);
@@ -106,7 +106,7 @@ export class UpdatePath {
     } else this.askNext(change);
   }
 
-  private readFirst(lattice: AnyLattice, change: RowChange): void {
+  private readFirst(lattice: AnyLattice, change: KeyChange): void {
     const { bucket, key, sort, op, level, follows } = this.request;
     // Every edit of the type `redis` reads first. Levels below a majority must stay writable without one.
     const isOptional = op.kind === "edit-redis" && WITHOUT_MAJORITY.includes(level);
@@ -125,7 +125,7 @@ export class UpdatePath {
    * Asks a replica to make the change on the state that was read. A counter's increments that the client has seen are
    * removed here already: only this state shows how many they were, because the replica may have newer ones.
    */
-  private askWith(lattice: AnyLattice, change: RowChange, found: MergedState): void {
+  private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState): void {
     if (lattice.blind && ownStampOf(this.request) !== undefined) return this.host.onRead(found);
     const { state, createdAtUs } = found;
     let remaining = state;
@@ -138,9 +138,9 @@ export class UpdatePath {
     this.askNext({ ...change, known, hasRead: true });
   }
 
-  /** Reads the other replicas for one that lacks the row, so that it can make the change on their merged state. */
-  private readOtherReplicas(replica: NodeId, change: RowChange): void {
-    const { deps, request, row, calls } = this;
+  /** Reads the other replicas for one that lacks the record, so that it can make the change on their merged state. */
+  private readOtherReplicas(replica: NodeId, change: KeyChange): void {
+    const { deps, request, storageKey, calls } = this;
     const { level } = request;
     const here = hereOf(deps);
     const isNear = (replica: ReplicaNode) => replica.datacenter === here.datacenter;
@@ -149,7 +149,7 @@ export class UpdatePath {
     const majority = quorumOf(among.length);
     const isBelow = planFor(level, this.replicas, here).required < majority;
     const needed = isBelow ? 0 : majority - (among.length - others.length);
-    const read = { lattice: deps.latticeOf(request.bucket), row, others, needed, follows: request.follows };
+    const read = { lattice: deps.latticeOf(request.bucket), storageKey, others, needed, follows: request.follows };
     new OtherReplicas(deps, read, calls, {
       onRead: (known) => this.askOne(replica, { ...change, known, hasRead: true }),
       onUncounted: (other) => this.host.onUncounted(other),
@@ -157,13 +157,13 @@ export class UpdatePath {
     }).begin();
   }
 
-  private askNext(change: RowChange): void {
+  private askNext(change: KeyChange): void {
     const replica = this.candidates.shift();
     if (replica === undefined) this.giveUp();
     else this.askOne(replica, change);
   }
 
-  private askOne(replica: NodeId, change: RowChange): void {
+  private askOne(replica: NodeId, change: KeyChange): void {
     // The replica has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
     const { further } = this.request;
@@ -194,13 +194,13 @@ export class UpdatePath {
     return id !== undefined && this.deps.latticeOf(bucket).isRepeatable(op, context);
   }
 
-  private onSilence(replica: NodeId, change: RowChange): void {
+  private onSilence(replica: NodeId, change: KeyChange): void {
     if (this.isUpdated || !this.undecided.has(replica) || this.candidates.length === 0) return;
     this.deps.meter.count("murmur_updates_repeated_total");
     this.askNext(change);
   }
 
-  private onReply(replica: NodeId, change: RowChange, reply: UpdateReply | Refused | undefined): void {
+  private onReply(replica: NodeId, change: KeyChange, reply: UpdateReply | Refused | undefined): void {
     // No reply: `onDeadline` reports this replica as late.
     if (reply === undefined || this.calls.isFinished || this.isUpdated) return;
     const result = reply.kind === "update-reply" ? reply.results[0] : undefined;
@@ -245,7 +245,7 @@ const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 const OPTIONAL_READ_SHARE = 0.25;
 
 /**
- * The connected replicas in preference order, those of this datacenter first. Redis' clients rely on answers such as
+ * The connected replicas in preference order, those of this datacenter first. Redis' clients rely on results such as
  * "this member is new". These are exact as long as all coordinators ask the same replica.
  */
 function replicasForRedis(deps: CoordinatorDeps, replicas: readonly ReplicaNode[]): readonly ReplicaNode[] {
@@ -262,26 +262,26 @@ const MAY_PASS: ReadonlySet<Reason> = new Set(["rebuilding", "clock-skew", "unco
 
 interface OtherReplicasRequest {
   readonly lattice: AnyLattice;
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   readonly others: readonly ReplicaNode[];
-  /** How many ready replicas among them must answer. */
+  /** How many ready replicas among them must respond. */
   readonly needed: number;
   readonly follows: WriteRequest["follows"];
 }
 
 interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
-  /** Called with the merged state of the other replicas, or with undefined if none of them has the row. */
-  onRead(known: RowChange["known"]): void;
+  /** Called with the merged state of the other replicas, or with undefined if none of them has the record. */
+  onRead(known: KeyChange["known"]): void;
   onUnread(kind: FailureKind, detail: string): void;
 }
 
 /**
- * Reads the other replicas when the replica that makes the change has no copy of the row.
+ * Reads the other replicas when the replica that makes the change has no copy of the record.
  *
- * Usually the key is new. But the disk may have lost the row without an error, for example because a bit of its key has
- * flipped. A change made from an empty state would then replace all that this replica had counted before, because it
- * has the same actor. So all other replicas that are up are asked. A write that a majority acknowledged is at one of
- * them at least, but nobody knows at which; a majority that includes the replica without the row may miss it.
+ * Usually the key is new. But the disk may have lost the record without an error, for example because a bit of its key
+ * has flipped. A change made from an empty state would then replace all that this replica had counted before, because
+ * it has the same actor. So all other replicas that are up are asked. A write that a majority acknowledged is at one of
+ * them at least, but nobody knows at which; a majority that includes the replica without the record may miss it.
  *
  * A silent replica must not block new keys for long. After `mintReadMs` a majority, with the replica itself, is enough.
  * At levels below a majority no response is needed then: a replica that is cut off still takes writes at ONE.
@@ -290,8 +290,8 @@ class OtherReplicas {
   private readonly awaited: Set<NodeId>;
   private readonly responseAges: ResponseAges;
   private state: unknown;
-  /** How many ready replicas have answered. */
-  private answered = 0;
+  /** How many ready replicas have responded. */
+  private responded = 0;
   private isBusy = false;
   /** Whether all other replicas are still awaited, as they are until `mintReadMs` have passed. */
   private awaitsAll = true;
@@ -312,7 +312,7 @@ class OtherReplicas {
   begin(): void {
     const { deps, request, calls } = this;
     for (const node of [...this.awaited]) {
-      calls.send(node, { kind: "read", rows: [request.row] }, (reply) => this.onResponse(node, reply));
+      calls.send(node, { kind: "read", storageKeys: [request.storageKey] }, (reply) => this.onResponse(node, reply));
     }
     calls.after(deps.limits.mintReadMs, () => {
       this.awaitsAll = false;
@@ -325,26 +325,26 @@ class OtherReplicas {
     // No reply: `onDeadline` reports this replica as late.
     if (reply === undefined || this.isDone || this.calls.isFinished) return;
     this.awaited.delete(node);
-    const response = reply.kind === "read-reply" ? reply.answers[0] : undefined;
+    const response = reply.kind === "read-reply" ? reply.responses[0] : undefined;
     this.isBusy ||= isOverload(reply);
     if (response?.isReady !== true) this.host.onUncounted(node);
     if (response !== undefined && response.status !== "damaged") {
-      if (response.isReady) this.answered++;
+      if (response.isReady) this.responded++;
       this.merge(response.state, response.isReady);
     }
     this.decide();
   }
 
   private merge(bytes: Uint8Array | undefined, isReady: boolean): void {
-    const { lattice, row } = this.request;
+    const { lattice, storageKey } = this.request;
     if (bytes === undefined) return;
-    const { state } = this.deps.collections.stateOf(row, lattice, bytes);
+    const { state } = this.deps.collections.stateOf(storageKey, lattice, bytes);
     if (this.responseAges.admits(state, isReady)) this.state = lattice.merge(this.state, state);
   }
 
   private decide(): void {
     if (this.isDone || this.calls.isFinished) return;
-    const isEnough = this.answered >= this.request.needed;
+    const isEnough = this.responded >= this.request.needed;
     const isLast = this.awaited.size === 0;
     if (!(isLast || (isEnough && !this.awaitsAll))) return;
     this.isDone = true;
@@ -352,14 +352,14 @@ class OtherReplicas {
     else this.host.onUnread(this.isBusy ? "overloaded" : "unavailable", this.shortfall());
   }
 
-  private known(): RowChange["known"] {
+  private known(): KeyChange["known"] {
     const { lattice } = this.request;
     if (this.state === lattice.bottom) return undefined;
     return { state: lattice.encode(this.state), createdAtUs: this.responseAges.oldestUs };
   }
 
   private shortfall(): string {
-    return `does not have this key and must read the other replicas first; ${this.answered} of ${this.request.needed} answered`;
+    return `does not have this key and must read the other replicas first; ${this.responded} of ${this.request.needed} answered`;
   }
 }
 

@@ -5,7 +5,7 @@
  * all earlier ones waits a moment, and leaves in one message with those that have come meanwhile (message-batching.ts):
  *
  *   put k1   n2 is idle       ->   n2: merge k1
- *   put k2   k1 is unanswered      waits
+ *   put k2   k1 awaits a reply     waits
  *   put k3                         waits
  *   the time is over          ->   n2: merge k2, k3
  *
@@ -45,7 +45,7 @@ interface Copy {
 
 interface Peer {
   /** How many copies have no reply yet, the waiting ones included. */
-  unanswered: number;
+  outstanding: number;
   waiting: Copy[];
 }
 
@@ -63,9 +63,9 @@ export class WaitingCopies {
         if (!mayShare(to, merge)) return void call(to, merge, timeoutMs, onReply);
 
         const peer = this.peerOf(to);
-        const isIdle = peer.unanswered++ === 0;
+        const isIdle = peer.outstanding++ === 0;
         const onAnswered: OnReply<"merge"> = (reply) => {
-          peer.unanswered--;
+          peer.outstanding--;
           onReply(reply);
         };
         if (isIdle || messages.isSendingTo(to)) call(to, merge, timeoutMs, onAnswered);
@@ -116,7 +116,7 @@ export class WaitingCopies {
   private peerOf(node: NodeId): Peer {
     const known = this.peers.get(node);
     if (known !== undefined) return known;
-    const peer = { unanswered: 0, waiting: [] };
+    const peer = { outstanding: 0, waiting: [] };
     this.peers.set(node, peer);
     return peer;
   }

@@ -1,13 +1,13 @@
 /**
- * The mark of a key in a row bucket: the ranges of cells that were cleared, each with the stamp of its clear. It does the job
- * of Cassandra's range tombstones.
+ * The mark of a key in a row bucket: the ranges of cells that were cleared, each with the stamp of its clear. It does
+ * the job of Cassandra's range tombstones.
  *
- * A mark gives each sort key a stamp or none, and two marks merge by the higher stamp of each sort key. A cell whose stamp is
- * not above that of the mark is *covered*: it counts as deleted. So a clear is like a delete of every possible cell in its
- * range, and needs cells in which the later stamp wins. A stamp could not cut a counter or a set in two.
+ * A mark gives each sort key a stamp or none, and two marks merge by the higher stamp of each sort key. A cell whose
+ * stamp is not above that of the mark is *covered*: it counts as deleted. So a clear is like a delete of every possible
+ * cell in its range, and needs cells in which the later stamp wins. A stamp could not cut a counter or a set in two.
  *
- * The mark is stored as one more row of its key, under the empty sort key, which no cell has. So hints, anti-entropy, backups
- * and changes of the layout move it like any other row.
+ * The mark is stored as one more record of its key, under the empty sort key, which no cell has. So hints,
+ * anti-entropy, backups and changes of the layout move it like any other record.
  */
 import { compareBytes, equalBytes, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import { countBefore } from "../../util/sorted.js";
@@ -126,9 +126,10 @@ function continues(last: ClearedRange, from: Uint8Array, stamp: Stamp): boolean 
 }
 
 /**
- * The lattice of all rows of a bucket whose cells can be cleared: a state is that of a cell, or a `ClearMark`. So code that only
- * moves and merges states need not know marks. To such code a mark looks like a tombstone: it has no value, and may be
- * collected. No row ever has both kinds of states, since replicas refuse a state of the wrong kind.
+ * The lattice of all records of a bucket whose cells can be cleared: a state is that of a cell, or a `ClearMark`. So
+ * code that only moves and merges states need not know marks. To such code a mark looks like a tombstone: it has no
+ * value, and may be collected. No record ever has both kinds of states, since replicas refuse a state of the wrong
+ * kind.
  */
 export function withMarks(cells: AnyLattice): AnyLattice {
   const asCell = (state: unknown) => (state instanceof ClearMark ? cells.bottom : state);
@@ -153,13 +154,14 @@ export function withMarks(cells: AnyLattice): AnyLattice {
 export interface ClearedCell {
   /** The encoded state that readers get. It is the stored one ITSELF if the clear does not change it. */
   readonly state: Uint8Array;
-  /** Whether the mark alone gives this state, so that the cell needs no row. */
+  /** Whether the mark alone gives this state, so that the cell needs no record. */
   readonly isImplied: boolean;
 }
 
 /**
- * Applies the clear with this stamp to a cell that is `stored`, or absent. A covered cell becomes a tombstone with that stamp.
- * It keeps a row only while it has idempotency keys: without them, the retry of a put would bring the cleared value back.
+ * Applies the clear with this stamp to a cell that is `stored`, or absent. A covered cell becomes a tombstone with that
+ * stamp. It keeps a record only while it has idempotency keys: without them, the retry of a put would bring the cleared
+ * value back.
  */
 export function clearCell(lattice: AnyLattice, stored: Uint8Array | undefined, stamp: Stamp): ClearedCell {
   const before = stored === undefined ? lattice.bottom : lattice.decode(stored);

@@ -335,7 +335,7 @@ export function contextAfterRead<Store>(stores: DotStoreKind<Store>, { context, 
   return prunedContextOf(context, (stamps) => stores.note(stamps, store));
 }
 
-/** The context of a client whose change was answered with the new state: that of the state and its own. */
+/** The context of a client whose change returned the new state: that of the state and its own. */
 export function contextAfterShownChange<Store>(
   stores: DotStoreKind<Store>,
   after: Causal<Store>,
@@ -345,7 +345,7 @@ export function contextAfterShownChange<Store>(
 }
 
 /**
- * The context of a client whose change was not answered with the new state. If the client has seen everything that is
+ * The context of a client whose change did not return the new state. If the client has seen everything that is
  * left, it is the context of the state; otherwise it is the client's own context and the change. The client's context
  * is always included, because a retry of a known change does not add it to the state: without it, the client's next
  * change would not replace what the client has read. Only the newest lone dots are returned. Otherwise the context of a

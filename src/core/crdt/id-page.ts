@@ -1,6 +1,6 @@
 /**
- * A page of ids: older idempotency keys and names of transactions of a busy agreed cell, in a row of their own. Pure.
- * core/agreement/id-pages.ts says how pages are made and used.
+ * A page of ids: older idempotency keys and names of transactions of a busy agreed cell, in a record of their own.
+ * Pure. core/agreement/id-pages.ts says how pages are made and used.
  *
  * The state of a page is an agreed tombstone with those ids. It is written once, and known by its name:
  *

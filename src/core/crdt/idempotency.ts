@@ -2,7 +2,7 @@
  * Idempotency: a change that has an id counts once, even if it is applied several times, or at several replicas.
  * `withIds` adds this to any lattice.
  *
- * The ids are stored beside the state, in the same row, and merge with it. So a change and its id are always stored
+ * The ids are stored beside the state, in the same record, and merge with it. So a change and its id are always stored
  * together or not at all. A replica that knows an id does not apply a second change with it. Two replicas that have not
  * heard from each other may both apply the change. When they merge, the earlier stamp counts, and `rename` moves the
  * change from the later stamp to it, in the whole state. So the two become one, and so do their later removals. A

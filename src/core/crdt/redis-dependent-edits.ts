@@ -1,5 +1,5 @@
 /**
- * Edits that depend on the value: what they change, or what they answer, depends on it.
+ * Edits that depend on the value: what they change, or what they return, depends on it.
  *
  * A merged key may change between a read and a write. So the replica that makes such an edit looks at the value itself,
  * and turns it into a plain edit in the same step. Replicas know these edits with the ability `redis-databases`.
@@ -9,11 +9,11 @@ import { inRange, type Range } from "./redis-range.js";
 import { type Edit, type EditResponse, scoreText, type Value } from "./redis-value.js";
 
 export type DependentEdit =
-  /** GETEX. Answers the string, and gives it this expiry or none, unless it keeps its own. */
+  /** GETEX. Returns the string, and gives it this expiry or none, unless it keeps its own. */
   | { readonly kind: "get-expire"; readonly atMs: number | undefined; readonly keepsExpiry: boolean }
-  /** ZREMRANGEBYRANK and its like. Answers how many members it has removed. */
+  /** ZREMRANGEBYRANK and its like. Returns how many members it has removed. */
   | ({ readonly kind: "remove-range" } & Range)
-  /** ZADD CH. Answers how many members are new, or have got another score. */
+  /** ZADD CH. Returns how many members are new, or have got another score. */
   | { readonly kind: "put-scores"; readonly entries: readonly (readonly [member: string, score: string])[] };
 
 export type AnyEdit = Edit | DependentEdit;

@@ -370,7 +370,7 @@ export function applyEdits(
     edits,
     edits.map((edit) => editing.apply(edit)),
   );
-  return { before, after: editing.state, answers: responses, hasLost: editing.hasLost };
+  return { before, after: editing.state, responses, hasLost: editing.hasLost };
 }
 
 function mutate(state: RedisState, change: StampedChange): RedisState {

@@ -50,7 +50,7 @@ const TOKEN_HEAD_CHARACTERS = 8;
 
 /**
  * The text for the context of a register, as clients get it in `Murmur-Context`. In both texts the stamp begins with a
- * character of its own, thanks to the zero byte. So the most frequent answers need no decoding.
+ * character of its own, thanks to the zero byte. So the most frequent results need no decoding.
  */
 export function seenTextOfRegister(contextText: string): string {
   const stamp = contextText.slice(TOKEN_HEAD_CHARACTERS);

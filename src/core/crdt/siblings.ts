@@ -5,7 +5,7 @@
  *
  * A client reads all values and one context. Its next write with that context
  * supersedes exactly these values. Each value has the dot of its own write, and
- * not the writer's context. So two clients that write in turn with stale
+ * not the writer's context. So two clients that write alternately with stale
  * contexts supersede their own former values, and siblings do not multiply
  * (section 4 of the paper of 2012).
  *

@@ -15,7 +15,7 @@ export interface Lock {
   readonly kind: "lock";
   /** The version that the attempt gives to the cells that it writes. It also names the attempt. */
   readonly attempt: Stamp;
-  /** The row in which the outcome lies. */
+  /** The record in which the outcome lies. */
   readonly first: Uint8Array;
   /** The version of the coordinator's first attempt. Of two transactions, the older one has priority. */
   readonly since: Stamp;
@@ -27,7 +27,7 @@ export interface Lock {
   readonly fence: number;
 }
 
-/** Says at the first key that an attempt has committed, for as long as one of the other rows may have its lock. */
+/** Says at the first key that an attempt has committed, for as long as one of the other records may have its lock. */
 export interface CommitRecord {
   readonly kind: "record";
   readonly attempt: Stamp;
@@ -54,7 +54,7 @@ export function writeSlot(writer: Writer, slot: Slot): void {
   writeStamp(writer, slot.attempt);
   if (slot.kind === "record") {
     writer.varint(slot.others.length);
-    for (const row of slot.others) writer.long(row);
+    for (const storageKey of slot.others) writer.long(storageKey);
     return;
   }
   const { first, since, patienceMs, fence, op } = slot;

@@ -2,8 +2,8 @@
  * The cursor of a feed: all that is known about a reader, which keeps it itself. Pure.
  *
  * It has a *place* in each node's journal, and a *mark*: all that was on any disk before that time has been delivered.
- * When all nodes answer, ready and with the layout at rest, the ends of their journals become the *goal*. When the reader
- * has reached it, the mark moves to the time at which the goal was set.
+ * When all nodes respond, ready and with the layout at rest, the ends of their journals become the *goal*. When the
+ * reader has reached it, the mark moves to the time at which the goal was set.
  *
  * A place is worth nothing once its store has begun another incarnation or left the cluster. The other journals, read
  * from the mark on, make up for it, unless the mark is below the horizon (core/replica/horizon.ts).
@@ -51,12 +51,12 @@ const cursor = struct({
 export type Cursor = TypeOf<typeof cursor>;
 export type Place = TypeOf<typeof place>;
 
-/** What the nodes have answered to one question. */
+/** What the nodes have replied to one question. */
 export interface Round {
   /** When the question was sent, in microseconds since 1970. */
   readonly begunUs: number;
   readonly topology: Topology;
-  /** All nodes that may have rows. */
+  /** All nodes that may have records. */
   readonly nodes: readonly NodeId[];
   readonly pages: ReadonlyMap<NodeId, JournalPage>;
 }

@@ -23,7 +23,7 @@ import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import type { JournalItem } from "../rpc/feed-messages.js";
-import type { RowResponse } from "../rpc/messages.js";
+import type { RecordResponse } from "../rpc/messages.js";
 import type { ChangesRequest } from "./feed-api.js";
 import type { Round } from "./feed-cursor.js";
 import { cutOf } from "./feed-shares.js";
@@ -33,8 +33,8 @@ export interface Changed {
   readonly key: Uint8Array;
   readonly sort: Uint8Array;
   readonly cleared: SortRange | undefined;
-  /** The row as the nodes with those entries have it. */
-  readonly answers: Map<NodeId, RowResponse>;
+  /** The record as the nodes with those entries have it. */
+  readonly responses: Map<NodeId, RecordResponse>;
   /** What the read has found, or undefined if it has not succeeded. */
   view: View | undefined;
 }
@@ -105,33 +105,33 @@ function readAll(deps: CoordinatorDeps, reads: ReadRequest[], done: (all: readon
 
 /** What each item is about. Items that are about the same have the same object. */
 function changedIn({ pages }: Round): Map<JournalItem, Changed> {
-  const byRow = new Map<string, Changed>();
+  const byStorageKey = new Map<string, Changed>();
   const byItem = new Map<JournalItem, Changed>();
-  const clearsByRow = new Map<Changed, ClearItem[]>();
+  const clearsByStorageKey = new Map<Changed, ClearItem[]>();
   for (const [node, { items }] of pages) {
     for (const item of items) {
       const { key, sort, cleared, present } = item;
       const name = `${key.length} ${bytesToMapKey(key)}${bytesToMapKey(sort)}`;
-      const row = byRow.get(name) ?? { key, sort, cleared: undefined, answers: new Map(), view: undefined };
-      byRow.set(name, row);
-      byItem.set(item, row);
-      if (present !== undefined) row.answers.set(node, present);
+      const record = byStorageKey.get(name) ?? { key, sort, cleared: undefined, responses: new Map(), view: undefined };
+      byStorageKey.set(name, record);
+      byItem.set(item, record);
+      if (present !== undefined) record.responses.set(node, present);
       if (cleared === undefined) continue;
-      const clears = clearsByRow.get(row) ?? [];
-      clearsByRow.set(row, clears);
+      const clears = clearsByStorageKey.get(record) ?? [];
+      clearsByStorageKey.set(record, clears);
       clears.push({ item, cleared });
     }
   }
-  for (const [row, clears] of clearsByRow) joinClears(row, clears, byItem);
+  for (const [record, clears] of clearsByStorageKey) joinClears(record, clears, byItem);
   return byItem;
 }
 
 /** A clear stands for all that lie within its range. So a queue that was trimmed many times is delivered as trimmed once. */
-function joinClears(row: Changed, clears: ClearItem[], byItem: Map<JournalItem, Changed>): void {
+function joinClears(record: Changed, clears: ClearItem[], byItem: Map<JournalItem, Changed>): void {
   clears.sort((a, b) => compareBytes(a.cleared.from, b.cleared.from) || compareBytes(b.cleared.to, a.cleared.to));
-  let outer = row;
+  let outer = record;
   for (const { item, cleared } of clears) {
-    if (outer.cleared === undefined || !containsRange(outer.cleared, cleared)) outer = { ...row, cleared };
+    if (outer.cleared === undefined || !containsRange(outer.cleared, cleared)) outer = { ...record, cleared };
     byItem.set(item, outer);
   }
 }
@@ -157,13 +157,13 @@ function choose(round: Round, byItem: Map<JournalItem, Changed>, countMax: numbe
 
 /**
  * The result of a read at QUORUM, if the responses that came with the entries are one already. A response counts only
- * if its node was ready when it read the row. In an agreed bucket none does, because a decided state may be in no row
- * yet.
+ * if its node was ready when it read the record. In an agreed bucket none does, because a decided state may be in no
+ * record yet.
  */
 function viewOfEqualResponses(
   deps: CoordinatorDeps,
   bucket: string,
-  { key, sort, answers: responses }: Changed,
+  { key, sort, responses }: Changed,
 ): View | undefined {
   const [first] = responses.values();
   const state = first?.state;
@@ -189,7 +189,7 @@ function decodedUnlessMalformed(lattice: AnyLattice, bytes: Uint8Array): { reado
 
 function readOf(deps: CoordinatorDeps, request: PageRequest, changed: Changed, readAtUs: number): ReadRequest {
   const { bucket, timeoutMs, hedge, allowance } = request;
-  const { key, sort, answers: responses } = changed;
+  const { key, sort, responses } = changed;
   const states = [...(isAgreed(deps, bucket) ? [] : responses.values())].flatMap(({ state, isReady }) => {
     const decoded = state && decodedUnlessMalformed(deps.latticeOf(bucket), state);
     return decoded === undefined ? [] : { state: decoded.state, isReady };

@@ -74,7 +74,7 @@ export class Feeds {
   /** Reads one page; `done` is called exactly once. Returns a function after which the request waits no longer. */
   read(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
     const { limits, meter } = this.deps.many;
-    const answer = (outcome: ChangesOutcome) => {
+    const respond = (outcome: ChangesOutcome) => {
       const result = "refusal" in outcome ? outcome.refusal.kind : outcome.ok ? "ok" : "failed";
       meter.count("murmur_feed_pages_total", { result });
       if (outcome.ok) meter.count("murmur_feed_changes_total", undefined, outcome.changes.length);
@@ -87,7 +87,7 @@ export class Feeds {
     };
     if (this.counts[kind] >= limits.feedReadersPendingMax) {
       const detail = `this node serves ${this.counts[kind]} readers of feeds already (feedReadersPendingMax): ask another node, or let fewer readers share a feed`;
-      answer(refused("too-many-readers", detail));
+      respond(refused("too-many-readers", detail));
       return () => {};
     }
     const free = this.readers.indexOf(undefined);
@@ -95,7 +95,7 @@ export class Feeds {
     const reader = new Reader(this.deps, this.stalled, request, number, (outcome) => {
       this.readers[number] = undefined;
       count(-1);
-      answer(outcome);
+      respond(outcome);
     });
     this.readers[number] = reader;
     count(1);
@@ -108,7 +108,7 @@ export class Feeds {
   }
 }
 
-/** One request for a page. `cursor` always covers exactly `changes`, so the page can be answered after any step. */
+/** One request for a page. `cursor` always covers exactly `changes`, so the page can be returned after any step. */
 class Reader {
   private readonly filter: KeyFilter;
   private changes: readonly FeedChange[] = [];
@@ -251,7 +251,7 @@ class Reader {
     else this.expire("it is from another cluster, or all disks have been replaced since");
   }
 
-  /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not answered. */
+  /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not responded. */
   private readKeys(cursor: Cursor, round: Round, cutOff: Failure | undefined): void {
     const { bucket, hedge, allowance } = this.request;
     const page = { bucket, limit: this.limit, timeoutMs: this.readingMs, hedge, allowance };
@@ -298,7 +298,7 @@ class Reader {
     return { bucket, limit, hedge, allowance, time: new RequestTime(this.deps.many.clock, this.readingMs) };
   }
 
-  /** After a round: answers, begins the next one, or waits until one of these nodes has entries. */
+  /** After a round: responds, begins the next one, or waits until one of these nodes has entries. */
   private goOn(cursor: Cursor, nodes: readonly NodeId[]): void {
     const { many, everyNode } = this.deps;
     const leftMs = this.waitUntilMs - many.clock.nowMs();
@@ -369,7 +369,7 @@ function refused(kind: ChangesRefusal["refusal"]["kind"], detail: string): Chang
   return { ok: false, refusal: { kind, detail } };
 }
 
-/** Whether so few nodes have answered that the others may go on taking writes without them. */
+/** Whether so few nodes have responded that the others may go on taking writes without them. */
 function isCutOff({ pages, nodes }: Round): boolean {
   return 2 * pages.size <= nodes.length;
 }

@@ -1,5 +1,5 @@
 /**
- * What a node answers to the readers of its journals: the next entries with the present state of their rows, and the
+ * What a node replies to the readers of its journals: the next entries with the present state of their records, and the
  * news that there are entries. It keeps nothing about a reader, apart from a request that it holds for up to a second.
  */
 
@@ -19,7 +19,7 @@ import type { MessageOf } from "../rpc/messages.js";
 import { entryIn, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
 
-interface JournalAnswersDeps {
+interface JournalResponsesDeps {
   readonly world: Pick<World, "storage" | "clock" | "meter">;
   readonly limits: Limits;
   readonly ring: Pick<Ring, "placementOf">;
@@ -53,14 +53,14 @@ interface Waiter {
 }
 
 /** Entries are scanned in pieces of this many, because most searches need far fewer than they may look at. */
-const PIECE_ROWS = 128;
+const PIECE_ENTRIES = 128;
 
 export class JournalResponses {
   /** The requests that are held, by their coordinator and the number of the reader there. */
   private readonly waiters = new Map<string, Waiter>();
   private isStopped = false;
 
-  constructor(private readonly deps: JournalAnswersDeps) {}
+  constructor(private readonly deps: JournalResponsesDeps) {}
 
   read(request: JournalRead, reply: (reply: JournalReply) => void, mayReadAhead = true): void {
     const { journals, world, hybridClock, horizon, readiness } = this.deps;
@@ -69,10 +69,10 @@ export class JournalResponses {
     const found =
       request.itemsMax === 0 ? { entries: [], reached: journal.durable.position } : this.next(journal, request);
     if (found === undefined) return reply({ kind: "journal-reply", status: "gap" });
-    const rows = found.entries.map((entry) => this.rowOf(journal, entry));
+    const storageKeys = found.entries.map((entry) => this.storageKeyOf(journal, entry));
     const readAgain = () => this.isStopped || this.read(request, reply, false);
-    if (mayReadAhead && world.storage.readAhead?.(rows, readAgain) === true) return;
-    const items = this.itemsOf(found.entries, rows);
+    if (mayReadAhead && world.storage.readAhead?.(storageKeys, readAgain) === true) return;
+    const items = this.itemsOf(found.entries, storageKeys);
     reply({
       kind: "journal-reply",
       status: "read",
@@ -158,11 +158,11 @@ export class JournalResponses {
     let scanned = 0;
     try {
       for (let isAtEnd = false; !isAtEnd && scanned < limits.scanRowsMax && entries.length < entriesMax; ) {
-        const rows = journal.rowsAfter(reached ?? start.position, Math.min(PIECE_ROWS, limits.scanRowsMax));
-        isAtEnd = rows.length < Math.min(PIECE_ROWS, limits.scanRowsMax);
-        for (const row of rows) {
+        const piece = journal.storedAfter(reached ?? start.position, Math.min(PIECE_ENTRIES, limits.scanRowsMax));
+        isAtEnd = piece.length < Math.min(PIECE_ENTRIES, limits.scanRowsMax);
+        for (const stored of piece) {
           if (entries.length >= entriesMax) break;
-          const entry = entryIn(row);
+          const entry = entryIn(stored);
           if (!follows(entry.before)) throw new StorageDamage("entries of a journal are missing");
           scanned++;
           reached = entry.position;
@@ -178,25 +178,25 @@ export class JournalResponses {
     return reached === undefined ? undefined : { entries, reached };
   }
 
-  /** The items for the first entries, as many as fit into a message with the states of their rows. */
-  private itemsOf(entries: readonly JournalEntry[], rows: readonly Uint8Array[]): JournalItem[] {
+  /** The items for the first entries, as many as fit into a message with the states of their records. */
+  private itemsOf(entries: readonly JournalEntry[], storageKeys: readonly Uint8Array[]): JournalItem[] {
     const { replica, limits } = this.deps;
     const items: JournalItem[] = [];
     const sent = new Set<string>();
     let bytes = 0;
     for (const [index, { position, before, key, sort, cleared }] of entries.entries()) {
       if (bytes >= limits.syncBatchBytesMax) break;
-      const row = rows[index] as Uint8Array;
-      const name = bytesToMapKey(row);
-      const present = sent.has(name) ? undefined : replica.read([row])[0];
+      const storageKey = storageKeys[index] as Uint8Array;
+      const name = bytesToMapKey(storageKey);
+      const present = sent.has(name) ? undefined : replica.read([storageKey])[0];
       sent.add(name);
-      bytes += row.length + (present?.state?.length ?? 0);
+      bytes += storageKey.length + (present?.state?.length ?? 0);
       items.push({ position, before, key, sort, cleared, present });
     }
     return items;
   }
 
-  private rowOf({ bucket }: Journal, { key, sort }: JournalEntry): Uint8Array {
+  private storageKeyOf({ bucket }: Journal, { key, sort }: JournalEntry): Uint8Array {
     const placement = this.deps.ring.placementOf(bucket);
     return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
   }

@@ -36,8 +36,8 @@ interface JournalUpkeepDeps {
 }
 
 /** How many records of one journal a step deletes, usually and at most. */
-const PIECE_ROWS = 256;
-const PIECE_ROWS_MAX = 16_384;
+const PIECE_ENTRIES = 256;
+const PIECE_ENTRIES_MAX = 16_384;
 /** How long entries are kept while the disk is full. That is enough for the readers that keep up. */
 const KEPT_ON_FULL_DISK_MS = 60_000;
 
@@ -71,19 +71,19 @@ export class JournalUpkeep implements Job {
     this.job.wake();
   }
 
-  /** Whether the feeds allow the collection of this row's tombstone now. */
-  mayCollect(row: Uint8Array): boolean {
-    return !this.deps.journals.concerns(bucketOfRow(row)) || this.collectionHold.isOver;
+  /** Whether the feeds allow the collection of this record's tombstone now. */
+  mayCollect(storageKey: Uint8Array): boolean {
+    return !this.deps.journals.concerns(bucketOfRow(storageKey)) || this.collectionHold.isOver;
   }
 
   nextReads(): Read[] {
     const { journals, limits } = this.deps;
     const reads = journals.all.map((journal) =>
-      journal.readAfter(this.readableAfter.get(journal) ?? 0, this.pieceRows(journal)),
+      journal.readAfter(this.readableAfter.get(journal) ?? 0, this.pieceEntries(journal)),
     );
     const from = this.abandonedFrom;
     if (from !== undefined)
-      reads.push({ from, to: ALL_JOURNALS.to, rowsMax: PIECE_ROWS, bytesMax: limits.scanBytesMax });
+      reads.push({ from, to: ALL_JOURNALS.to, rowsMax: PIECE_ENTRIES, bytesMax: limits.scanBytesMax });
     return reads;
   }
 
@@ -98,7 +98,7 @@ export class JournalUpkeep implements Job {
     const deletes = pieces.flat().map(({ key }) => ({ key, value: undefined }));
     step.count(deletes.length);
     if (deletes.length > 0) {
-      const hasMore = pieces.some((rows) => rows.length >= PIECE_ROWS);
+      const hasMore = pieces.some((entries) => entries.length >= PIECE_ENTRIES);
       step.commit(deletes, () => (hasMore ? busy() : done(limits.reapIntervalMs)));
     } else if (journals.all.length > 0) step.end(done(limits.reapIntervalMs));
     else step.end(idle());
@@ -125,8 +125,8 @@ export class JournalUpkeep implements Job {
         if (first === undefined) return [];
         const journal = journals.numbered(feedOfKey(first.key));
         if (journal === undefined) {
-          const rows = world.storage.scan(from, ALL_JOURNALS.to, PIECE_ROWS);
-          return rows.filter(({ key }) => journals.numbered(feedOfKey(key)) === undefined);
+          const entries = world.storage.scan(from, ALL_JOURNALS.to, PIECE_ENTRIES);
+          return entries.filter(({ key }) => journals.numbered(feedOfKey(key)) === undefined);
         }
         // A damaged key may lie behind the end of its journal.
         if (from !== ALL_JOURNALS.from && feedOfKey(from) === journal.feed) return [first];
@@ -148,18 +148,18 @@ export class JournalUpkeep implements Job {
       (entry.position >= end.position ||
         (entry.position >= keptSinceUs && end.offset - entry.offset <= limits.feedBytesMax));
     const after = this.readableAfter.get(journal) ?? 0;
-    const rowsMax = this.pieceRows(journal);
+    const rowsMax = this.pieceEntries(journal);
     this.appendedAtFullPiece.delete(journal);
     try {
-      const [first] = journal.rowsAfter(after, 1).map(entryUnlessDamaged);
+      const [first] = journal.storedAfter(after, 1).map(entryUnlessDamaged);
       this.measured.add(journal.bucket);
       const bytes = Math.max(0, end.offset - (first?.offset ?? end.offset));
       world.meter.gauge("murmur_feed_journal_bytes", bytes, { bucket: publicNameOf(journal.bucket) });
       if (isKept(first)) return [];
-      const rows = journal.rowsAfter(after, rowsMax);
-      const kept = rows.findIndex((row) => isKept(entryUnlessDamaged(row)));
+      const entries = journal.storedAfter(after, rowsMax);
+      const kept = entries.findIndex((entry) => isKept(entryUnlessDamaged(entry)));
       if (kept < 0) this.appendedAtFullPiece.set(journal, journal.appended);
-      return kept < 0 ? rows : rows.slice(0, kept);
+      return kept < 0 ? entries : entries.slice(0, kept);
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       // The keys of unreadable entries are unknown, so they stay until the store is rebuilt. Later ones are trimmed.
@@ -168,10 +168,13 @@ export class JournalUpkeep implements Job {
     }
   }
 
-  /** A piece waits for its commit and its turn. It grows by what was appended meanwhile, or bulk writes would outrun it. */
-  private pieceRows(journal: Journal): number {
+  /**
+   * A piece waits for its commit and for the throttle. It grows by what was appended meanwhile, or bulk writes would
+   * outrun it.
+   */
+  private pieceEntries(journal: Journal): number {
     const appendedSince = journal.appended - (this.appendedAtFullPiece.get(journal) ?? journal.appended);
-    return Math.min(PIECE_ROWS + appendedSince, PIECE_ROWS_MAX);
+    return Math.min(PIECE_ENTRIES + appendedSince, PIECE_ENTRIES_MAX);
   }
 
   private keptMs(): number {
@@ -189,6 +192,6 @@ export class JournalUpkeep implements Job {
   }
 }
 
-function entryUnlessDamaged(row: Row): JournalEntry | undefined {
-  return unlessDamaged(() => entryIn(row), undefined);
+function entryUnlessDamaged(entry: Row): JournalEntry | undefined {
+  return unlessDamaged(() => entryIn(entry), undefined);
 }

@@ -1,5 +1,5 @@
 /**
- * The journal of one feed on one node: the keys whose rows have changed on this disk, in the order of their commits.
+ * The journal of one feed on one node: the keys whose records have changed on this disk, in the order of their commits.
  *
  *     storage key | 6 | number of the feed | position |
  *     bytes         1   4                    8
@@ -7,8 +7,8 @@
  * A position is a time in microseconds, raised if necessary to be above the one before. Each entry names the position
  * before it, so a reader notices when entries are missing: trimmed, damaged, or lost with a disk that was set back.
  *
- * The last entry is never trimmed, because it tells the next process where the journal ends. The record at position 0 is
- * no entry: it says that all rows since were committed with their entries.
+ * The last entry is never trimmed, because it tells the next process where the journal ends. The value at position 0 is
+ * no entry: it says that all records since were committed with their entries.
  */
 
 import { asBuffer, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
@@ -70,8 +70,8 @@ export class Journal {
   /** How many entries this process has added. */
   appended = 0;
   /**
-   * Whether the commit that begins the journal is pending. Earlier commits may be pending with it. They have no entries,
-   * and a reader that began now would not find their rows in its listing either.
+   * Whether the commit that begins the journal is pending. Earlier commits may be pending with it. They have no
+   * entries, and a reader that began now would not find their records in its listing either.
    */
   isBeginning = false;
   /** Where the entries end, pending commits included. */
@@ -123,7 +123,7 @@ export class Journal {
    * The stored entries behind a position, up to `durable`. The disk may have more, whose commits are about to call back.
    * Throws StorageDamage.
    */
-  rowsAfter(position: number, rowsMax: number): Row[] {
+  storedAfter(position: number, rowsMax: number): Row[] {
     const { storage, feed, durable } = this;
     if (position >= durable.position) return [];
     return storage.scan(journalKey(feed, position + 1), journalKey(feed, durable.position + 1), rowsMax);

@@ -1,9 +1,9 @@
 /**
- * The journals of this node, one for each feed (journal.ts). Every change of a row or of an accepted state gets an
+ * The journals of this node, one for each feed (journal.ts). Every change of a record or of an accepted state gets an
  * entry in its own batch, whatever has caused it.
  *
- * The removal of a record is no change: the row was handed over, or its tombstone or its clear has had an entry before.
- * Nor is the stripping of an expired value, whose readers were told its expiry.
+ * The removal of a record is no change: the record was handed over, or its tombstone or its clear has had an entry
+ * before. Nor is the stripping of an expired value, whose readers were told its expiry.
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
@@ -50,7 +50,7 @@ interface PendingChange {
 }
 
 /** A ready store that hears of a feed raises the horizon too, but that is how every feed begins, and needs no warning. */
-export const ROWS_BEFORE_FEED =
+export const RECORDS_BEFORE_FEED =
   "this store is rebuilding and got rows before it heard of a feed, so the cursors of that feed's readers may expire";
 
 export class Journals implements Deriver {
@@ -86,20 +86,20 @@ export class Journals implements Deriver {
   }
 
   derive(change: RecordChange, batch: Write[]): void {
-    const { row, bucket } = change;
+    const { storageKey, bucket } = change;
     // A page of ids is no cell.
-    const after = isPageRow(row) ? undefined : change.after;
+    const after = isPageRow(storageKey) ? undefined : change.after;
     const { replica, entryAges } = this.deps;
     const journal = this.byBucket.get(bucket) as Journal;
-    const key = keyOfRow(row);
-    const sort = sortOfRow(row);
+    const key = keyOfRow(storageKey);
+    const sort = sortOfRow(storageKey);
     let end: JournalEnd | undefined;
     if (after !== undefined && isMarkState(after)) {
       for (const cleared of newlyCleared(change.before(), after)) {
         end = journal.append({ key, sort, cleared, copiedUs: undefined }, entryAges.nowUs(), batch);
       }
     } else if (after !== undefined && !isOnlyTransactionPhase(this.deps.storage, change) && !this.isStripping(change)) {
-      const copiedUs = replica.isOwnAndReady(row) ? undefined : this.timeOfValue(bucket, after);
+      const copiedUs = replica.isOwnAndReady(storageKey) ? undefined : this.timeOfValue(bucket, after);
       end = journal.append({ key, sort, cleared: undefined, copiedUs }, entryAges.nowUs(), batch);
     }
     this.pending.push({ batch, journal, key, end });
@@ -129,7 +129,7 @@ export class Journals implements Deriver {
     const sparesOthers = this.byBucket.size > 0 && this.isNewGeneration(bucket);
     if (!this.isBlank && !sparesOthers) {
       horizon.raise();
-      if (!this.isReadyAnywhere) log.warn(ROWS_BEFORE_FEED, { bucket: publicNameOf(bucket) });
+      if (!this.isReadyAnywhere) log.warn(RECORDS_BEFORE_FEED, { bucket: publicNameOf(bucket) });
     }
     journal.isBeginning = true;
     // If this commit fails, the next process begins the journal again.
@@ -139,13 +139,13 @@ export class Journals implements Deriver {
     return journal;
   }
 
-  /** Whether a bucket can have no rows here, because this node has refused all requests of its steps until now. */
+  /** Whether a bucket can have no records here, because this node has refused all requests of its steps until now. */
   private isNewGeneration(bucket: string): boolean {
     const generation = this.deps.ring.topology.drops?.generations.get(publicNameOf(bucket));
     return generation !== undefined && generation.step > this.followedVersion + 1;
   }
 
-  /** Whether the store has yet to get all its rows, so that each of them will have an entry. */
+  /** Whether the store has yet to get all its records, so that each of them will have an entry. */
   private get isBlank(): boolean {
     const { storage, replica } = this.deps;
     return !this.isReadyAnywhere && replica.pending === 0 && !holdsRows(storage);

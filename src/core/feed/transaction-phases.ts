@@ -10,13 +10,13 @@ import { isUnusable } from "../replica/damage.js";
 import type { RecordChange } from "../replica/derived.js";
 import { stateOfRecord } from "../replica/rows.js";
 
-/** Whether a write concerns a transaction, and has the version that its row has already. */
+/** Whether a write concerns a transaction, and has the version that its record has already. */
 export function isOnlyTransactionPhase(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
-  const { row, after } = change;
+  const { storageKey, after } = change;
   if (after === undefined || !abilitiesToRead(after, 0).includes("transactions")) return false;
   try {
-    const record = storage.latest(row);
-    return compareStamps(versionIn(after), versionIn(record && stateOfRecord(row, record))) === 0;
+    const record = storage.latest(storageKey);
+    return compareStamps(versionIn(after), versionIn(record && stateOfRecord(storageKey, record))) === 0;
   } catch (error) {
     if (isUnusable(error)) return false;
     throw error;

@@ -12,7 +12,7 @@ import { Journals } from "./journals.js";
 
 export interface FeedDeps {
   readonly journals: Journals;
-  readonly answers: JournalResponses;
+  readonly responses: JournalResponses;
   readonly upkeep: JournalUpkeep;
   readonly readers: Feeds;
 }
@@ -40,5 +40,5 @@ export function openFeeds(core: DynamoCore): FeedDeps {
   const { many, lists, everyNode } = coordinators;
   core.derived.add(journals);
   journals.follow();
-  return { journals, answers: responses, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
+  return { journals, responses, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
 }

@@ -72,7 +72,7 @@ export interface FoundPage {
 
 export type FindOutcome = FoundPage | Failed;
 
-/** In an agreed bucket, a value that is being replaced has an entry for its row and one for the accepted state. */
+/** In an agreed bucket, a value that is being replaced has an entry for its record and one for the accepted state. */
 const AGREED_ENTRIES_PER_VALUE = 2;
 
 const DATA_LOST_DETAIL =
@@ -94,7 +94,7 @@ export function find(deps: FindDeps, request: FindRequest, done: (outcome: FindO
   }
   const entry = request.afterEntry;
   const after =
-    entry && Buffer.concat([termOf(index.parsedFields, entry.tuple), locate(deps, { ...entry, bucket }).row]);
+    entry && Buffer.concat([termOf(index.parsedFields, entry.tuple), locate(deps, { ...entry, bucket }).storageKey]);
   new FindPath(deps, after ? { ...request, after } : request, index, done).nextRound();
 }
 
@@ -102,8 +102,8 @@ class FindPath {
   private readonly time: RequestTime;
   private readonly bounds: TermBounds;
   private readonly items: PageItems;
-  /** The places of each row that this page has read. Further entries of such a row add nothing. */
-  private readonly placesByRow = new Map<string, readonly Uint8Array[]>();
+  /** The places of each record that this page has read. Further entries of such a record add nothing. */
+  private readonly placesByStorageKey = new Map<string, readonly Uint8Array[]>();
   /** The last place that is done with. */
   private after: Uint8Array | undefined;
   private entriesSeen = 0;
@@ -149,20 +149,27 @@ class FindPath {
     });
   }
 
-  /** Reads the rows of the first candidates of a round in one batch, unless their states are known. */
+  /** Reads the records of the first candidates of a round in one batch, unless their states are known. */
   private readSome(round: JoinedEntries): void {
     const { bucket, level, hedge, allowance } = this.request;
     const candidates = round.candidates.slice(0, Math.min(this.wanted, this.deps.limits.listKeysMax, this.readsMax));
     const unread = new Map<string, Uint8Array>();
-    for (const { row, state } of candidates) {
-      if (state === undefined && !this.placesByRow.has(bytesToMapKey(row))) unread.set(bytesToMapKey(row), row);
+    for (const { storageKey, state } of candidates) {
+      if (state === undefined && !this.placesByStorageKey.has(bytesToMapKey(storageKey)))
+        unread.set(bytesToMapKey(storageKey), storageKey);
     }
     const asked = { bucket, level, hedge, timeoutMs: this.time.remainingMs, readRepair: true, allowance };
-    const reads = Array.from(unread.values(), (row) => ({ ...asked, key: keyOfRow(row), sort: sortOfRow(row) }));
+    const reads = Array.from(unread.values(), (storageKey) => ({
+      ...asked,
+      key: keyOfRow(storageKey),
+      sort: sortOfRow(storageKey),
+    }));
     if (reads.length > 0) this.deps.meter.count("murmur_index_reads_total", undefined, reads.length);
     batch(this.deps, { reads, writes: [] }, (outcome) => {
-      const readsByRow = new Map(Array.from(unread.keys(), (name, at) => [name, outcome.reads[at] as ReadOutcome]));
-      this.take(candidates, readsByRow, { ...round, candidates: round.candidates.slice(candidates.length) });
+      const readsByStorageKey = new Map(
+        Array.from(unread.keys(), (name, at) => [name, outcome.reads[at] as ReadOutcome]),
+      );
+      this.take(candidates, readsByStorageKey, { ...round, candidates: round.candidates.slice(candidates.length) });
     });
   }
 
@@ -173,16 +180,16 @@ class FindPath {
     const nowMs = hybridClock.nowMs();
     for (const candidate of candidates) {
       if (this.isFull) return this.respond(this.after);
-      const rowName = bytesToMapKey(candidate.row);
-      let places = this.placesByRow.get(rowName);
+      const recordName = bytesToMapKey(candidate.storageKey);
+      let places = this.placesByStorageKey.get(recordName);
       if (places === undefined) {
-        const read = reads.get(rowName);
+        const read = reads.get(recordName);
         if (read?.ok === false) return this.onFailedRead(read.failure);
         places = this.list(
-          candidate.row,
+          candidate.storageKey,
           read?.view ?? lattice.view(lattice.decode(candidate.state as Uint8Array), nowMs),
         );
-        this.placesByRow.set(rowName, places);
+        this.placesByStorageKey.set(recordName, places);
       }
       if (!places.some((place) => this.compare(place, candidate.place) === 0)) this.countDropped(candidate, places);
       this.after = candidate.place;
@@ -196,18 +203,18 @@ class FindPath {
     else clock.after(0, () => (isRoundOver ? this.nextRound() : this.readSome(rest)));
   }
 
-  /** Adds a row to the page at the places that its values have now, unless an earlier page has passed them. */
-  private list(row: Uint8Array, view: View): Uint8Array[] {
+  /** Adds a record to the page at the places that its values have now, unless an earlier page has passed them. */
+  private list(storageKey: Uint8Array, view: View): Uint8Array[] {
     const { after } = this.request;
     const places: Uint8Array[] = [];
     for (const content of view.contents) {
       const term = this.firstTermOf(content);
       if (term === undefined) continue;
-      const place = Buffer.concat([term, row]);
+      const place = Buffer.concat([term, storageKey]);
       if (places.some((other) => place.equals(other))) continue;
       places.push(place);
       if (after !== undefined && this.compare(place, after) <= 0) continue;
-      this.items.add(place, { key: keyOfRow(row), sort: sortOfRow(row), view });
+      this.items.add(place, { key: keyOfRow(storageKey), sort: sortOfRow(storageKey), view });
     }
     return places;
   }
@@ -226,7 +233,7 @@ class FindPath {
     return first;
   }
 
-  /** Counts an entry at which its row is not listed. It is stale unless it may be that of a further element. */
+  /** Counts an entry at which its record is not listed. It is stale unless it may be that of a further element. */
   private countDropped(candidate: Candidate, places: readonly Uint8Array[]): void {
     const isOfArray = this.index.parsedFields.some(({ inElement }) => inElement !== undefined);
     const isFurtherElement = isOfArray && places.some((place) => this.compare(place, candidate.place) < 0);

@@ -1,11 +1,12 @@
 /**
- * The entries of secondary indexes. They lie beside the rows of a replica, and change in the same commit.
+ * The entries of secondary indexes. They lie beside the records of a replica, and change in the same commit.
  *
- *     storage key | 7 | the index's number | term | row |       record | digest | expiry, if there is one |
+ *     storage key | 7 | the index's number | term | the record's storage key |
+ *     value       | digest | expiry, if there is one |
  *
- * Term and row together are the entry's *place*, which is the same at every node. A row has one entry for each term of
- * its values: of all its siblings, and in an agreed bucket also of the state that is only accepted, because a client may
- * have been told that this one is written.
+ * Term and storage key together are the entry's *place*, which is the same at every node. A record has one entry for
+ * each term of its values: of all its siblings, and in an agreed bucket also of the state that is only accepted,
+ * because a client may have been told that this one is written.
  */
 
 import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
@@ -111,9 +112,9 @@ export class IndexEntries implements Deriver {
   }
 
   derive(change: RecordChange, batch: Write[]): void {
-    const { row, bucket, isAccepted } = change;
+    const { storageKey, bucket, isAccepted } = change;
     if (this.pending.at(-1)?.batch !== batch) this.pending.push({ batch, changes: [] });
-    if (!isRow(row)) return;
+    if (!isRow(storageKey)) return;
     const lattice = this.deps.latticeOf(bucket);
     const indexes = this.indexesOf(bucket);
     const newValues = valuesIn(lattice, indexes, change.after);
@@ -128,15 +129,15 @@ export class IndexEntries implements Deriver {
       if (!isAccepted && (oldValues.length !== newValues.length || oldReasons.length !== reasons.length)) {
         const before = { indexed: oldValues.length - oldReasons.length, unindexed: oldReasons.length };
         const after = { indexed: newValues.length - reasons.length, unindexed: reasons.length };
-        const counted = { index, row, before, after };
+        const counted = { index, storageKey, before, after };
         this.pending.at(-1)?.changes.push(counted);
         const record = this.deps.onCounted(index, counted);
         if (record !== undefined) batch.push(record);
       }
       for (const [id, term] of newTerms) {
         if (oldTerms.get(id)?.expiresAtMs === term.expiresAtMs) continue;
-        const entry = entryOf(index, term, row);
-        // The row has been given its room already. The claim makes later rows find that much less.
+        const entry = entryOf(index, term, storageKey);
+        // The record has been given its room already. The claim makes later records find that much less.
         if (oldTerms.size < newTerms.size) this.deps.world.storage.claimRoom(entry.key.length + entry.value.length);
         batch.push(entry);
       }
@@ -147,7 +148,7 @@ export class IndexEntries implements Deriver {
       }
       const kept = otherValues.length === 0 ? newTerms : new Map([...newTerms, ...termsOf(index, otherValues)]);
       for (const [id, term] of oldTerms) {
-        if (!kept.has(id)) batch.push({ key: keyAt(index.number, term.bytes, row), value: undefined });
+        if (!kept.has(id)) batch.push({ key: keyAt(index.number, term.bytes, storageKey), value: undefined });
       }
     }
   }
@@ -156,26 +157,29 @@ export class IndexEntries implements Deriver {
     const commit = this.pending.shift();
     if (error === undefined || commit === undefined) return;
     // Entries are only on the disk, so a failed commit leaves only the counts to take back.
-    for (const { index, row, before, after } of commit.changes)
-      this.deps.onCounted(index, { row, before: after, after: before });
+    for (const { index, storageKey, before, after } of commit.changes)
+      this.deps.onCounted(index, { storageKey, before: after, after: before });
   }
 
-  /** The rows whose counts a pending commit changes. A scan does not find those that are new. */
-  pendingRows({ number }: KeptIndex): Uint8Array[] {
+  /** The records whose counts a pending commit changes. A scan does not find those that are new. */
+  pendingRecords({ number }: KeptIndex): Uint8Array[] {
     return this.pending.flatMap(({ changes }) =>
-      changes.flatMap(({ index, row }) => (index.number === number ? [row] : [])),
+      changes.flatMap(({ index, storageKey }) => (index.number === number ? [storageKey] : [])),
     );
   }
 
-  /** The latest values of a row, and those that are only accepted. Throws StorageDamage. */
-  valuesOf(row: Uint8Array): { readonly stored: readonly Value[]; readonly accepted: readonly Value[] } {
-    const isAgreed = this.isAgreed(bucketOfRow(row));
-    return { stored: this.latestValues(row), accepted: isAgreed ? this.latestValues(agreementKeyOf(row)) : NONE };
+  /** The latest values of a record, and those that are only accepted. Throws StorageDamage. */
+  valuesOf(storageKey: Uint8Array): { readonly stored: readonly Value[]; readonly accepted: readonly Value[] } {
+    const isAgreed = this.isAgreed(bucketOfRow(storageKey));
+    return {
+      stored: this.latestValues(storageKey),
+      accepted: isAgreed ? this.latestValues(agreementKeyOf(storageKey)) : NONE,
+    };
   }
 
   /** The values in the other record of an agreed cell, or undefined if it cannot be read. */
-  private valuesBeside({ row, isAccepted }: RecordChange): readonly Value[] | undefined {
-    return unlessDamaged(() => this.latestValues(isAccepted ? row : agreementKeyOf(row)), undefined);
+  private valuesBeside({ storageKey, isAccepted }: RecordChange): readonly Value[] | undefined {
+    return unlessDamaged(() => this.latestValues(isAccepted ? storageKey : agreementKeyOf(storageKey)), undefined);
   }
 
   /** Throws StorageDamage. An acceptor's record with a wrong checksum counts as empty, since nothing ever repairs it. */
@@ -234,13 +238,13 @@ function termsOf({ parsedFields }: KeptIndex, values: readonly Value[], reasons?
   return terms;
 }
 
-/** The entries that a row with these values must have. */
-export function entriesOf(index: KeptIndex, row: Uint8Array, values: readonly Value[]): Row[] {
-  return [...termsOf(index, values).values()].map((term) => entryOf(index, term, row));
+/** The entries that a record with these values must have. */
+export function entriesOf(index: KeptIndex, storageKey: Uint8Array, values: readonly Value[]): Row[] {
+  return [...termsOf(index, values).values()].map((term) => entryOf(index, term, storageKey));
 }
 
-function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, row: Uint8Array): Row {
-  const key = keyAt(number, bytes, row);
+function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, storageKey: Uint8Array): Row {
+  const key = keyAt(number, bytes, storageKey);
   // A record is never empty, so an entry that does not expire has one byte.
   const expiry = Number.isFinite(expiresAtMs) ? new Writer(EXPIRY_BYTES).u53(expiresAtMs).finish() : NEVER;
   return { key, value: encodeRecord(key, expiry) };
@@ -260,11 +264,13 @@ export function keyAt(number: number, start = NO_BYTES, rest = NO_BYTES): Uint8A
   return writer.raw(start).raw(rest).finish();
 }
 
-/** The row in an untrusted place; undefined unless it is a place of an index of this bucket with these fields. */
-export function rowOfPlace(
+/**
+ * The storage key in an untrusted place; undefined unless it is a place of an index of this bucket with these fields.
+ */
+export function storageKeyOfPlace(
   { bucket, parsedFields }: Pick<KeptIndex, "bucket" | "parsedFields">,
   place: Uint8Array,
 ): Uint8Array | undefined {
-  const row = place.subarray(termLength(parsedFields, place) ?? place.length);
-  return isRow(row) && bucketOfRow(row) === bucket ? row : undefined;
+  const storageKey = place.subarray(termLength(parsedFields, place) ?? place.length);
+  return isRow(storageKey) && bucketOfRow(storageKey) === bucket ? storageKey : undefined;
 }

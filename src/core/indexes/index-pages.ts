@@ -1,6 +1,7 @@
 /**
- * One replica's page of a secondary index: its durable entries from a place on, each with the state of its row. Mostly
- * the states of several replicas are equal, and then the coordinator need not read the rows (core/indexes/find.ts).
+ * One replica's page of a secondary index: its durable entries from a place on, each with the state of its record.
+ * Mostly the states of several replicas are equal, and then the coordinator need not read the records
+ * (core/indexes/find.ts).
  */
 
 import { compareBytes, setBit } from "../../util/bytes.js";
@@ -11,7 +12,14 @@ import { positionAfter } from "../replica/rows.js";
 import type { Ring } from "../ring/ring.js";
 import type { Hit, IndexPage } from "../rpc/index-messages.js";
 import type { MessageOf } from "../rpc/messages.js";
-import { expiryOfEntry, type IndexEntries, type KeptIndex, keyAt, PLACE_OFFSET, rowOfPlace } from "./index-entries.js";
+import {
+  expiryOfEntry,
+  type IndexEntries,
+  type KeptIndex,
+  keyAt,
+  PLACE_OFFSET,
+  storageKeyOfPlace,
+} from "./index-entries.js";
 
 type Find = MessageOf<"find">;
 
@@ -35,7 +43,7 @@ export class IndexPages {
     const isAgreed = latticeOf(index.bucket).tag === agreed.tag;
     if (isAgreed && !hasAllAccepted()) return { kind: "find-reply", status: "unable" };
     try {
-      // The row of an agreed key may be behind its accepted state, so only a read can tell its value.
+      // The record of an agreed key may be behind its accepted state, so only a read can tell its value.
       const { hits, last, entriesSeen } = this.read(index, request, !isAgreed);
       const expired = entriesSeen - hits.length;
       if (expired > 0) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
@@ -63,9 +71,9 @@ export class IndexPages {
         entriesSeen++;
         last = entry.key.subarray(PLACE_OFFSET);
         if (expiryOfEntry(entry) <= request.nowMs) continue;
-        const row = rowOfPlace(index, last);
-        if (row === undefined) throw new StorageDamage("an entry of an index names no row of its bucket");
-        const state = withStates ? replica.readWithoutWaiting(row)?.state : undefined;
+        const storageKey = storageKeyOfPlace(index, last);
+        if (storageKey === undefined) throw new StorageDamage("an entry of an index names no row of its bucket");
+        const state = withStates ? replica.readWithoutWaiting(storageKey)?.state : undefined;
         bytes += last.length + (state?.length ?? 0);
         hits.push({ place: last, state });
       }

@@ -14,7 +14,7 @@ import {
   type FailureKind,
   failureBeforeSending,
   hereOf,
-  locateRow,
+  locateRecord,
   type ReadRequest,
   type RestartOptions,
 } from "../coordinator/coordinator.js";
@@ -25,7 +25,7 @@ import { partitionOfRow, partitionTokens, positionAt } from "../replica/rows.js"
 import type { Layout } from "../ring/layout.js";
 import type { IndexPage } from "../rpc/index-messages.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
-import { type KeptIndex, rowOfPlace } from "./index-entries.js";
+import { type KeptIndex, storageKeyOfPlace } from "./index-entries.js";
 
 export interface IndexScanDeps extends CoordinatorDeps {
   readonly ring: CoordinatorDeps["ring"] & { readonly layout: Layout };
@@ -45,9 +45,9 @@ export interface IndexScanRequest
 /** An entry that a node has. */
 export interface Candidate {
   readonly place: Uint8Array;
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   /**
-   * The row's state if as many ready replicas as the level needs have sent the same one: a read would return it too.
+   * The record's state if as many ready replicas as the level needs have sent the same one: a read would return it too.
    */
   readonly state: Uint8Array | undefined;
 }
@@ -109,11 +109,15 @@ export function scanIndex(
   const placement = deps.ring.placementOf(index.bucket);
   const sets = replicaSetsOf(deps, placement);
   const here = hereOf(deps);
-  // The partitions of a set prefer different replicas. Taking them in turn spreads the queries.
+  // The partitions of a set prefer different replicas. Rotating among them spreads the queries.
   const rotation = Math.floor(deps.clock.nowMs());
   const plans: Plan[] = [];
   for (const { positions } of sets.all) {
-    const plan = planFor(level, locateRow(deps, positions[rotation % positions.length] as Uint8Array).replicas, here);
+    const plan = planFor(
+      level,
+      locateRecord(deps, positions[rotation % positions.length] as Uint8Array).replicas,
+      here,
+    );
     if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, level, plan.detail, plan) });
     plans.push(plan);
   }
@@ -187,7 +191,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
     const page = reply.kind === "find-reply" && reply.status === "ok" ? reply : undefined;
     if (status === "building") this.building.push(node);
     if (status === "unable") this.unable.push(node);
-    if (page?.hits.every(({ place }) => rowOfPlace(this.request.index, place) !== undefined)) {
+    if (page?.hits.every(({ place }) => storageKeyOfPlace(this.request.index, place) !== undefined)) {
       this.pages.set(node, page);
       if (page.ready === undefined) return;
       this.hasPartlyReady = true;
@@ -239,24 +243,27 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
       }
     }
     const candidates = [...found.values()].map(({ place, nodes, state }) => {
-      const row = rowOfPlace(this.request.index, place) as Uint8Array;
-      return { place, row, state: this.areEnoughForRead(row, nodes) ? state : undefined };
+      const storageKey = storageKeyOfPlace(this.request.index, place) as Uint8Array;
+      return { place, storageKey, state: this.areEnoughForRead(storageKey, nodes) ? state : undefined };
     });
     candidates.sort((a, b) => compare(a.place, b.place));
     this.done({ ok: true, candidates, last, entriesSeen: Math.max(...pages.map((page) => page.entriesSeen)) });
   }
 
-  /** Whether a read of the row would end if these nodes answered alike. That of a moving row has to write back too. */
-  private areEnoughForRead(row: Uint8Array, nodes: readonly NodeId[]): boolean {
+  /**
+   * Whether a read of the record would end if these nodes responded alike. That of a moving record has to write back
+   * too.
+   */
+  private areEnoughForRead(storageKey: Uint8Array, nodes: readonly NodeId[]): boolean {
     const { ring } = this.deps;
     const { placement, sets, plans } = this.needs;
-    const partition = partitionOfRow(row, ring.partitions);
+    const partition = partitionOfRow(storageKey, ring.partitions);
     if (ring.writeReplicaSetsOf(placement, partition).length > 1) return false;
     const { groups } = plans[sets.setOf[partition] as number] as Plan;
     return groups.every(({ replicas, needed }) => replicas.filter(({ node }) => nodes.includes(node)).length >= needed);
   }
 
-  /** The most answers that a partition of a set lacks. With `isHopeful`, those that may still come count too. */
+  /** The most responses that a partition of a set lacks. With `isHopeful`, those that may still come count too. */
   private missingIn(set: number, isHopeful: boolean): number {
     const { partitions } = this.needs.sets.all[set] as ReplicaSet;
     let most = 0;
@@ -275,7 +282,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
 
   private counts(replica: ReplicaNode, partition: number, isHopeful: boolean): boolean {
     const page = this.pages.get(replica.node);
-    if (page === undefined) return isHopeful && this.mayAnswer(replica);
+    if (page === undefined) return isHopeful && this.mayRespond(replica);
     return page.ready === undefined || hasBit(page.ready, partition);
   }
 }

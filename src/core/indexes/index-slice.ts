@@ -1,9 +1,10 @@
 /**
- * One slice of the walk over an index (index-walk.ts): compares entries and rows, and returns the writes that mend them.
+ * One slice of the walk over an index (index-walk.ts): compares entries and records, and returns the writes that mend
+ * them.
  *
- * The walk first reads the entries, to find those that no value has. Then it reads the rows, and before them the
- * acceptor's records if the bucket is agreed, to find the entries that are missing. The key directory leads it past the
- * rows of other buckets.
+ * The walk first reads the entries, to find those that no value has. Then it reads the records, and before them the
+ * acceptor's agreements if the bucket is agreed, to find the entries that are missing. The key directory leads it past
+ * the records of other buckets.
  *
  * A scan returns durable records only, so each one is read again in the latest
  * view, which the writes will follow.
@@ -12,33 +13,41 @@
 import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/bytes.js";
 import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
-import { isPossibleRow } from "../repair/scrub.js";
+import { isPossibleStorageKey } from "../repair/scrub.js";
 import { ALL_AGREEMENTS, agreementKeyOf, rowOfAgreementKey } from "../replica/acceptor.js";
 import type { AgreementDirectory } from "../replica/agreement-directory.js";
 import { BucketWalk, type BucketWalkDeps } from "../replica/bucket-walk.js";
-import { bucketOfRow, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX, TOKEN_OFFSET } from "../replica/rows.js";
+import {
+  bucketOfRow,
+  positionAfter,
+  positionAt,
+  recordBounds,
+  SPACE,
+  TOKEN_MAX,
+  TOKEN_OFFSET,
+} from "../replica/rows.js";
 import {
   entriesOf,
   type IndexEntries,
   type KeptIndex,
   keyAt,
   PLACE_OFFSET,
-  rowOfPlace,
+  storageKeyOfPlace,
   type Value,
 } from "./index-entries.js";
 import { tuplesOf } from "./tuples.js";
 import type { ValueCounts } from "./value-counts.js";
 
 export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" | "onDisorder"> {
-  readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRows">;
+  readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRecords">;
   readonly directory: BucketWalkDeps["directory"];
-  readonly agreementDirectory: Pick<AgreementDirectory, "rowsOf">;
-  readonly onDamaged: (row: Uint8Array) => void;
+  readonly agreementDirectory: Pick<AgreementDirectory, "storageKeysOf">;
+  readonly onDamaged: (storageKey: Uint8Array) => void;
 }
 
-/** A slice has fewer rows than other scans, because each of them is parsed, and may cause a write. */
-const SLICE_ROWS_MAX = 256;
-/** A row with an array has many entries, so a slice also ends when it has worked out this number of them. */
+/** A slice has fewer records than other scans, because each of them is parsed, and may cause a write. */
+const SLICE_RECORDS_MAX = 256;
+/** A record with an array has many entries, so a slice also ends when it has worked out this number of them. */
 const SLICE_ENTRIES_MAX = 2048;
 /** The sizes of agreements that are read one by one are not known before, so a slice takes few of them. */
 const SLICE_AGREEMENTS_MAX = 8;
@@ -48,14 +57,14 @@ export function startOf({ number }: KeptIndex): Uint8Array {
   return positionAfter(keyAt(number));
 }
 
-/** The share of the rows that lies before a position of the walk. */
+/** The share of the records that lies before a position of the walk. */
 export function shareBefore(position: Uint8Array): number {
   return position[0] === SPACE.rows ? wordAt(position, TOKEN_OFFSET) / 2 ** 32 : 0;
 }
 
-/** Whether a walk has counted a row by the time it is at this position. */
-export function isPassed(row: Uint8Array, position: Uint8Array | undefined): boolean {
-  return position?.[0] === SPACE.rows && compareBytes(row, position) < 0;
+/** Whether a walk has counted a record by the time it is at this position. */
+export function isPassed(storageKey: Uint8Array, position: Uint8Array | undefined): boolean {
+  return position?.[0] === SPACE.rows && compareBytes(storageKey, position) < 0;
 }
 
 export class IndexSlice {
@@ -66,7 +75,7 @@ export class IndexSlice {
   records = 0;
   private entries = 0;
   private readonly scan: Exclude<Read, Uint8Array>;
-  /** Only a slice of the rows has it. */
+  /** Only a slice of the records has it. */
   private readonly walk: BucketWalk | undefined;
   /** The keys of the next agreements, if the slice needs no scan to find them. */
   private readonly agreements: Uint8Array[] | undefined;
@@ -82,19 +91,19 @@ export class IndexSlice {
   ) {
     const { limits, ring, indexEntries } = deps;
     const placement = ring.placementOf(index.bucket);
-    const firstRow = positionAt(placement, 0n, index.bucket);
-    const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_ROWS_MAX), bytesMax: limits.scrubBytesMax };
+    const firstPosition = positionAt(placement, 0n, index.bucket);
+    const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_RECORDS_MAX), bytesMax: limits.scrubBytesMax };
     if (from[0] === SPACE.indexes) {
       // Any key of the index is read, because a damaged one may lie behind all places.
       this.scan = { from, to: keyAt(index.number + 1), ...size };
-      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : firstRow;
+      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : firstPosition;
     } else if (from[0] === SPACE.agreements) {
       this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
-      this.nextSpace = firstRow;
-      const rows = deps.agreementDirectory.rowsOf(index.bucket, rowOfAgreementKey(from));
-      this.agreements = rows?.slice(0, SLICE_AGREEMENTS_MAX).map(agreementKeyOf);
+      this.nextSpace = firstPosition;
+      const storageKeys = deps.agreementDirectory.storageKeysOf(index.bucket, rowOfAgreementKey(from));
+      this.agreements = storageKeys?.slice(0, SLICE_AGREEMENTS_MAX).map(agreementKeyOf);
     } else {
-      this.scan = { from, to: rowBounds(placement, 0n, TOKEN_MAX).to, ...size };
+      this.scan = { from, to: recordBounds(placement, 0n, TOKEN_MAX).to, ...size };
       this.walk = new BucketWalk(deps, index.bucket, placement, from, size);
     }
   }
@@ -109,11 +118,14 @@ export class IndexSlice {
     const { storage, onDisorder } = this.deps;
     const { from, to, rowsMax, bytesMax } = this.scan;
     if (this.walk !== undefined) {
-      const unseen = new Map(this.deps.indexEntries.pendingRows(this.index).map((row) => [bytesToMapKey(row), row]));
-      const next = this.compareRows(this.walk, unseen);
-      // These rows have their entries, but their writes have left it to the walk to count them.
-      for (const row of unseen.values()) {
-        if (!isPassed(row, from) && (next === undefined || isPassed(row, next))) this.addMissing(row, true);
+      const unseen = new Map(
+        this.deps.indexEntries.pendingRecords(this.index).map((storageKey) => [bytesToMapKey(storageKey), storageKey]),
+      );
+      const next = this.compareRecords(this.walk, unseen);
+      // These records have their entries, but their writes have left it to the walk to count them.
+      for (const storageKey of unseen.values()) {
+        if (!isPassed(storageKey, from) && (next === undefined || isPassed(storageKey, next)))
+          this.addMissing(storageKey, true);
       }
       return next;
     }
@@ -135,11 +147,11 @@ export class IndexSlice {
     return this.nextSpace;
   }
 
-  /** Takes the rows that it meets out of `unseen`. */
-  private compareRows(walk: BucketWalk, unseen: Map<string, Uint8Array>): Uint8Array | undefined {
-    const rows = walk.nextRows();
+  /** Takes the records that it meets out of `unseen`. */
+  private compareRecords(walk: BucketWalk, unseen: Map<string, Uint8Array>): Uint8Array | undefined {
+    const records = walk.nextRecords();
     this.hasDamage = walk.hasGaps;
-    for (const { key } of rows) {
+    for (const { key } of records) {
       this.records++;
       if (unseen.size > 0) unseen.delete(bytesToMapKey(key));
       this.addMissing(key, true);
@@ -152,8 +164,8 @@ export class IndexSlice {
     return this.entries >= SLICE_ENTRIES_MAX;
   }
 
-  private entriesOf(row: Uint8Array, values: readonly Value[]): Row[] {
-    const entries = entriesOf(this.index, row, values);
+  private entriesOf(storageKey: Uint8Array, values: readonly Value[]): Row[] {
+    const entries = entriesOf(this.index, storageKey, values);
     this.entries += entries.length;
     return entries;
   }
@@ -161,51 +173,52 @@ export class IndexSlice {
   /** Returns the bytes of the values that it has read. */
   private dropIfSurplus(key: Uint8Array): number {
     const { indexEntries, storage } = this.deps;
-    const row = rowOfPlace(this.index, key.subarray(PLACE_OFFSET));
+    const storageKey = storageKeyOfPlace(this.index, key.subarray(PLACE_OFFSET));
     try {
-      const { stored, accepted } = row === undefined ? NO_VALUES : indexEntries.valuesOf(row);
+      const { stored, accepted } = storageKey === undefined ? NO_VALUES : indexEntries.valuesOf(storageKey);
       const values = [...stored, ...accepted];
-      const isNeeded = row !== undefined && this.entriesOf(row, values).some((own) => equalBytes(own.key, key));
+      const isNeeded =
+        storageKey !== undefined && this.entriesOf(storageKey, values).some((own) => equalBytes(own.key, key));
       if (!isNeeded && storage.latest(key) !== undefined) this.writes.push({ key, value: undefined });
       return values.reduce((sum, { bytes }) => sum + bytes, 0);
     } catch (error) {
-      this.onUnreadable(row, error);
+      this.onUnreadable(storageKey, error);
       return 0;
     }
   }
 
-  private addMissing(row: Uint8Array, isCounted: boolean): void {
+  private addMissing(storageKey: Uint8Array, isCounted: boolean): void {
     const { indexEntries, storage } = this.deps;
-    if (bucketOfRow(row) !== this.index.bucket) return;
+    if (bucketOfRow(storageKey) !== this.index.bucket) return;
     try {
-      const { stored, accepted } = indexEntries.valuesOf(row);
-      for (const entry of this.entriesOf(row, [...stored, ...accepted])) {
+      const { stored, accepted } = indexEntries.valuesOf(storageKey);
+      for (const entry of this.entriesOf(storageKey, [...stored, ...accepted])) {
         const present = storage.latest(entry.key);
         if (present === undefined || !equalBytes(present, entry.value)) this.writes.push(entry);
       }
-      if (isCounted) this.count(row, stored);
+      if (isCounted) this.count(storageKey, stored);
     } catch (error) {
-      this.onUnreadable(row, error);
+      this.onUnreadable(storageKey, error);
     }
   }
 
-  private count(row: Uint8Array, values: readonly Value[]): void {
+  private count(storageKey: Uint8Array, values: readonly Value[]): void {
     const { counts } = this;
     for (const { json } of values) {
       if (typeof tuplesOf(this.index.parsedFields, json) !== "string") counts.indexed++;
       else {
         counts.unindexed++;
-        counts.example ??= Uint8Array.from(row);
+        counts.example ??= Uint8Array.from(storageKey);
       }
     }
   }
 
-  private onUnreadable(row: Uint8Array | undefined, error: unknown): void {
+  private onUnreadable(storageKey: Uint8Array | undefined, error: unknown): void {
     if (!(error instanceof StorageDamage)) throw error;
     // No query can find a stray, and the scrubber deletes it.
-    if (row !== undefined && !isPossibleRow(this.deps.ring, row)) return;
+    if (storageKey !== undefined && !isPossibleStorageKey(this.deps.ring, storageKey)) return;
     this.hasDamage = true;
-    if (row !== undefined) this.deps.onDamaged(row);
+    if (storageKey !== undefined) this.deps.onDamaged(storageKey);
   }
 }
 

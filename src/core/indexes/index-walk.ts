@@ -2,11 +2,11 @@
  * The walk that builds one index at this node, and later checks it. Both are the same work (index-slice.ts): the index
  * is *built* when one walk has come to its end in the present incarnation.
  *
- * The node has kept the entries of all writes since it learned of the index. Earlier writes may still be pending, and no
- * scan sees them. So the walk begins with a commit, and waits for it.
+ * The node has kept the entries of all writes since it learned of the index. Earlier writes may still be pending, and
+ * no scan sees them. So the walk begins with a commit, and waits for it.
  *
- * Each slice stores the progress in the commit of its entries, so the walk goes on after a restart. It waits at a damaged
- * row until that is repaired, because an index without that row's entries would be incomplete.
+ * Each slice stores the progress in the commit of its entries, so the walk goes on after a restart. It waits at a
+ * damaged record until that is repaired, because an index without that record's entries would be incomplete.
  */
 
 import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
@@ -44,7 +44,7 @@ export interface IndexStatus {
   readonly fields: readonly string[];
   readonly number: number;
   readonly isBuilt: boolean;
-  /** The share of this node's rows that the building has passed, from 0 to 1. */
+  /** The share of this node's records that the building has passed, from 0 to 1. */
   readonly progress: number;
   /** The values with an entry on this node. During the building, only those that it has passed count. */
   readonly entries: number;
@@ -64,7 +64,7 @@ const storedProgress = struct({
   /** Where the running walk goes on, or undefined between two walks. */
   position: bytesOrNone,
   counted: valueCounts,
-  /** The counts of all rows, and when the last walk that mended has ended, in milliseconds since 1970. */
+  /** The counts of all records, and when the last walk that mended has ended, in milliseconds since 1970. */
   lastCounted: valueCounts,
   endedAtMs: u53,
   /** Whether the next walk must not wait for its time. */
@@ -104,7 +104,7 @@ export function definitionOf({ number, bucket, fields }: KeptIndex): string {
   return JSON.stringify([number, bucket, fields, ...(isOnArray({ fields }) ? ["array"] : [])]);
 }
 
-/** A running walk will count the rows that are ahead of it as they are then. */
+/** A running walk will count the records that are ahead of it as they are then. */
 function progressAfter(
   { isBuilt, position, counted, lastCounted, endedAtMs }: Progress,
   change: CountChange,
@@ -112,7 +112,7 @@ function progressAfter(
   return {
     isBuilt,
     position,
-    counted: isPassed(change.row, position) ? countsAfter(counted, change) : counted,
+    counted: isPassed(change.storageKey, position) ? countsAfter(counted, change) : counted,
     lastCounted: isBuilt ? countsAfter(lastCounted, change) : lastCounted,
     endedAtMs,
   };
@@ -124,9 +124,9 @@ export class IndexWalk implements Job {
   readonly priority = "yielding";
   private readonly job: JobRun;
   private readonly definition: string;
-  /** The progress that is durable. Its counts include the pending writes of rows. */
+  /** The progress that is durable. Its counts include the pending writes of records. */
   private progress: Progress;
-  /** The progress whose commit is pending, with the writes of rows since then. */
+  /** The progress whose commit is pending, with the writes of records since then. */
   private saving: Progress | undefined;
   private isDue: boolean;
   private order: Order | undefined;
@@ -177,8 +177,8 @@ export class IndexWalk implements Job {
   }
 
   /**
-   * Corrects the counts for a write of a row, and returns the record for its commit. The record has the durable position,
-   * because a pending slice may still fail.
+   * Corrects the counts for a write of a record, and returns the write that stores them in its commit. The record has
+   * the durable position, because a pending slice may still fail.
    */
   count(change: CountChange): Write {
     this.progress = progressAfter(this.progress, change);
@@ -242,7 +242,7 @@ export class IndexWalk implements Job {
     const { storage, clock } = this.deps;
     const position = slice.compare();
     const { writes, counts } = slice;
-    // An operator's repair must end, and reports damaged rows itself.
+    // An operator's repair must end, and reports damaged records itself.
     if (slice.hasDamage && this.order === undefined) return step.end(this.wait(UNTIL_REPAIRED));
     const bytes = writes.reduce((sum, { key, value }) => sum + (value ? key.length + value.length : 0), 0);
     const mayWrite = this.order?.isCheck !== true && (bytes === 0 || storage.claimRoom(bytes));

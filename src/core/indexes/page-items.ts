@@ -1,7 +1,7 @@
 /**
  * The items of one page of a query (find.ts), in the order of their places.
  *
- * A key that has moved is added out of turn, at its new place. That may push the last item out of the page, or lie
+ * A key that has moved is added out of order, at its new place. That may push the last item out of the page, or lie
  * beyond the entries that the query has seen so far, in which case the item counts only once the query gets there.
  */
 

@@ -7,25 +7,25 @@ import { equalBytes } from "../../util/bytes.js";
 export interface ValueCounts {
   indexed: number;
   unindexed: number;
-  /** A row with a value that has no entry. */
+  /** A record with a value that has no entry. */
   example: Uint8Array | undefined;
 }
 
-type RowCounts = Readonly<Omit<ValueCounts, "example">>;
+type RecordCounts = Readonly<Omit<ValueCounts, "example">>;
 
-/** The counts of one row before and after a write. */
+/** The counts of one record before and after a write. */
 export interface CountChange {
-  readonly row: Uint8Array;
-  readonly before: RowCounts;
-  readonly after: RowCounts;
+  readonly storageKey: Uint8Array;
+  readonly before: RecordCounts;
+  readonly after: RecordCounts;
 }
 
 /** Counts that an earlier release has left may be too low until the next walk ends, so they stop at zero. */
-export function countsAfter(counts: ValueCounts, { row, before, after }: CountChange): ValueCounts {
-  const isMended = after.unindexed === 0 && counts.example !== undefined && equalBytes(counts.example, row);
+export function countsAfter(counts: ValueCounts, { storageKey, before, after }: CountChange): ValueCounts {
+  const isMended = after.unindexed === 0 && counts.example !== undefined && equalBytes(counts.example, storageKey);
   return {
     indexed: Math.max(0, counts.indexed + after.indexed - before.indexed),
     unindexed: Math.max(0, counts.unindexed + after.unindexed - before.unindexed),
-    example: isMended ? undefined : (counts.example ?? (after.unindexed > 0 ? Uint8Array.from(row) : undefined)),
+    example: isMended ? undefined : (counts.example ?? (after.unindexed > 0 ? Uint8Array.from(storageKey) : undefined)),
   };
 }

@@ -36,7 +36,7 @@ export function openIndexes(core: DynamoCore): IndexDeps {
     directory: local.directory,
     agreementDirectory: local.acceptor.directory,
     jobs: core.jobs,
-    onDamaged: (row) => replica.onDamaged(row),
+    onDamaged: (storageKey) => replica.onDamaged(storageKey),
     onDisorder: () => background.storeRebuild.begin(),
   });
   const pages = new IndexPages({

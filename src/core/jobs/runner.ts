@@ -29,7 +29,7 @@ interface RunnerDeps extends ThrottleDeps {
 }
 
 export class JobRunner {
-  /** Exchanges with peers are no jobs, but take their turns from the same share of the time. */
+  /** Exchanges with peers are no jobs, but take their steps from the same share of the time. */
   readonly throttle: Throttle;
   private readonly runs = new Set<JobRun>();
 

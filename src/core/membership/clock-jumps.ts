@@ -61,7 +61,10 @@ export class ClockJumps {
     this.disorderUntilMs = Math.min(Math.max(this.disorderUntilMs, formerWallMs, wallMs), latestSaneMs);
   }
 
-  /** A peer has answered with its clock `peerWallMs`. This node asked at `askedMs`, when its wall clock showed `askedWallMs`. */
+  /**
+   * A peer has responded with its clock `peerWallMs`. This node asked at `askedMs`, when its wall clock showed
+   * `askedWallMs`.
+   */
   onRead(peerWallMs: number, askedMs: number, askedWallMs: number): void {
     const { clockSkewMsMax, pingIntervalMs } = this.limits;
     const roundTripMs = this.clock.nowMs() - askedMs;

@@ -1,8 +1,8 @@
 /**
- * Reachability: which peers answer this node.
+ * Reachability: which peers respond to this node.
  *
  * A dead node looks like a slow one (Fischer, Lynch, Paterson 1985), so this is a guess. A wrong guess costs time,
- * never data. This node's own experience comes first: any response makes a peer up, and a peer that answers nothing
+ * never data. This node's own experience comes first: any response makes a peer up, and a peer that sends no reply
  * for `peerSilenceMsMax` is down for this node, even if all others reach it (a one-way or partial partition). For a
  * peer that was asked nothing lately, the common table of members decides (swim.ts).
  *
@@ -15,7 +15,7 @@ import type { NodeId, World } from "../ports.js";
 interface ReachabilityHost {
   ping(node: NodeId): void;
   onUp(node: NodeId): void;
-  /** The peer has answered nothing for `silentMs`. */
+  /** The peer has sent no reply for `silentMs`. */
   onDown(node: NodeId, silentMs: number): void;
 }
 
@@ -23,7 +23,7 @@ interface ReachabilityHost {
 interface Path {
   readonly node: NodeId;
   isUp: boolean;
-  /** Whether the peer was pinged and did not answer. Then only a response makes it up again. */
+  /** Whether the peer was pinged and did not respond. Then only a response makes it up again. */
   isSilent: boolean;
   /** Whether the peer has said that it stops. Then its last responses do not make it up again. */
   isLeaving: boolean;
@@ -42,7 +42,7 @@ export const PING_TIMEOUT_SHARE = 0.4;
 export class Reachability {
   private readonly paths = new Map<NodeId, Path>();
   /** Peers with an open ping. */
-  private readonly unanswered = new Set<Path>();
+  private readonly outstanding = new Set<Path>();
   /** Peers that are down, in the order of their last ping. */
   private readonly down = new Set<Path>();
 
@@ -57,7 +57,7 @@ export class Reachability {
     for (const node of others) this.add(node);
   }
 
-  /** Adds a peer, which is down until it answers. */
+  /** Adds a peer, which is down until it responds. */
   add(node: NodeId): void {
     const path = {
       node,
@@ -76,28 +76,28 @@ export class Reachability {
     const path = this.paths.get(node) as Path;
     this.paths.delete(node);
     this.down.delete(path);
-    this.unanswered.delete(path);
+    this.outstanding.delete(path);
   }
 
   isUp(node: NodeId): boolean {
     return this.paths.get(node)?.isUp === true;
   }
 
-  /** Whether a peer has answered this node lately. */
+  /** Whether a peer has responded to this node lately. */
   hasAckedRecently(node: NodeId): boolean {
     const path = this.paths.get(node);
     return path !== undefined && this.world.clock.nowMs() - path.ackedMs <= this.limits.peerSilenceMsMax;
   }
 
-  /** How long a peer has left this node's pings unanswered, in milliseconds; 0 if no ping is open. */
+  /** How long a peer has left this node's pings without a reply, in milliseconds; 0 if no ping is open. */
   unansweredMs(node: NodeId): number {
     const askedMs = this.paths.get(node)?.askedMs;
     return askedMs === undefined ? 0 : this.world.clock.nowMs() - askedMs;
   }
 
-  /** Pings peers that have not answered or are down, and marks those as down that were silent for too long. */
+  /** Pings peers that have not responded or are down, and marks those as down that were silent for too long. */
   tick(nowMs: number): void {
-    for (const path of this.unanswered) this.watch(path, nowMs);
+    for (const path of this.outstanding) this.watch(path, nowMs);
     if (this.down.size === 0) return;
     const { probedPeersMax } = this.limits;
     const intervalMs = this.tickMs * Math.max(1, this.paths.size / probedPeersMax);
@@ -125,17 +125,17 @@ export class Reachability {
     if (path === undefined) return;
     path.pingedMs = this.world.clock.nowMs();
     path.askedMs ??= path.pingedMs;
-    if (!path.isSilent) this.unanswered.add(path);
+    if (!path.isSilent) this.outstanding.add(path);
   }
 
-  /** A peer has answered. Its other messages do not count: in a one-way partition it may not receive this node's. */
+  /** A peer has responded. Its other messages do not count: in a one-way partition it may not receive this node's. */
   onAnswered(node: NodeId): void {
     const path = this.paths.get(node);
     if (path === undefined) return;
     path.ackedMs = this.world.clock.nowMs();
     path.askedMs = undefined;
     path.isSilent = false;
-    this.unanswered.delete(path);
+    this.outstanding.delete(path);
     if (!path.isLeaving) this.markUp(path);
   }
 
@@ -161,7 +161,7 @@ export class Reachability {
   }
 
   /**
-   * The table of members says that a peer is dead. If it still answers this node, it learns that from a ping, and
+   * The table of members says that a peer is dead. If it still responds to this node, it learns that from a ping, and
    * refutes it.
    */
   onDead(node: NodeId): void {
@@ -186,7 +186,7 @@ export class Reachability {
     // It may have been silent for an interval before it was pinged.
     if (waitedMs > peerSilenceMsMax - pingIntervalMs && !this.hasAckedRecently(path.node)) {
       path.isSilent = true;
-      this.unanswered.delete(path);
+      this.outstanding.delete(path);
       this.markDown(path, "does not answer");
     } else if (waitedMs >= pingIntervalMs * PING_TIMEOUT_SHARE) this.pingSoon(path);
   }

@@ -1,8 +1,8 @@
 /**
- * What all members know of the keys of Redis' clients. A node that is down gets rows by a sync when it is back, so a new kind
- * of row is written only when all members have named its ability.
+ * What all members know of the keys of Redis' clients. A node that is down gets records by a sync when it is back, so a
+ * new kind of record is written only when all members have named its ability.
  *
- *   redis             rows of the type `redis`, which earlier releases cannot read
+ *   redis             records of the type `redis`, which earlier releases cannot read
  *   redis-databases   keys that are not UTF-8, which earlier releases would list and export as other keys
  */
 import { EXACT_LINE } from "../config/cluster.js";

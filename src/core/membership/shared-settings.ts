@@ -3,7 +3,7 @@
  *
  * `{"node":{"durability":"group"},"defaults":{"type":"register",…},"buckets":{"carts":{"type":"siblings",…}}}`
  *
- * Names and values are those of cluster.yaml. Secrets and paths are left out. Two nodes whose rows would not fit
+ * Names and values are those of cluster.yaml. Secrets and paths are left out. Two nodes whose records would not fit
  * together refuse each other (`conflictOf`). All other differences are only reported to the operator (`differencesOf`),
  * because they are normal during a rolling restart.
  */
@@ -29,7 +29,7 @@ export interface NodeAddress {
 export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
   /** The topology version of the node's state; 0 if it has none. */
   readonly step: number;
-  /** The topology version since which the node's data directory may have rows; 0 if it has none. */
+  /** The topology version since which the node's data directory may have records; 0 if it has none. */
   readonly bornStep: number;
   /** Whether the node is empty, and will take the layout of any peer that has a state, whatever its own file says. */
   readonly isAsking: boolean;
@@ -39,7 +39,7 @@ export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
 export interface Departure {
   readonly step: number;
   /**
-   * Whether the node left without handing over and dropping its rows. Then its data directory is barred, even if it
+   * Whether the node left without handing over and dropping its records. Then its data directory is barred, even if it
    * learns of later topology versions.
    */
   readonly isDead: boolean;
@@ -84,8 +84,8 @@ const SHARED_LIMITS: readonly (keyof Limits)[] = [
   "idKeptMs",
 ];
 
-/** How a bucket's rows are stored, and where. */
-const ROW_FIELDS = ["type", "cells", "replication"];
+/** How a bucket's records are stored, and where. */
+const RECORD_FIELDS = ["type", "cells", "replication"];
 /** The value of a setting that is left out. */
 const NONE = "none";
 /** The value of a bucket that a node does not know, so that it would take it for one with the default settings. */
@@ -251,7 +251,7 @@ function safe(value: unknown): string {
 }
 
 /**
- * Why two nodes must not exchange rows; undefined: they may. Buckets that only one of them knows are no reason: they
+ * Why two nodes must not exchange records; undefined: they may. Buckets that only one of them knows are no reason: they
  * cannot be used before all nodes know them. If both nodes `settleDisputes` (core/node/bucket-disputes.ts), that holds
  * for any difference in a single bucket.
  */
@@ -266,7 +266,7 @@ export function conflictOf(
     if (there !== undefined) pairs.push([`buckets.${name}`, here, there]);
   }
   for (const pair of pairs) {
-    const [difference] = fieldDifferences(...pair, ROW_FIELDS);
+    const [difference] = fieldDifferences(...pair, RECORD_FIELDS);
     if (difference !== undefined) return difference;
   }
   return undefined;
@@ -333,7 +333,7 @@ function bucketDifferences(
 
 /**
  * Whether `settings` lack a bucket that `others` name, and their defaults do not fit it: the node would take it for
- * another type, or look for its rows at other replicas.
+ * another type, or look for its records at other replicas.
  */
 function isUnknownTo(settings: SharedSettings, name: string, others: SharedSettings): boolean {
   const named = others.buckets.get(name);
@@ -345,7 +345,7 @@ function isUnknownTo(settings: SharedSettings, name: string, others: SharedSetti
   )
     return true;
   if (settings.buckets.has(name)) return false;
-  return fieldDifferences(name, settings.defaults, named, ROW_FIELDS).length > 0;
+  return fieldDifferences(name, settings.defaults, named, RECORD_FIELDS).length > 0;
 }
 
 /** What a node's cluster file says about a bucket. */
@@ -357,10 +357,10 @@ export function isDeclaredIn({ buckets, redeclared }: SharedSettings, name: stri
   return buckets.has(name) || redeclared?.has(name) === true;
 }
 
-/** The buckets whose rows two nodes may encode or place differently. */
+/** The buckets whose records two nodes may encode or place differently. */
 export function bucketsWithOtherLine(ours: SharedSettings, theirs: SharedSettings): string[] {
   const names = [ours, theirs].flatMap(({ buckets, redeclared }) => [...buckets.keys(), ...(redeclared?.keys() ?? [])]);
-  const compared = [...ROW_FIELDS, "writes", PINNED_PLACEMENT];
+  const compared = [...RECORD_FIELDS, "writes", PINNED_PLACEMENT];
   return [...new Set(names)].filter(
     (name) =>
       isDeclaredIn(ours, name) !== isDeclaredIn(theirs, name) ||

@@ -3,9 +3,9 @@
  * 2018): local health (`Awareness`) and a suspicion time that others shorten (`suspicionTimeoutMs`).
  *
  * Each period a node pings a few others in random order, so that its load does not grow with the cluster. If one does
- * not ack, it is probed indirectly: a few helpers get a ping-req, and ping it too. If it answers none of them, it is
- * suspected. A suspect that does not refute in time counts as dead for all nodes, until it announces a newer version of
- * itself.
+ * not ack, it is probed indirectly: a few helpers get a ping-req, and ping it too. If it responds to none of them, it
+ * is suspected. A suspect that does not refute in time counts as dead for all nodes, until it announces a newer version
+ * of itself.
  *
  * The number of open probes is limited to those that begin in one period. So a node that gets no responses in time
  * probes less often, like with Lifeguard's longer interval, and a node that gets them is never slowed down.
@@ -33,7 +33,7 @@ export class Awareness {
     return this.multiplier;
   }
 
-  /** A probe of this node was answered in time. */
+  /** A probe of this node got its reply in time. */
   onAcked(): void {
     this.add(-1);
   }
@@ -104,7 +104,7 @@ interface SwimHost {
    * false for a nack.
    */
   sendPingRequest(helper: NodeId, target: NodeId, timeoutMs: number, onReply: (isReached: boolean) => void): void;
-  /** Whether a node answered this one lately. */
+  /** Whether a node responded to this one lately. */
   hasAckedRecently(node: NodeId): boolean;
   isAlive(node: NodeId): boolean;
 }
@@ -192,7 +192,7 @@ export class Swim {
   }
 
   /**
-   * The next member to probe. Each has its turn once a round, in random order, so that none waits longer than two
+   * The next member to probe. Each is probed once a round, in random order, so that none waits longer than two
    * rounds for its probe (SWIM 4.3).
    */
   private nextInRound(): NodeId {
@@ -251,7 +251,8 @@ export class Swim {
   private considerDead(node: NodeId, suspectedForMs: number): void {
     const entry = this.host.entryOf(node) as MemberEntry;
     if (suspectedForMs < suspicionTimeoutMs(this.suspicionOptions, entry.suspecters.length - 1)) return;
-    // A node that answers this one is alive, whatever the table says. It reads that in the next ping, and refutes it.
+    // A node that responds to this one is alive, whatever the table says. It reads that in the next ping, and refutes
+    // it.
     if (this.host.hasAckedRecently(node)) return;
     this.world.meter.count("murmur_members_dead_total");
     this.world.log.warn(`${node} counts as dead: it has not answered any node since it was suspected`, { peer: node });

@@ -2,7 +2,8 @@
  * Disputes: buckets to which two nodes give different definitions, and which no command has created.
  *
  * A line comes into the cluster file of one node after the other, so disputes are normal during a rolling restart. No
- * node reads or writes a disputed bucket. A dispute ends when the files are equal, or when the nodes' rows decide it.
+ * node reads or writes a disputed bucket. A dispute ends when the files are equal, or when the nodes' records decide
+ * it.
  */
 
 import { type Holding, nodesOf } from "../cluster-log/next-command.js";
@@ -80,8 +81,8 @@ function describe(settings: SharedSettings, name: string): string {
 }
 
 /**
- * How the nodes' rows settle a dispute for this node: it adopts a definition, moves its own rows to the shelf, or waits.
- * `others` has what each other member holds, and undefined for a silent one.
+ * How the nodes' records settle a dispute for this node: it adopts a definition, moves its own records to the shelf, or
+ * waits. `others` has what each other member holds, and undefined for a silent one.
  */
 export function settlementOf(own: Holding, others: readonly (Holding | undefined)[]): Definition | "shelve" | "wait" {
   const stored = others.flatMap((holding) => holding?.stored ?? []);
@@ -94,7 +95,7 @@ export function settlementOf(own: Holding, others: readonly (Holding | undefined
     return isUnanimous && !isLineInUse ? first : "wait";
   }
 
-  // Rows exist in two definitions. Only the operator may choose between them, by giving all members the same line.
+  // Records exist in two definitions. Only the operator may choose between them, by giving all members the same line.
   const haveAllThisLine = others.every((holding) => holding && isSameDefinition(holding.inFile, own.inFile));
   return haveAllThisLine && isLineInUse && !isSameDefinition(own.stored, own.inFile) ? "shelve" : "wait";
 }

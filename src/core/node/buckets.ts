@@ -38,17 +38,19 @@ export type DatedWrite = Pick<WriteRequest, "bucket" | "attempt" | "sentUs">;
 
 export interface Buckets {
   readonly latticeOf: (bucket: string) => AnyLattice;
-  /** Whether the rows of a bucket have sort keys; undefined for a dropped generation, whose settings are not kept. */
+  /**
+   * Whether the records of a bucket have sort keys; undefined for a dropped generation, whose settings are not kept.
+   */
   readonly hasCells: (bucket: string) => boolean | undefined;
   /** The definition of a present bucket, if the cluster log decides it, so that no mistake in a file can change it. */
   readonly loggedDefinition: (bucket: string) => Definition | undefined;
-  /** Whether a generation is forgotten although no drop is known to have meant its rows. Those go to the shelf. */
+  /** Whether a generation is forgotten although no drop is known to have meant its records. Those go to the shelf. */
   readonly isOrphaned: (bucket: string) => boolean;
   /** Whether the bucket with this public name is in dispute: see bucket-disputes.ts. */
   readonly isDisputed: (name: string) => boolean;
   /** Why this node coordinates no requests for a public name: its definition is wrong in the file, disputed or unknown. */
   readonly definitionRefusal: (name: string) => string | undefined;
-  /** The command that creates a bucket which has rows here since its drop, and which nothing declares any more. */
+  /** The command that creates a bucket which has records here since its drop, and which nothing declares any more. */
   readonly keepingCommand: () => Command | undefined;
   readonly dropCommand: (name: string) => DropCommand;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
@@ -76,9 +78,9 @@ interface BucketsDeps extends DisputeDeps {
   readonly ring: Ring;
   readonly clock: Clock;
   readonly clusterState: () => ClusterState | undefined;
-  /** The notes of the buckets that have or had rows here, by stored name. */
+  /** The notes of the buckets that have or had records here, by stored name. */
   readonly notes: () => ReadonlyMap<string, StoredBucket>;
-  /** Whether all rows under a stored name are being moved to the shelf. */
+  /** Whether all records under a stored name are being moved to the shelf. */
   readonly isRetiring: (bucket: string) => boolean;
   readonly redisPeers: Pick<RedisPeers, "refusal">;
 }
@@ -143,7 +145,7 @@ function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
   const dispute = disputeOf(deps, name);
   if (dispute !== undefined || live === undefined || deps.notes().has(bucket)) return dispute;
 
-  // The first row fixes the definition, so it must not rest on this node's file if anything speaks against that.
+  // The first record fixes the definition, so it must not rest on this node's file if anything speaks against that.
   if (entry === undefined) {
     const hasLostState = deps.clusterState() === undefined && peerSettings?.requiredAbilities.has("drop");
     return hasLostState ? `${ring.self} has lost its record of the cluster's buckets: start another member` : undefined;
@@ -173,10 +175,10 @@ function keepingCommand(deps: BucketsDeps): Command | undefined {
   if (drops === undefined) return undefined;
   for (const [bucket, note] of notes()) {
     const name = publicNameOf(bucket);
-    // A bucket whose rows do not fit the defaults is pinned, and so among those of the configuration.
+    // A bucket whose records do not fit the defaults is pinned, and so among those of the configuration.
     if (name === bucket || config.buckets.has(name) || bucket !== storedNameOf(drops, name)) continue;
 
-    // A silent member may have a line. That does no harm if the line which the log has seen fits these rows.
+    // A silent member may have a line. That does no harm if the line which the log has seen fits these records.
     const entry = logged(name);
     const fitsLoggedLine = entry !== undefined && isSameDefinition(definitionOf(entry), note);
     const knowsAllLines = fitsLoggedLine ? hasHeardMajority(deps) : unheardMembers(deps).length === 0;
@@ -265,7 +267,7 @@ function lateWriteRefusals(ring: Ring, clock: Clock): Buckets["lateWriteRefusal"
 
 function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {
   const former = new Map<string, BucketConfig>();
-  // Closed generations are agreed. Any lattice does for a forgotten one, whose rows no new request reads.
+  // Closed generations are agreed. Any lattice does for a forgotten one, whose records no new request reads.
   const asAgreed: BucketConfig = { ...config.defaults, type: "register", cells: undefined, isAgreed: true };
   let before = new Map(config.buckets);
   ring.onTopology((previous) => {

@@ -6,7 +6,7 @@ import type { NodeId } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
 import type { NodeDeps } from "./wiring.js";
 
-/** Tells the parts that a peer is up that was down, or had never answered. */
+/** Tells the parts that a peer is up that was down, or had never responded. */
 export function onPeerUp(
   { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeDeps,
   peer: NodeId,

@@ -1,10 +1,11 @@
 /**
- * Takes and releases the hold of a backup (core/agreement/transactions/backup-hold.ts) at all members, and answers their requests for it.
+ * Takes and releases the hold of a backup (core/agreement/transactions/backup-hold.ts) at all members, and serves their
+ * requests for it.
  */
 
 import { type BackupHold, DRAIN_MS_MAX } from "../agreement/transactions/backup-hold.js";
 import type { Limits } from "../config/limits.js";
-import { type AskAllDeps, askAll, nodesWithRows } from "../coordinator/ask-all.js";
+import { type AskAllDeps, askAll, nodesWithRecords } from "../coordinator/ask-all.js";
 import type { NodeId } from "../ports.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Turn } from "../turn.js";
@@ -12,7 +13,7 @@ import type { NodeDeps } from "./wiring.js";
 
 export interface HoldOutcome {
   /**
-   * What each member has answered. If two outcomes are equal in this, no phase of a transaction was sent between them.
+   * What each member has responded. If two outcomes are equal in this, no phase of a transaction was sent between them.
    */
   readonly progress: readonly { readonly node: NodeId; readonly progress: string }[];
   /** The members without a response, each with its reason: "n3 is down". */
@@ -51,12 +52,12 @@ export class ClusterHold implements HoldApi {
   }
 
   take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void {
-    const nodes = isForAll ? nodesWithRows(this.deps.ring) : [];
+    const nodes = isForAll ? nodesWithRecords(this.deps.ring) : [];
     this.askMembers({ kind: "hold", action: "take", name, nodes }, done);
   }
 
   release(name: string, opened: readonly NodeId[], done: (outcome: HoldOutcome) => void): void {
-    const nodes = nodesWithRows(this.deps.ring).filter((node) => opened.includes(node));
+    const nodes = nodesWithRecords(this.deps.ring).filter((node) => opened.includes(node));
     this.askMembers({ kind: "hold", action: "release", name, nodes }, done);
   }
 
@@ -64,10 +65,10 @@ export class ClusterHold implements HoldApi {
     const { backupHold, limits, turn } = this.deps;
     const { random } = turn.world;
     this.processName ??= `${random.u32()}-${random.u32()}`;
-    const answer = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.phasesSent}` });
-    if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, answer);
+    const respond = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.phasesSent}` });
+    if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, respond);
     // The response comes first, because the release sends the phases that have waited.
-    answer();
+    respond();
     backupHold.release(name, nodes);
   }
 
@@ -76,7 +77,7 @@ export class ClusterHold implements HoldApi {
    */
   admits(from: NodeId, { step: phase }: MessageOf<"propose">): boolean {
     const { ring, backupHold } = this.deps;
-    return phase === undefined || nodesWithRows(ring).includes(from) || backupHold.tryPhase();
+    return phase === undefined || nodesWithRecords(ring).includes(from) || backupHold.tryPhase();
   }
 
   private askMembers(request: MessageOf<"hold">, done: (outcome: HoldOutcome) => void): void {

@@ -1,13 +1,13 @@
 /**
- * Keeps a node's notes of stored buckets in line with its rows and with the cluster: it restores missing notes, tells
- * peers what this node holds of a bucket, and settles disputes (bucket-disputes.ts) by what the peers hold.
+ * Keeps a node's notes of stored buckets in line with its records and with the cluster: it restores missing notes,
+ * tells peers what this node holds of a bucket, and settles disputes (bucket-disputes.ts) by what the peers hold.
  */
 
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import { type Holding, livingNodesOf, type ProgressReports } from "../cluster-log/next-command.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { Cancel, World } from "../ports.js";
-import { findRow } from "../replica/bucket-walk.js";
+import { findRecord } from "../replica/bucket-walk.js";
 import { stateOfRecord } from "../replica/rows.js";
 import { type StoredBuckets, typeOfState } from "../replica/stored-buckets.js";
 import { isUnknownGeneration, publicNameOf, storedNameOf } from "../ring/generations.js";
@@ -83,7 +83,9 @@ export class DefinitionUpkeep {
     };
   }
 
-  /** Notes a bucket that has rows without a note. Returns false if it stays unknown whether the bucket has rows. */
+  /**
+   * Notes a bucket that has records without a note. Returns false if it stays unknown whether the bucket has records.
+   */
   private restoreNote(bucket: string): boolean {
     if (this.notes.all.has(bucket)) return true;
     const { world, ring, live, deps, clusterLog } = this.node;
@@ -94,9 +96,12 @@ export class DefinitionUpkeep {
     const likely = definitionIn(clusterLog.state?.buckets ?? live.definitions.all, publicNameOf(bucket));
     let isKnown = true;
     for (let placement = 0; placement < ring.placements; placement++) {
-      const row = findRow({ storage: world.storage, limits: live.config.limits, directory }, bucket, placement);
-      if (row === "none") continue;
-      const type = row === "unknown" ? undefined : typeOfState(row.key, stateOfRecord(row.key, row.value), likely.type);
+      const record = findRecord({ storage: world.storage, limits: live.config.limits, directory }, bucket, placement);
+      if (record === "none") continue;
+      const type =
+        record === "unknown"
+          ? undefined
+          : typeOfState(record.key, stateOfRecord(record.key, record.value), likely.type);
       if (type !== undefined) {
         this.notes.note({ bucket, type, placement });
         return true;
@@ -141,7 +146,7 @@ export class DefinitionUpkeep {
 
   /**
    * A recovered log may lack the creation or the drop with which a stored generation began. This node's state may also
-   * merely be behind, so the rows are shelved only after a majority has confirmed the state.
+   * merely be behind, so the records are shelved only after a majority has confirmed the state.
    */
   private shelveUnknownGenerations(): void {
     const { ring, deps, clusterLog } = this.node;

@@ -1,7 +1,7 @@
 /**
  * How a node stops without leaving the outcome of a write unknown at another node.
  *
- * A coordinator cannot tell what a silent replica has done. So a node that stops goes on answering until nobody counts
+ * A coordinator cannot tell what a silent replica has done. So a node that stops goes on responding until nobody counts
  * on it any more:
  *
  * 1. It finishes the agreed changes that it has begun as their proposer, and refuses further ones. Only then do

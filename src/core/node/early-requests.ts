@@ -42,7 +42,7 @@ export class EarlyRequests {
   ) {}
 
   /**
-   * Peers refuse a node that is two topology versions behind, but its own replica would answer with the rows of a
+   * Peers refuse a node that is two topology versions behind, but its own replica would respond with the records of a
    * dropped bucket.
    */
   get isOver(): boolean {

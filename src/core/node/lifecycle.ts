@@ -10,7 +10,9 @@ interface Service {
   start?(): void;
   /** A job has no `stop`, because the runner stops all jobs. */
   stop?(): void;
-  /** The service reads the Merkle trees or depends on one that does, so it starts when they cover all stored rows. */
+  /**
+   * The service reads the Merkle trees or depends on one that does, so it starts when they cover all stored records.
+   */
   readonly needsTrees?: true;
 }
 
@@ -31,14 +33,14 @@ function servicesOf(deps: NodeDeps, clusterLog: ClusterLog | undefined, definiti
     coordinators.increments,
     background.flushes,
     background.hintDelivery,
-    feeds.answers,
+    feeds.responses,
     feeds.readers,
     feeds.upkeep,
     pubsub,
     deps.indexes.upkeep,
     background.repair,
     background.storeRebuild,
-    background.rowRepair,
+    background.recordRepair,
     background.surplusIds,
     network.lag,
     { start: () => network.peers.tick(), stop: () => network.peers.stop() },

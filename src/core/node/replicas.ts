@@ -9,7 +9,7 @@ import type { Content } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Actor, Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import type { RowResponse } from "../rpc/messages.js";
+import type { RecordResponse } from "../rpc/messages.js";
 
 export type ReplicasRequest = Pick<ReadRequest, "bucket" | "key" | "sort" | "timeoutMs">;
 
@@ -18,7 +18,7 @@ type Unknown = "down" | "silent" | "refused" | "damaged";
 
 export interface ReplicaCopy {
   readonly node: NodeId;
-  /** `same`: it has all that the replicas which answered have together. `behind`: it lacks a part of that. */
+  /** `same`: it has all that the replicas which responded have together. `behind`: it lacks a part of that. */
   readonly state: "same" | "behind" | Unknown;
   /** The replica is still fetching this partition, so its responses do not count for a level. */
   readonly rebuilding: boolean;
@@ -38,9 +38,9 @@ export function readReplicas(
   request: ReplicasRequest,
   done: (copies: readonly ReplicaCopy[]) => void,
 ): void {
-  const { row, replicas } = locate(deps, request);
+  const { storageKey, replicas } = locate(deps, request);
   const lattice = deps.latticeOf(request.bucket);
-  const responses = new Map<NodeId, RowResponse | Unknown>();
+  const responses = new Map<NodeId, RecordResponse | Unknown>();
   const finish = () => {
     const states = replicas.map(({ node }) => stateIn(lattice, responses.get(node)));
     const merged = states.reduce((a, b) => lattice.merge(a, b), lattice.bottom);
@@ -59,7 +59,7 @@ export function readReplicas(
     };
     done(replicas.map(({ node }, index) => copyOf(node, states[index])));
   };
-  const take = (node: NodeId, response: RowResponse | Unknown) => {
+  const take = (node: NodeId, response: RecordResponse | Unknown) => {
     responses.set(node, typeof response !== "string" && response.status === "damaged" ? "damaged" : response);
     if (responses.size === replicas.length) finish();
   };
@@ -68,15 +68,15 @@ export function readReplicas(
     // While the nodes differ about the type of the bucket, this one could not decode their states.
     else if (deps.bucketRefusal(request.bucket) !== undefined) take(node, "refused");
     else {
-      deps.call(node, { kind: "read", rows: [row] }, Math.max(1, request.timeoutMs), (reply) => {
+      deps.call(node, { kind: "read", storageKeys: [storageKey] }, Math.max(1, request.timeoutMs), (reply) => {
         if (reply === undefined) take(node, "silent");
-        else take(node, (reply.kind === "read-reply" ? reply.answers[0] : undefined) ?? "refused");
+        else take(node, (reply.kind === "read-reply" ? reply.responses[0] : undefined) ?? "refused");
       });
     }
   }
 }
 
-function stateIn(lattice: AnyLattice, response: RowResponse | Unknown | undefined): unknown {
+function stateIn(lattice: AnyLattice, response: RecordResponse | Unknown | undefined): unknown {
   return typeof response === "object" && response.state !== undefined ? lattice.decode(response.state) : lattice.bottom;
 }
 

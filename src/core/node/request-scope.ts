@@ -33,16 +33,21 @@ export function callFilterOf(scope: RequestScope, ring: Ring): CallFilter {
   const { drops } = ring.topology;
   if ("work" in scope) {
     return {
-      rows: [],
+      storageKeys: [],
       tickets: [],
       kinds: KINDS[scope.work],
       bucket: scope.bucket && storedNameOf(drops, scope.bucket),
     };
   }
-  const rowOf = ({ bucket: name, key, sort = NO_BYTES }: NamedKey): Uint8Array => {
+  const storageKeyOf = ({ bucket: name, key, sort = NO_BYTES }: NamedKey): Uint8Array => {
     const bucket = storedNameOf(drops, name);
     return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
   };
-  const rows = scope.keys.slice(0, KEYS_MAX).map(rowOf);
-  return { rows, tickets: rows.map((row) => ticketKeyOf(row, false).name), kinds: [], bucket: undefined };
+  const storageKeys = scope.keys.slice(0, KEYS_MAX).map(storageKeyOf);
+  return {
+    storageKeys,
+    tickets: storageKeys.map((storageKey) => ticketKeyOf(storageKey, false).name),
+    kinds: [],
+    bucket: undefined,
+  };
 }

@@ -14,7 +14,7 @@ export interface Usage {
 
 /** The sizes of queues and caches, with their limits. The simulator checks them all the time. */
 export function usageOf({ local, background, coordinators }: NodeDeps, limits: Limits): readonly Usage[] {
-  const { hintDelivery, rowRepair } = background;
+  const { hintDelivery, recordRepair } = background;
   // The last write before the limit is reached may exceed it.
   const commitBytesMax = limits.pendingCommitBytesMax + Math.max(limits.stateBytesMax, limits.valueBytesMax);
   const hints = hintDelivery
@@ -22,8 +22,8 @@ export function usageOf({ local, background, coordinators }: NodeDeps, limits: L
     .map(({ node, hints }) => ({ name: `hints for ${node}`, amount: hints, most: limits.hintRowsMax }));
   return [
     ...hints,
-    { name: "damaged rows that wait for repair", amount: rowRepair.pending, most: limits.healRowsPendingMax },
-    { name: "recently collected rows", amount: local.collectedRows.count, most: limits.reapRowsMax },
+    { name: "damaged rows that wait for repair", amount: recordRepair.pending, most: limits.healRowsPendingMax },
+    { name: "recently collected rows", amount: local.collectedRecords.count, most: limits.reapRowsMax },
     {
       name: "bytes of cached collections",
       amount: local.collections.usedBytes,

@@ -35,7 +35,7 @@ export interface Subscriber {
 }
 
 export interface PublishOutcome {
-  /** How many subscriptions each message has matched, at all nodes that have answered. */
+  /** How many subscriptions each message has matched, at all nodes that have responded. */
   readonly receivers: readonly number[];
   /** Nodes that are down, late or of an earlier release. */
   readonly unreached: readonly NodeId[];
@@ -64,13 +64,13 @@ interface PubSubDeps {
 
 /**
  * The prefix of a question for the number of subscribers. A message to the inbox whose name is this prefix and a
- * channel reaches nobody, and is answered with the count of that channel's subscribers.
+ * channel reaches nobody, and its reply has the count of that channel's subscribers.
  */
 const COUNTING = "subscribers of ";
-/** The same for the subscribers of patterns that match a channel. A node of 0.3.0 has no such inbox, and answers 0. */
+/** The same for the subscribers of patterns that match a channel. A node of 0.3.0 has no such inbox, and reports 0. */
 const COUNTING_PATTERNS = "patterns of ";
 
-/** How long a peer counts as stalled after it was last late, unless it answers in time before. */
+/** How long a peer counts as stalled after it was last late, unless it responds in time before. */
 const STALLED_MS = 5000;
 
 type Publish = MessageOf<"publish">;
@@ -97,7 +97,7 @@ export class PubSub {
   private readonly lastRequests = new Map<NodeId, Pick<Publish, "session" | "sequence">>();
   /** Peers that may have missed a request, and will be told the sequence. */
   private readonly reminders = new Map<NodeId, Cancel>();
-  /** When each peer was last late, if it has not answered in time since. */
+  /** When each peer was last late, if it has not responded in time since. */
   private readonly lateAtMs = new Map<NodeId, number>();
 
   constructor(private readonly deps: PubSubDeps) {
@@ -119,7 +119,7 @@ export class PubSub {
   }
 
   /**
-   * Counts the subscriptions of each channel, without patterns, at all nodes that answer. `done` is called exactly
+   * Counts the subscriptions of each channel, without patterns, at all nodes that respond. `done` is called exactly
    * once.
    */
   count(channels: readonly string[], done: (counts: readonly number[]) => void): void {
@@ -127,7 +127,7 @@ export class PubSub {
     this.deps.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
   }
 
-  /** Counts as `count` does, but with patterns: the result is what `publish` would answer now. */
+  /** Counts as `count` does, but with patterns: the result is what `publish` would return now. */
   countReceivers(channels: readonly string[], done: (counts: readonly number[]) => void): void {
     const names = channels.flatMap((name) => [COUNTING + name, COUNTING_PATTERNS + name]);
     const questions = names.map((channel) => ({ channel, bytes: NO_BYTES }));

@@ -1,10 +1,11 @@
 /**
  * Copying: how a new replica gets a moving partition, in the phase `copy` of a change of the layout.
  *
- * It meets the old replicas one after the other. From each it takes the records of agreements, and then syncs the rows:
- * a state may move from the record into the row meanwhile. The first sync fetches the rows, and the later ones only
- * what differs. A partition is copied when N-W+1 ready old replicas were met, because one of them has each write at
- * QUORUM. Only replicas in this phase answer, and they take no more writes that the new replicas are not sent.
+ * It meets the old replicas one after the other. From each it takes the agreements, and then syncs the records:
+ * a state may move from the agreement into the cell's record meanwhile. The first sync fetches the records, and the
+ * later ones only what differs. A partition is copied when N-W+1 ready old replicas were met, because one of them has
+ * each write at QUORUM. Only replicas in this phase respond, and they take no more writes that the new replicas are not
+ * sent.
  *
  * A write at ONE may be on any old replica, and a read at ALL must find it. So all others are met too, unless
  * the operator has given them up as dead.
@@ -30,7 +31,9 @@ export interface CopyingDeps extends SyncDeps {
   readonly hasAgreements: () => boolean;
 }
 
-/** A source may have a damaged row that nobody can repair. So after this many sessions, what they lack is left out. */
+/**
+ * A source may have a damaged record that nobody can repair. So after this many sessions, what they lack is left out.
+ */
 const FLAWED_MAX = 3;
 
 /** The moving partitions of which this node is a new replica, also if it is an old one. */
@@ -56,7 +59,8 @@ export class Copying {
   /** The other old replicas, with the next to be met first. */
   private readonly sources: NodeId[];
   /**
-   * The sources with which a session was complete, or with which `FLAWED_MAX` sessions have compared all but some rows.
+   * The sources with which a session was complete, or with which `FLAWED_MAX` sessions have compared all but some
+   * records.
    */
   private readonly tried = new Set<NodeId>();
   private readonly flawed = new Map<NodeId, number>();
@@ -94,7 +98,7 @@ export class Copying {
     for (const [placement, partition] of missing) this.check(placement, partition);
     const up = this.sources.filter(isAlive);
     const untried = up.filter((source) => !this.tried.has(source));
-    // The first source sends nearly all rows, so it is one in this datacenter if possible.
+    // The first source sends nearly all records, so it is one in this datacenter if possible.
     const nearest = untried.filter((source) => ring.datacenterOf(source) === ring.datacenterOf(ring.self));
     const source =
       nearest[0] ??
@@ -125,7 +129,7 @@ export class Copying {
     const { ring, antiEntropy, hasAgreements, incarnationsWith } = this.deps;
     const partitions = partitionsWhere(ring, (placement, partition) => this.needs(source, placement, partition));
     const incarnations = incarnationsWith(source);
-    const syncRows = (isAdmitted: boolean) => {
+    const syncRecords = (isAdmitted: boolean) => {
       const onSynced: Move["onSynced"] = (placement, partition, isReady) => {
         if (incarnationsWith(source) !== incarnations) return;
         const { synced, ready } = this.syncedPeersIn(placement, partition);
@@ -144,13 +148,13 @@ export class Copying {
         onEnd(end === "broken" && report.partitions === partitions.all.length ? "flawed" : end),
       );
     };
-    if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRows(true);
+    if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRecords(true);
     this.isAtVersion(source, (isAtVersion) => {
       if (!isAtVersion) return onEnd("busy");
       this.copyRecords(source, partitions, NO_BYTES, (isAdmitted) => {
         if (isAdmitted === undefined) return onEnd("broken");
         if (isAdmitted) this.recorded.set(source, incarnations);
-        syncRows(isAdmitted);
+        syncRecords(isAdmitted);
       });
     });
   }
@@ -182,15 +186,16 @@ export class Copying {
     onDone: (isAdmitted: boolean | undefined) => void,
   ): void {
     const { rpc, ring, limits, acceptor, throttle } = this.deps;
-    const isWanted = (row: Uint8Array) =>
-      isRow(row) && partitions.byPlacement[placementOfRow(row)]?.has(partitionOfRow(row, ring.partitions)) === true;
+    const isWanted = (storageKey: Uint8Array) =>
+      isRow(storageKey) &&
+      partitions.byPlacement[placementOfRow(storageKey)]?.has(partitionOfRow(storageKey, ring.partitions)) === true;
     rpc.call(source, { kind: "agreement-records", floorUs: 0, from }, limits.syncDeadlineMs, (reply) => {
       if (reply?.kind !== "agreement-records-reply" || ring.topologyVersion !== this.topologyVersion)
         return onDone(undefined);
       const { records, next, isMember: isAdmitted } = reply;
       const onRest = (rest: boolean | undefined) => onDone(rest && isAdmitted);
       acceptor.copy(
-        records.filter(({ row }) => isWanted(row)),
+        records.filter(({ storageKey }) => isWanted(storageKey)),
         (error) => {
           if (error !== undefined) onDone(undefined);
           else if (next === undefined) onDone(isAdmitted);

@@ -2,7 +2,7 @@
  * The hand-over: how a node gets rid of partitions that it no longer owns.
  *
  * It syncs each with one present replica, so that this has all that the node had: a write at ONE may be nowhere else.
- * Mostly the sums agree, and no row is sent. Then it deletes the rows, and the records of agreements (partition-drop.ts).
+ * Mostly the sums agree, and no record is sent. Then it deletes the records, and the agreements (partition-drop.ts).
  *
  * A node that gains a partition does the same with what it still has of it from an earlier time, and begins empty.
  */
@@ -22,7 +22,7 @@ export interface HandOverDeps extends DropDeps {
   readonly antiEntropy: Pick<AntiEntropy, "run">;
 }
 
-/** Whether a partition has rows or records of agreements. */
+/** Whether a partition has records or agreements. */
 export function isStored(storage: Storage, partitions: number, [placement, partition]: Partition): boolean {
   const { from, to } = partitionBounds(placement, partitions, partition);
   return unlessDamaged(

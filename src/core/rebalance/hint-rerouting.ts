@@ -1,5 +1,5 @@
 /**
- * Rerouting of hints whose target will not take them, because it no longer owns the row.
+ * Rerouting of hints whose target will not take them, because it no longer owns the record.
  *
  * At ANY a hint may be the only copy of a write, so it becomes a hint for each present replica. A node that leaves the
  * cluster does the same with its hints for a replica that is down: it cannot wait for that replica.
@@ -47,7 +47,7 @@ export function rerouteHints(
     for (let seen = 0, bytes = 0; !isAtEnd && seen < limits.hintBatchRows && bytes < limits.hintBatchBytes; seen++) {
       const { done, value } = walk.next();
       isAtEnd = done === true;
-      if (done || (ownsAt(ring, value.row, value.target) && (!isLeaving || isAlive(value.target)))) continue;
+      if (done || (ownsAt(ring, value.storageKey, value.target) && (!isLeaving || isAlive(value.target)))) continue;
       const sent = value.read();
       if (sent !== undefined) stranded.push({ target: value.target, sent });
       bytes += sent?.record.length ?? 0;
@@ -66,13 +66,13 @@ export function rerouteHints(
 }
 
 /**
- * Gives a hint to the present replicas of its row. It is enough that one takes it: the others get the state from it by
- * sync.
+ * Gives a hint to the present replicas of its record. It is enough that one takes it: the others get the state from it
+ * by sync.
  */
 function reroute(deps: ReroutingDeps, { target, sent }: Stranded, onDone: (isRerouted: boolean) => void): void {
   const { hints, ring, replica, isAlive, entryAges } = deps;
   const { entry } = sent;
-  const replicas = ring.replicasOf(placementOfRow(entry.row), partitionOfRow(entry.row, ring.partitions));
+  const replicas = ring.replicasOf(placementOfRow(entry.storageKey), partitionOfRow(entry.storageKey, ring.partitions));
   const takers = replicas.filter((replicaId) => replicaId !== target && (!isOutside(ring) || isAlive(replicaId)));
   const give = (replicaId: NodeId, onTaken: (isTaken: boolean) => void) =>
     replicaId === ring.self

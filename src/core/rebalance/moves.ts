@@ -40,7 +40,7 @@ interface Work {
   readonly actor: Actor;
   readonly old: PartitionSet;
   readonly toCopy: PartitionSet;
-  /** The hand-over of rows that were left from an earlier time in the partitions that this node gains. */
+  /** The hand-over of records that were left from an earlier time in the partitions that this node gains. */
   readonly stale: HandOver;
   readonly lost: HandOver;
   readonly copying: Copying | undefined;
@@ -174,17 +174,17 @@ export class Moves {
       tasks.push((onDone) => (readiness.isEmptied && !missesPromises() ? copying.next(onDone) : onDone(false)));
     }
     if (lost.partitionsLeft > 0) tasks.push((onDone) => (isConfirmed() ? lost.next(onDone) : onDone(false)));
-    return tasks.length === 0 ? undefined : (onDone) => this.runInTurn(work, tasks, false, onDone);
+    return tasks.length === 0 ? undefined : (onDone) => this.runInSequence(work, tasks, false, onDone);
   }
 
-  private runInTurn(
+  private runInSequence(
     work: Work,
     [task, ...rest]: readonly Task[],
     goesOn: boolean,
     onDone: (goesOn: boolean) => void,
   ): void {
     if (task === undefined || !this.isPresent(work)) return onDone(goesOn);
-    task((hasProgress) => this.runInTurn(work, rest, goesOn || hasProgress, onDone));
+    task((hasProgress) => this.runInSequence(work, rest, goesOn || hasProgress, onDone));
   }
 
   private reroute(work: Work, onDone: (goesOn: boolean) => void): void {

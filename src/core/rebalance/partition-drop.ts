@@ -1,5 +1,5 @@
 /**
- * The job that ends a hand-over (hand-over.ts): it deletes the rows of partitions, and then their records of agreements.
+ * The job that ends a hand-over (hand-over.ts): it deletes the records of partitions, and then their agreements.
  */
 
 import { each } from "../../util/each.js";
@@ -37,7 +37,7 @@ interface Present {
   readonly index: number;
   readonly from: Uint8Array;
   readonly to: Uint8Array;
-  /** Where its rows go on, or undefined if only records of agreements are left. */
+  /** Where its records go on, or undefined if only agreements are left. */
   cursor: Uint8Array | undefined;
 }
 
@@ -73,8 +73,8 @@ export class PartitionDrop implements Job {
     if (cursor === undefined) return this.dropRecords(step, present);
     const { rows, next } = readSlice(this.deps.storage, cursor, to, this.sliceSize);
     step.count(rows.length);
-    const dropRow = (row: Row, onDone: (isDeleted: boolean) => void) => this.dropRow(row, onDone);
-    each(rows, dropRow, (deleted) => {
+    const dropRecord = (record: Row, onDone: (isDeleted: boolean) => void) => this.dropRecord(record, onDone);
+    each(rows, dropRecord, (deleted) => {
       present.cursor = next;
       if (deleted.includes(false) || order.isOver()) step.end(this.end(order, idle()));
       else if (next === undefined) this.dropRecords(step, present);
@@ -94,20 +94,20 @@ export class PartitionDrop implements Job {
     if (order.isOver()) return this.end(order, idle());
     const [placement, partition] = next;
     readiness.release(placement, partition);
-    // Peers then recognize a disk that is set back to the time when it had these rows.
+    // Peers then recognize a disk that is set back to the time when it had these records.
     hybridClock.advance();
     const { from, to } = partitionBounds(placement, ring.partitions, partition);
     this.present = { order, index, from, to, cursor: from };
     return busy();
   }
 
-  private dropRow({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
+  private dropRecord({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
     const { storage, merkle, replica, shelf } = this.deps;
     // A newcomer takes writes meanwhile, so a newer record may be pending.
     const record = unlessDamaged(() => storage.latest(key), value);
     const onCommitted = (error: unknown) => onDone(error === undefined);
     const state = record && unlessDamaged(() => stateOfRecord(key, record), undefined);
-    // No replica has taken a stray row, and the purge may not have reached it yet.
+    // No replica has taken a stray record, and the purge may not have reached it yet.
     if (record && state && replica.isStray(key, state)) return shelf.move({ key, value: record }, onCommitted);
     // The digest in a damaged record may not be the one that the tree has.
     if (record === undefined || state !== undefined) merkle.commit(key, record, undefined, onCommitted);
@@ -127,7 +127,7 @@ export class PartitionDrop implements Job {
     step.end(this.release(order, index + 1));
   }
 
-  /** A damaged row leaves its true digest behind in the tree. */
+  /** A damaged record leaves its true digest behind in the tree. */
   private checkTree([placement, partition]: Partition): void {
     const { merkle } = this.deps;
     const root = merkle.leaves.root(placement, partition);

@@ -1,14 +1,14 @@
 /**
  * Anti-entropy: the background sync between the replicas of the same partitions (Dynamo 4.7).
  *
- * Every `syncIntervalMs` a node compares its rows with the next few peers that share partitions with it (rotation.ts),
- * and at once with a peer that comes back. So a node that was down, or lost its disk, catches up even on keys that no
- * client reads. A rebuilding node compares with all peers each time, and so becomes ready.
+ * Every `syncIntervalMs` a node compares its records with the next few peers that share partitions with it
+ * (rotation.ts), and at once with a peer that comes back. So a node that was down, or lost its disk, catches up even on
+ * keys that no client reads. A rebuilding node compares with all peers each time, and so becomes ready.
  *
- * Comparing is cheap and always allowed. Rows move between two nodes at a time: a node that already exchanges rows
- * replies `busy` to the others, and they try again soon. So a node that was down gets each row once, not from every
- * peer. A node leads an exchange only when it is free itself: otherwise all would wait for one another. Only an
- * empty disk takes rows from several peers at once (fill.ts).
+ * Comparing is cheap and always allowed. Records move between two nodes at a time: a node that already exchanges
+ * records replies `busy` to the others, and they try again soon. So a node that was down gets each record once, not
+ * from every peer. A node leads an exchange only when it is free itself: otherwise all would wait for one another. Only
+ * an empty disk takes records from several peers at once (fill.ts).
  */
 
 import { equalBytes } from "../../util/bytes.js";
@@ -19,11 +19,11 @@ import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../
 import type { SyncDeps } from "./blocks.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockResponses } from "./exchange-responses.js";
-import { answerFetch } from "./fetch-response.js";
+import { serveFetch } from "./fetch-response.js";
 import { Fill, SOURCES_MAX } from "./fill.js";
-import { answerRecent } from "./recent-sync.js";
+import { serveRecent } from "./recent-sync.js";
 import { PEERS_PER_INTERVAL, Rotation } from "./rotation.js";
-import { answerSpan } from "./span-response.js";
+import { serveSpan } from "./span-response.js";
 import { isAtSameVersion, partitionsIn } from "./sync-scope.js";
 
 const INTERVAL_SPREAD = 0.2;
@@ -31,7 +31,7 @@ const RETRY_SPREAD = 0.8;
 const NOT_READY: Refused = { kind: "refused", reason: "not-ready" };
 const BUSY: Refused = { kind: "refused", reason: "busy" };
 
-/** The peer that this node exchanges rows with. */
+/** The peer that this node exchanges records with. */
 interface Exchange {
   readonly peer: NodeId;
   /** This node leads, until its session ends. Otherwise the peer leads, as long as its requests come. */
@@ -50,7 +50,7 @@ export class AntiEntropy {
   private readonly waiting = new Set<NodeId>();
   /** Peers that were busy; they are tried again soon. */
   private readonly postponed = new Set<NodeId>();
-  /** Peers whose session broke off. They do not wait for their next turn. */
+  /** Peers whose session broke off. They do not wait for their place in the rotation. */
   private readonly unfinished = new Set<NodeId>();
   private readonly rotation = new Rotation();
   private readonly orders: QueuedOrder[] = [];
@@ -64,8 +64,8 @@ export class AntiEntropy {
   /** The time between two ticks while partitions are rebuilding. */
   private rebuildIntervalMs = 0;
   /**
-   * The number of pending commits that may hold writes of an earlier step. Sums count only durable rows, so no peer is
-   * answered meanwhile.
+   * The number of pending commits that may hold writes of an earlier step. Sums count only durable records, so no peer
+   * gets a reply meanwhile.
    */
   private barriers = 0;
   private isStopped = false;
@@ -110,7 +110,7 @@ export class AntiEntropy {
     for (const node of shuffled(this.deps.random, this.others)) this.wake(node);
   }
 
-  /** Peers that share no partition get the turns that are left, and at least one, for the news of disks. */
+  /** Peers that share no partition get the places that are left, and at least one, for the news of disks. */
   private wakeDue(): void {
     const { ring, random } = this.deps;
     const peers = shuffled(random, this.others);
@@ -152,13 +152,13 @@ export class AntiEntropy {
   ): void {
     if (request.kind === "sync-shared") return reply(this.onShared(from, request));
     if (!this.deps.merkle.isBuilt) return reply(NOT_READY);
-    // In a long transfer the peer reads or stores many rows between two requests, and is worth waiting for.
+    // In a long transfer the peer reads or stores many records between two requests, and is worth waiting for.
     const { syncLeaseMs, syncDeadlineMs } = this.deps.limits;
     const leaseMs = request.kind === "sync-blocks" ? syncLeaseMs : Math.max(syncLeaseMs, syncDeadlineMs);
     if (!isAtSameVersion(this.deps.ring, request.scope) || !this.serve(from, leaseMs)) return reply(BUSY);
-    if (request.kind === "sync-fetch") answerFetch(this.deps, request, reply);
-    else if (request.kind === "sync-span") answerSpan(this.deps, from, request, reply);
-    else if (request.kind === "sync-recent") reply(answerRecent(this.deps, from, request));
+    if (request.kind === "sync-fetch") serveFetch(this.deps, request, reply);
+    else if (request.kind === "sync-span") serveSpan(this.deps, from, request, reply);
+    else if (request.kind === "sync-recent") reply(serveRecent(this.deps, from, request));
     else new BlockResponses(this.deps, from, request, reply).start();
   }
 

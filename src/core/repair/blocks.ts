@@ -1,9 +1,9 @@
 /**
- * Blocks: ranges of tokens whose rows two replicas compare in a sync.
+ * Blocks: ranges of tokens whose records two replicas compare in a sync.
  *
  * Both sides split the ring in the same way, each block into sixteen parts, so no bounds need to be sent. The sums of
- * blocks down to the leaves of the hash tree are in memory. The rows of a smaller block are read from the store, in
- * throttled turns; one reading gives its sum, those of its parts, and its rows.
+ * blocks down to the leaves of the hash tree are in memory. The records of a smaller block are read from the store, in
+ * throttled turns; one reading gives its sum, those of its parts, and its records.
  */
 
 import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes } from "../../util/bytes.js";
@@ -27,20 +27,20 @@ import {
   digestOfRecord,
   partitionOfRow,
   placementOfRow,
-  rowBounds,
+  recordBounds,
   SPACE,
   TOKEN_BITS,
   TOKEN_OFFSET,
-  tokenOfRow,
+  tokenOfStorageKey,
 } from "../replica/rows.js";
-import { readSlice, SCAN_COST_ROWS, type Slice } from "../replica/slice.js";
+import { readSlice, SCAN_COST_RECORDS, type Slice } from "../replica/slice.js";
 import type { Tombstones } from "../replica/tombstones.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
-import type { BlockSum, ListedRow, Span, SummedBlock, TokenBlock } from "../rpc/messages.js";
+import type { BlockSum, ListedRecord, Span, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import { CoveredCells } from "./covered-cells.js";
 import type { DiskNewsExchange } from "./disk-news.js";
-import type { RestoredRows } from "./restored-rows.js";
+import type { RestoredRecords } from "./restored-records.js";
 import type { Shelf } from "./shelf.js";
 
 /** The parts of a node that a sync uses. */
@@ -63,7 +63,7 @@ export interface SyncDeps {
   /** Identifies the current incarnations of this node's store and of the peer's. */
   readonly incarnationsWith: (peer: NodeId) => string;
   readonly tombstones: Tombstones;
-  readonly restoredRows: RestoredRows;
+  readonly restoredRecords: RestoredRecords;
   /** The keys of the store are out of order; see store-rebuild.ts. */
   readonly onDisorder: () => void;
   readonly isAlive: (node: NodeId) => boolean;
@@ -78,18 +78,18 @@ export interface SyncDeps {
   readonly diskNews: DiskNewsExchange;
 }
 
-/** Whether a row is so new that a difference is most likely a write on its way to the other replica. */
-function isYoung(deps: SyncDeps, row: Uint8Array, record: Uint8Array): boolean {
-  const lattice = deps.latticeOf(bucketOfRow(row));
+/** Whether a record is so new that a difference is most likely a write on its way to the other replica. */
+function isYoung(deps: SyncDeps, storageKey: Uint8Array, record: Uint8Array): boolean {
+  const lattice = deps.latticeOf(bucketOfRow(storageKey));
   try {
     // Without checking the checksum: that takes milliseconds for a large value, and a wrong result only delays a
     // repair.
     const stamp = lattice.lastStamp(lattice.decode(record.subarray(DIGEST_BYTES)));
     const ageMs = deps.clock.wallMs() - (stamp?.timeUs ?? 0) / 1000;
-    // A stamp in the future does not count as young, or the row would stay young until then.
+    // A stamp in the future does not count as young, or the record would stay young until then.
     return ageMs >= 0 && ageMs < deps.limits.settleMs;
   } catch (error) {
-    // A damaged row is worth a repair at any age.
+    // A damaged record is worth a repair at any age.
     if (error instanceof MalformedBytes) return false;
     throw error;
   }
@@ -126,16 +126,18 @@ export function isBlock(placement: number, block: SummedBlock): boolean {
 }
 
 export function boundsOf(placement: number, { from, bits }: TokenBlock): { from: Uint8Array; to: Uint8Array } {
-  return rowBounds(placement, from, from + TOKENS / (1n << BigInt(bits)) - 1n);
+  return recordBounds(placement, from, from + TOKENS / (1n << BigInt(bits)) - 1n);
 }
 
-/** The rows of a block that are not compared yet. */
+/** The records of a block that are not compared yet. */
 export function restOf(placement: number, block: SummedBlock): Span {
   const { from, to } = boundsOf(placement, block);
   return { from: block.rest ?? from, to };
 }
 
-/** Validates two positions from a peer: they must be in this order, and have the rows of one placement between them. */
+/**
+ * Validates two positions from a peer: they must be in this order, and have the records of one placement between them.
+ */
 export function isBoundedSpan(from: Uint8Array, to: Uint8Array): boolean {
   if (from[0] !== SPACE.rows || from.length < TOKEN_END || compareBytes(from, to) >= 0) return false;
   const placement = placementOfRow(from);
@@ -143,41 +145,41 @@ export function isBoundedSpan(from: Uint8Array, to: Uint8Array): boolean {
   return isAtEnd || (to[0] === SPACE.rows && to.length >= TOKEN_END && placementOfRow(to) === placement);
 }
 
-/** Whether so many rows of a span are listed, and not split into parts. */
-export function isSmallSpan(rows: number, { syncSegmentRows }: Limits): boolean {
-  return rows <= SMALL_SPAN_SEGMENTS * syncSegmentRows;
+/** Whether so many records of a span are listed, and not split into parts. */
+export function isSmallSpan(records: number, { syncSegmentRows }: Limits): boolean {
+  return records <= SMALL_SPAN_SEGMENTS * syncSegmentRows;
 }
 
 /**
- * Whether a block with so many rows, whose parts have no sums in memory, is compared by segments (crowded-block.ts). It
- * is nearly always one key with many cells, which have one token.
+ * Whether a block with so many records, whose parts have no sums in memory, is compared by segments (crowded-block.ts).
+ * It is nearly always one key with many cells, which have one token.
  */
-export function isCrowded(rows: number, { syncSegmentRows }: Limits): boolean {
-  return rows > CROWDED_SEGMENTS * syncSegmentRows;
+export function isCrowded(records: number, { syncSegmentRows }: Limits): boolean {
+  return records > CROWDED_SEGMENTS * syncSegmentRows;
 }
 
 /**
- * The time after which a node that answers a request begins no more reading. The rest of the deadline is for the
+ * The time after which a node that serves a request begins no more reading. The rest of the deadline is for the
  * network, and for a reading that was begun just before.
  */
 export function responseDueMs({ clock, limits }: SyncDeps): number {
   return clock.nowMs() + limits.syncDeadlineMs / 4;
 }
 
-/** `unknown`: some rows cannot be read, or their leaf is being computed. `late`: the time is over. */
+/** `unknown`: some records cannot be read, or their leaf is being computed. `late`: the time is over. */
 type SegmentsFound = readonly Segment[] | "unknown" | "late";
 
 /** The result of reading a block from the store. */
 export interface BlockRead {
   readonly sum: Sum;
   readonly parts: readonly Sum[];
-  /** The rows of the block, or undefined if there are too many to list. */
-  readonly rows: readonly ListedRow[] | undefined;
-  /** Some rows could not be read. */
+  /** The records of the block, or undefined if there are too many to list. */
+  readonly records: readonly ListedRecord[] | undefined;
+  /** Some records could not be read. */
   readonly isDamaged: boolean;
 }
 
-/** As many of a block's rows as fit into one message. */
+/** As many of a block's records as fit into one message. */
 export interface BlockListing extends Listing {
   readonly isDamaged: boolean;
 }
@@ -188,14 +190,14 @@ interface RunningRead {
   readonly listedMax: number;
   readonly sum: Sum;
   readonly parts: Sum[];
-  rows: ListedRow[] | undefined;
+  records: ListedRecord[] | undefined;
 }
 
-/** This node's rows in the partitions that it compares with one peer. */
+/** This node's records in the partitions that it compares with one peer. */
 export class Blocks {
   private readonly shared: readonly ReadonlySet<number>[];
   /** How much may still be read in this turn. */
-  private readonly allowance = { rows: 0, bytes: 0 };
+  private readonly allowance = { records: 0, bytes: 0 };
 
   constructor(
     private readonly deps: SyncDeps,
@@ -213,7 +215,7 @@ export class Blocks {
     return { digest: digestOfSum(sum), count: countOf(all) };
   }
 
-  /** Reads a block from the store, in throttled turns. Its rows are listed if they are not more than `listedMax`. */
+  /** Reads a block from the store, in throttled turns. Its records are listed if they are not more than `listedMax`. */
   read(placement: number, block: TokenBlock, listedMax: number, onRead: (read: BlockRead) => void): void {
     const { from, to } = boundsOf(placement, block);
     const running: RunningRead = {
@@ -222,16 +224,16 @@ export class Blocks {
       listedMax,
       sum: newSum(),
       parts: subBlocksOf(block).map(newSum),
-      rows: [],
+      records: [],
     };
     const take = ({ rows }: Slice) => {
-      for (const row of rows) this.add(running, row);
+      for (const record of rows) this.add(running, record);
       return true;
     };
     this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onRead({ ...running, isDamaged }) }, from);
   }
 
-  /** The sum of a span, or undefined if it is unknown. The first time, the rows up to its end are read. */
+  /** The sum of a span, or undefined if it is unknown. The first time, the records up to its end are read. */
   sumOfSpan(span: Span, onSum: (sum: BlockSum | undefined) => void): void {
     const always = Number.POSITIVE_INFINITY;
     this.findSegments(span, always, always, (found) =>
@@ -239,12 +241,12 @@ export class Blocks {
     );
   }
 
-  /** The segments of a span, each small enough to be listed. It reads rows for that until the time `untilMs`. */
+  /** The segments of a span, each small enough to be listed. It reads records for that until the time `untilMs`. */
   smallSegmentsOf(span: Span, untilMs: number, onFound: (found: SegmentsFound) => void): void {
     this.findSegments(span, SMALL_SPAN_SEGMENTS * this.deps.limits.syncSegmentRows, untilMs, onFound);
   }
 
-  /** Cuts the segments of a span in throttled turns, at least once, until none has more than `rowsMax` rows. */
+  /** Cuts the segments of a span in throttled turns, at least once, until none has more than `rowsMax` records. */
   private findSegments(span: Span, rowsMax: number, untilMs: number, onFound: (found: SegmentsFound) => void): void {
     const { clock, limits, merkle, storage, throttle } = this.deps;
     const { segments } = merkle;
@@ -262,11 +264,11 @@ export class Blocks {
     look(false);
   }
 
-  /** Lists the first rows of a span, as many as fit into one message. Covered cells are left out. */
+  /** Lists the first records of a span, as many as fit into one message. Covered cells are left out. */
   list({ from, to }: Span, onListed: (listing: BlockListing) => void): void {
     const { scanRowsMax, syncBatchBytesMax } = this.deps.limits;
     const placement = placementOfRow(from);
-    const rows: ListedRow[] = [];
+    const records: ListedRecord[] = [];
     let bytes = 0;
     // These count toward the size of the page, or one request would read a whole cleared range.
     let leftOut = 0;
@@ -283,60 +285,60 @@ export class Blocks {
           leftOut++;
           continue;
         }
-        rows.push(this.listed(key, value));
+        records.push(this.listed(key, value));
         bytes += bytesOfListed(key);
       }
-      if (rows.length + leftOut < scanRowsMax) return true;
+      if (records.length + leftOut < scanRowsMax) return true;
       next = slice.next;
       return false;
     };
-    this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onListed({ rows, next, isDamaged }) }, from);
+    this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onListed({ records, next, isDamaged }) }, from);
   }
 
   /** Reads the slices of a walk from a position on. `isCached` says that the next slice has been read ahead. */
   private walk(walk: Walk, from: Uint8Array, isCached = false): void {
     const { limits, throttle, storage, onDisorder } = this.deps;
     const { allowance } = this;
-    if (allowance.rows <= 0 || allowance.bytes <= 0) {
+    if (allowance.records <= 0 || allowance.bytes <= 0) {
       throttle.soon(() => {
-        Object.assign(allowance, { rows: limits.scanRowsMax, bytes: limits.scanBytesMax });
+        Object.assign(allowance, { records: limits.scanRowsMax, bytes: limits.scanBytesMax });
         this.walk(walk, from);
       });
       return;
     }
-    const size = { rowsMax: allowance.rows, bytesMax: allowance.bytes };
+    const size = { rowsMax: allowance.records, bytesMax: allowance.bytes };
     const onCached = () => void throttle.soon(() => this.walk(walk, from, true));
     if (!isCached && storage.readAhead?.([{ from, to: walk.to, ...size }], onCached) === true) return;
     const slice = readSlice(storage, from, walk.to, size);
     if (slice.gapFrom !== undefined || slice.hasDisorder) walk.isDamaged = true;
     // Rebuilt at once: until then nothing here can be compared, and the scrubber may take days to find this.
     if (slice.hasDisorder) onDisorder();
-    allowance.rows -= SCAN_COST_ROWS + slice.rows.length;
+    allowance.records -= SCAN_COST_RECORDS + slice.rows.length;
     for (const { value } of slice.rows) allowance.bytes -= value.length;
     if (walk.take(slice) && slice.next !== undefined) this.walk(walk, slice.next);
     else walk.onEnd(walk.isDamaged);
   }
 
-  private add(running: RunningRead, { key: row, value: record }: Row): void {
+  private add(running: RunningRead, { key: storageKey, value: record }: Row): void {
     const { placement, block, parts, sum } = running;
-    if (!this.isShared(placement, row)) return;
+    if (!this.isShared(placement, storageKey)) return;
     addRecord(sum, record);
     const shift = BigInt(TOKEN_BITS - block.bits) - BigInt(Math.log2(parts.length));
-    addRecord(parts[Number((tokenOfRow(row) - block.from) >> shift)] as Sum, record);
-    if (countOf(sum) > running.listedMax) running.rows = undefined;
-    running.rows?.push(this.listed(row, record));
+    addRecord(parts[Number((tokenOfStorageKey(storageKey) - block.from) >> shift)] as Sum, record);
+    if (countOf(sum) > running.listedMax) running.records = undefined;
+    running.records?.push(this.listed(storageKey, record));
   }
 
-  private isShared(placement: number, row: Uint8Array): boolean {
-    return (this.shared[placement] as ReadonlySet<number>).has(partitionOfRow(row, this.deps.ring.partitions));
+  private isShared(placement: number, storageKey: Uint8Array): boolean {
+    return (this.shared[placement] as ReadonlySet<number>).has(partitionOfRow(storageKey, this.deps.ring.partitions));
   }
 
-  private listed(row: Uint8Array, record: Uint8Array): ListedRow {
-    return { row, digest: copyOf(digestOfRecord(record)), young: isYoung(this.deps, row, record) };
+  private listed(storageKey: Uint8Array, record: Uint8Array): ListedRecord {
+    return { storageKey, digest: copyOf(digestOfRecord(record)), young: isYoung(this.deps, storageKey, record) };
   }
 }
 
-/** A walk over stored rows, one slice in each turn. */
+/** A walk over stored records, one slice in each turn. */
 interface Walk {
   readonly to: Uint8Array;
   /** Handles one slice. The walk ends if this returns false. */
@@ -345,9 +347,9 @@ interface Walk {
   readonly onEnd: (isDamaged: boolean) => void;
 }
 
-/** The size of a listed row in a message. */
-export function bytesOfListed(row: Uint8Array): number {
-  return row.length + DIGEST_BYTES;
+/** The size of a listed record in a message. */
+export function bytesOfListed(storageKey: Uint8Array): number {
+  return storageKey.length + DIGEST_BYTES;
 }
 
 export function blockSum(sum: Sum): BlockSum {
@@ -358,34 +360,36 @@ export function isSame(ours: BlockSum, theirs: BlockSum): boolean {
   return equalBytes(ours.digest, theirs.digest);
 }
 
-/** Rows of one replica from some position on, in their order. */
+/** Records of one replica from some position on, in their order. */
 export interface Listing {
-  readonly rows: readonly ListedRow[];
+  readonly records: readonly ListedRecord[];
   /** The position where more may follow. */
   readonly next?: Uint8Array | undefined;
 }
 
 interface ListingDifference {
-  /** Rows of the peer that are missing here, or differ. */
-  readonly theirs: readonly ListedRow[];
-  /** Rows of this node that are missing at the peer. */
-  readonly ours: readonly ListedRow[];
+  /** Records of the peer that are missing here, or differ. */
+  readonly theirs: readonly ListedRecord[];
+  /** Records of this node that are missing at the peer. */
+  readonly ours: readonly ListedRecord[];
   /** Where the comparison goes on, or undefined if it is complete. */
   readonly next: Uint8Array | undefined;
 }
 
 /**
- * Compares the rows of a block one by one.
+ * Compares the records of a block one by one.
  *
- * All cells of a key have the same token, and a token cannot be split. So a block may have more rows than one message
- * can list. Each side lists as many as it can, and the comparison goes on where the shorter list ends.
+ * All cells of a key have the same token, and a token cannot be split. So a block may have more records than one
+ * message can list. Each side lists as many as it can, and the comparison goes on where the shorter list ends.
  */
 export function differenceOf(ours: Listing, theirs: Listing): ListingDifference {
   const [next] = [ours.next, theirs.next].filter((each) => each !== undefined).sort(compareBytes);
-  const isCompared = ({ row }: ListedRow) => next === undefined || compareBytes(row, next) < 0;
-  const unmatched = new Map(ours.rows.filter(isCompared).map((listed) => [bytesToMapKey(listed.row), listed]));
-  const differing = theirs.rows.filter(isCompared).filter(({ row, digest }) => {
-    const mapKey = bytesToMapKey(row);
+  const isCompared = ({ storageKey }: ListedRecord) => next === undefined || compareBytes(storageKey, next) < 0;
+  const unmatched = new Map(
+    ours.records.filter(isCompared).map((listed) => [bytesToMapKey(listed.storageKey), listed]),
+  );
+  const differing = theirs.records.filter(isCompared).filter(({ storageKey, digest }) => {
+    const mapKey = bytesToMapKey(storageKey);
     const own = unmatched.get(mapKey);
     unmatched.delete(mapKey);
     return own === undefined || !equalBytes(own.digest, digest);

@@ -1,8 +1,8 @@
 /**
- * Takes the records that fit no living generation (core/ring/generations.ts) out of service. It deletes those that a drop
- * has meant, and moves all others to the shelf (shelf.ts).
+ * Takes the records that fit no living generation (core/ring/generations.ts) out of service. It deletes those that a
+ * drop has meant, and moves all others to the shelf (shelf.ts).
  *
- * Each node does so alone, without tombstones or votes, because no replica takes such a row again. The notes of
+ * Each node does so alone, without tombstones or votes, because no replica takes such a record again. The notes of
  * core/replica/stored-buckets.ts are the queue, so a restart or a restored disk takes the work up again.
  */
 
@@ -12,7 +12,7 @@ import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTI
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Row } from "../ports.js";
 import { rowOfAgreementKey } from "../replica/acceptor.js";
-import { BucketWalk, type BucketWalkDeps, findRow } from "../replica/bucket-walk.js";
+import { BucketWalk, type BucketWalkDeps, findRecord } from "../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
 import { stateInRecord } from "../replica/derived.js";
 import { bucketOfRow, isRow, isSoundRecord, placementOfRow, SPACE } from "../replica/rows.js";
@@ -20,7 +20,7 @@ import { type Definition, isSameDefinition } from "../replica/stored-buckets.js"
 import { isDropped, isForgotten } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
 import type { SyncDeps } from "./blocks.js";
-import { isPossibleRow } from "./scrub.js";
+import { isPossibleStorageKey } from "./scrub.js";
 
 type BucketPurgeDeps = BucketWalkDeps &
   Pick<SyncDeps, "storage" | "ring" | "merkle" | "replica" | "jobs" | "shelf"> & {
@@ -64,7 +64,7 @@ export class BucketPurge implements Job {
       if (this.isNotedWrongly(bucket)) this.enqueue(bucket, placement);
       else this.consider(bucket, placement);
     }
-    // An acceptor may have records of a bucket of which it never had a row.
+    // An acceptor may have agreements of a bucket of which it never had a record.
     for (const [bucket, { placement }] of previous?.drops?.closed ?? []) this.consider(bucket, placement);
   }
 
@@ -78,13 +78,16 @@ export class BucketPurge implements Job {
     return this.retiring.size > 0 && this.retiring.has(bucket);
   }
 
-  /** The scrubber has read these rows. Only this finds a generation whose note is missing, and single rows that do not fit. */
-  onScrubbed(rows: readonly Row[]): void {
+  /**
+   * The scrubber has read these records. Only this finds a generation whose note is missing, and single records that do
+   * not fit.
+   */
+  onScrubbed(records: readonly Row[]): void {
     const { topology } = this.deps.ring;
-    for (const row of rows) {
-      const bucket = bucketOfRow(row.key);
-      const isDue = isForgotten(topology, bucket) ? isSoundRecord(row.key, row.value) : this.isMisfit(row);
-      if (isDue) this.enqueue(bucket, placementOfRow(row.key));
+    for (const record of records) {
+      const bucket = bucketOfRow(record.key);
+      const isDue = isForgotten(topology, bucket) ? isSoundRecord(record.key, record.value) : this.isMisfit(record);
+      if (isDue) this.enqueue(bucket, placementOfRow(record.key));
     }
   }
 
@@ -132,12 +135,12 @@ export class BucketPurge implements Job {
     const logged = this.deps.buckets.loggedDefinition(bucket);
     if (logged === undefined) return;
     for (let placement = 0; placement < this.deps.ring.placements; placement++) {
-      const hasRow = placement !== logged.placement && typeof findRow(this.deps, bucket, placement) === "object";
-      if (hasRow) this.enqueue(bucket, placement);
+      const hasRecord = placement !== logged.placement && typeof findRecord(this.deps, bucket, placement) === "object";
+      if (hasRecord) this.enqueue(bucket, placement);
     }
   }
 
-  /** Whether the first row of a bucket had another definition than the cluster log gives it. */
+  /** Whether the first record of a bucket had another definition than the cluster log gives it. */
   private isNotedWrongly(bucket: string): boolean {
     const noted = this.deps.replica.buckets.all.get(bucket);
     const logged = this.deps.buckets.loggedDefinition(bucket);
@@ -148,7 +151,7 @@ export class BucketPurge implements Job {
   private isMisfit({ key, value }: Row): boolean {
     const { buckets, replica } = this.deps;
     if (buckets.loggedDefinition(bucketOfRow(key)) === undefined) return false;
-    // The scrubber asks for each row, so the checksum is verified last.
+    // The scrubber asks for each record, so the checksum is verified last.
     if (isRow(key)) return replica.isStray(key, value.subarray(DIGEST_BYTES)) && isSoundRecord(key, value);
     const state = unlessUnusable(() => stateInRecord(key, value), undefined);
     return state !== undefined && replica.isStray(rowOfAgreementKey(key), state);
@@ -179,7 +182,7 @@ export class BucketPurge implements Job {
     }
     this.retryMs.delete(bucket);
 
-    // The bucket may have been dropped during a walk that only looked for rows that do not fit.
+    // The bucket may have been dropped during a walk that only looked for records that do not fit.
     if (this.isWhole || !this.isOutOfService(bucket)) placements.delete(placement);
     if (placements.size > 0) this.queue.set(bucket, placements);
     else this.updateNote(bucket);
@@ -203,15 +206,15 @@ export class BucketPurge implements Job {
     const onCommitted = (error: unknown) => onDone(error === undefined);
     const bucket = bucketOfRow(key);
     const isMeantByDrop = isForgotten(ring.topology, bucket) && !buckets.isOrphaned(bucket);
-    // Another job may be deleting the row.
+    // Another job may be deleting the record.
     const record = unlessDamaged(() => storage.latest(key), value);
     const isSound = record !== undefined && isSoundRecord(key, record);
 
     if (isSound && !isMeantByDrop) shelf.move({ key, value: record }, onCommitted);
     else if (key[0] === SPACE.agreements) storage.commit([{ key, value: undefined }], onCommitted);
     else if (record === undefined || isSound) merkle.commit(key, record, undefined, onCommitted);
-    else if (isPossibleRow(ring, key)) merkle.replace(key, undefined, onCommitted);
-    // The key is damaged, and may have been that of any row. The scrubber deals with those.
+    else if (isPossibleStorageKey(ring, key)) merkle.replace(key, undefined, onCommitted);
+    // The key is damaged, and may have been that of any record. The scrubber deals with those.
     else onDone(true);
   }
 }

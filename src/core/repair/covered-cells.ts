@@ -8,7 +8,7 @@
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { clearCell } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
-import { type Marks, markRowOf, type StoredMark } from "../replica/marks.js";
+import { type Marks, markKeyOf, type StoredMark } from "../replica/marks.js";
 import { bucketOfRow, isRow, sortOfRow } from "../replica/rows.js";
 
 interface CoveredCellsDeps {
@@ -16,19 +16,21 @@ interface CoveredCellsDeps {
   readonly latticeOf: (bucket: string) => AnyLattice;
 }
 
-/** Judges the rows of one page. It remembers the last mark that it has read, so it must not be kept for a later turn. */
+/**
+ * Judges the records of one page. It remembers the last mark that it has read, so it must not be kept for a later turn.
+ */
 export class CoveredCells {
-  private last: { readonly markRow: Uint8Array; readonly mark: StoredMark } | undefined;
+  private last: { readonly markKey: Uint8Array; readonly mark: StoredMark } | undefined;
 
   constructor(private readonly deps: CoveredCellsDeps) {}
 
   /** Whether this node's mark leaves nothing of a cell in this state. A covered cell with idempotency keys is still needed. */
-  isCovered(row: Uint8Array, state: Uint8Array): boolean {
-    if (!isRow(row)) return false;
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
-    if (lattice.hasMarks !== true || sortOfRow(row).length === 0) return false;
-    const mark = this.markOf(row);
-    const stamp = mark === "damaged" ? undefined : mark?.stampAt(sortOfRow(row));
+  isCovered(storageKey: Uint8Array, state: Uint8Array): boolean {
+    if (!isRow(storageKey)) return false;
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    if (lattice.hasMarks !== true || sortOfRow(storageKey).length === 0) return false;
+    const mark = this.markOf(storageKey);
+    const stamp = mark === "damaged" ? undefined : mark?.stampAt(sortOfRow(storageKey));
     try {
       return stamp !== undefined && clearCell(lattice, state, stamp).isImplied;
     } catch (error) {
@@ -38,16 +40,16 @@ export class CoveredCells {
   }
 
   /** Whether a cell of this node's store is left out of the page. If so, this makes sure that the purge will come to it. */
-  leavesOut(row: Uint8Array, state: Uint8Array): boolean {
-    if (!this.isCovered(row, state)) return false;
-    this.deps.marks.onCovered(row);
+  leavesOut(storageKey: Uint8Array, state: Uint8Array): boolean {
+    if (!this.isCovered(storageKey, state)) return false;
+    this.deps.marks.onCovered(storageKey);
     return true;
   }
 
-  private markOf(row: Uint8Array): StoredMark {
-    const markRow = markRowOf(row);
-    if (this.last === undefined || !equalBytes(this.last.markRow, markRow)) {
-      this.last = { markRow, mark: this.deps.marks.of(row, "durable") };
+  private markOf(storageKey: Uint8Array): StoredMark {
+    const markKey = markKeyOf(storageKey);
+    if (this.last === undefined || !equalBytes(this.last.markKey, markKey)) {
+      this.last = { markKey, mark: this.deps.marks.of(storageKey, "durable") };
     }
     return this.last.mark;
   }

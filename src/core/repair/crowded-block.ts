@@ -1,10 +1,11 @@
 /**
- * The comparison of a crowded block: one with many rows that tokens cannot part, which nearly always means a wide row.
+ * The comparison of a crowded block: one with many records that tokens cannot part, which nearly always means a wide
+ * row.
  *
  * It works like that of blocks (exchange.ts), but with spans between two positions. The peer splits a span into parts
- * with about equally many of its rows (span-response.ts), and this node compares their sums with those of its segments
- * (core/replica/merkle/segments.ts). A part that differs is split again, and a small one is listed. A part of which
- * this node lacks most is fetched.
+ * with about equally many of its records (span-response.ts), and this node compares their sums with those of its
+ * segments (core/replica/merkle/segments.ts). A part that differs is split again, and a small one is listed. A part of
+ * which this node lacks most is fetched.
  *
  * What an earlier session has moved is equal on both sides now, so a broken transfer goes on where it was.
  */
@@ -22,7 +23,7 @@ import {
 } from "./blocks.js";
 import type { Transfer, TransferHost } from "./transfer.js";
 
-/** What to do with rows whose sums differ. `leave`: the peer fetches them in a session of its own. */
+/** What to do with records whose sums differ. `leave`: the peer fetches them in a session of its own. */
 export type Treatment = "compare" | "fetch" | "leave";
 
 /** What the comparison needs from its `SyncSession` (exchange.ts). */
@@ -32,9 +33,11 @@ export interface CrowdedBlockHost {
   readonly scope: SyncScope | undefined;
   readonly call: TransferHost["call"];
   treatmentOf(ours: BlockSum, theirs: BlockSum): Treatment;
-  /** Queues the rows that differ between two listings. Returns the position from which the rest is not compared yet. */
-  compareRows(ours: BlockListing, theirs: Listing): Uint8Array | undefined;
-  /** Some rows of the block stay different, or cannot be read. */
+  /**
+   * Queues the records that differ between two listings. Returns the position from which the rest is not compared yet.
+   */
+  compareRecords(ours: BlockListing, theirs: Listing): Uint8Array | undefined;
+  /** Some records of the block stay different, or cannot be read. */
   onNotSynced(): void;
   /** The peer's response makes no sense, so the session ends. */
   onBroken(): void;
@@ -43,11 +46,11 @@ export interface CrowdedBlockHost {
 
 interface PendingSpan extends Span {
   readonly step: "split" | "list" | "fetch";
-  /** The span lies in one that was fetched. It is not fetched again, because this node may refuse the rows. */
+  /** The span lies in one that was fetched. It is not fetched again, because this node may refuse the records. */
   readonly wasFetched: boolean;
 }
 
-type SpanResponse = MessageOf<"sync-span-reply">["answer"];
+type SpanResponse = MessageOf<"sync-span-reply">["response"];
 
 export class CrowdedBlock {
   /** The spans that differ, the lowest on top. */
@@ -61,7 +64,7 @@ export class CrowdedBlock {
     this.stack = [{ from: bounds.from, to: bounds.to, step: "split", wasFetched: false }];
   }
 
-  /** Goes on with the lowest span, after moving the rows that differ if they fill a message. */
+  /** Goes on with the lowest span, after moving the records that differ if they fill a message. */
   next(): void {
     const { transfer, scope } = this.host;
     if (transfer.waiting >= this.deps.limits.syncBatchRowsMax) return transfer.run(() => this.next());
@@ -74,8 +77,8 @@ export class CrowdedBlock {
 
   private ask(span: PendingSpan): void {
     const { from, to, step } = span;
-    const request = { kind: "sync-span", from, to, wantsRows: step === "list", scope: this.host.scope } as const;
-    this.host.call(request, ({ answer: response }) => this.onResponse(span, response));
+    const request = { kind: "sync-span", from, to, wantsRecords: step === "list", scope: this.host.scope } as const;
+    this.host.call(request, ({ response }) => this.onResponse(span, response));
   }
 
   private onResponse(span: PendingSpan, response: SpanResponse): void {
@@ -86,16 +89,16 @@ export class CrowdedBlock {
         this.host.onNotSynced();
         return this.next();
       case "rows":
-        return this.compareRows(span, response);
+        return this.compareRecords(span, response);
       case "split":
         return arePartsOf(span, response.parts) ? this.compareParts(span, response.parts, 0, []) : this.host.onBroken();
     }
   }
 
-  private compareRows(span: PendingSpan, theirs: Listing): void {
+  private compareRecords(span: PendingSpan, theirs: Listing): void {
     if (theirs.next !== undefined && compareBytes(theirs.next, span.from) <= 0) return this.host.onBroken();
     this.host.blocks.list(span, (ours) => {
-      const rest = this.host.compareRows(ours, theirs);
+      const rest = this.host.compareRecords(ours, theirs);
       if (rest !== undefined && compareBytes(rest, span.to) < 0) this.stack.push({ ...span, from: rest });
       this.next();
     });

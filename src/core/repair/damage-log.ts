@@ -1,5 +1,5 @@
 /**
- * Logs damaged rows: the first one with its key and file, then one summary a minute, because a failing disk damages
+ * Logs damaged records: the first one with its key and file, then one summary a minute, because a failing disk damages
  * thousands.
  */
 
@@ -18,7 +18,7 @@ interface DamageLogDeps {
 }
 
 export class DamageLog {
-  /** The rows that were found since the last line, by map key, with their buckets. */
+  /** The records that were found since the last line, by map key, with their buckets. */
   private found = new Map<string, string>();
   private replaced = 0;
   /** Cancels the next summary. It is undefined while none is due. */
@@ -26,12 +26,16 @@ export class DamageLog {
 
   constructor(private readonly deps: DamageLogDeps) {}
 
-  add(row: Uint8Array): void {
+  add(storageKey: Uint8Array): void {
     const { log, ring, storage } = this.deps;
-    const bucket = publicNameOf(bucketOfRow(row));
-    this.found.set(bytesToMapKey(row), bucket);
+    const bucket = publicNameOf(bucketOfRow(storageKey));
+    this.found.set(bytesToMapKey(storageKey), bucket);
     if (this.cancelSum !== undefined) return;
-    const place = { bucket, key: asBuffer(keyOfRow(row)).toString(), partition: partitionOfRow(row, ring.partitions) };
+    const place = {
+      bucket,
+      key: asBuffer(keyOfRow(storageKey)).toString(),
+      partition: partitionOfRow(storageKey, ring.partitions),
+    };
     const sentence = `a stored record of bucket ${bucket} is damaged; the copies of the other replicas replace it`;
     log.warn(sentence, { ...place, file: storage.file });
     this.sumUpLater();

@@ -41,10 +41,10 @@ export class DiskNewsExchange {
   }
 
   /** Whether each peer that is up has said what it remembers of this node, or is of a version that never does. */
-  haveAllAnswered(): boolean {
+  haveAllResponded(): boolean {
     const { transport, emptyDisk, others, isAlive } = this.deps;
-    const hasAnswered = (peer: NodeId) => emptyDisk.hasAnswered(peer) || transport.can?.(peer, "disk-news") !== true;
-    return others.every((peer) => !isAlive(peer) || hasAnswered(peer));
+    const hasResponded = (peer: NodeId) => emptyDisk.hasResponded(peer) || transport.can?.(peer, "disk-news") !== true;
+    return others.every((peer) => !isAlive(peer) || hasResponded(peer));
   }
 
   hear(peer: NodeId, news: DiskNews | undefined, horizonUs = 0): void {

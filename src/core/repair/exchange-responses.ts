@@ -1,8 +1,8 @@
 /**
- * The answering side of a sync: compares the peer's blocks of tokens with its own rows.
+ * The responding side of a sync: compares the peer's blocks of tokens with its own records.
  *
- * Blocks that have a sum in memory are answered at once. Smaller ones are read from the store, in throttled turns. The
- * reply must leave in time, so it may end before the last block; the peer sends the others again.
+ * Blocks that have a sum in memory get their response at once. Smaller ones are read from the store, in throttled
+ * turns. The reply must leave in time, so it may end before the last block; the peer sends the others again.
  */
 
 import { equalBytes } from "../../util/bytes.js";
@@ -25,8 +25,8 @@ import { partitionsIn } from "./sync-scope.js";
 
 const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
 /**
- * For a peer that has no segments, a block with more rows than this many scans is listed. Splitting it would read all
- * cells of a wide row a dozen times, and never part them.
+ * For a peer that has no segments, a block with more records than this many scans is listed. Splitting it would read
+ * all cells of a wide row a dozen times, and never part them.
  */
 const CROWD_SCANS = 4;
 
@@ -59,10 +59,11 @@ export class BlockResponses {
     const isLate = this.responses.length > 0 && this.deps.clock.nowMs() > this.untilMs;
     const isFull = this.listedBytes >= this.deps.limits.syncBatchBytesMax;
     if (block === undefined || isLate || isFull)
-      return this.reply({ kind: "sync-blocks-reply", answers: this.responses });
+      return this.reply({ kind: "sync-blocks-reply", responses: this.responses });
     this.respond(block, (response) => {
       this.responses.push(response);
-      if ("rows" in response) for (const { row } of response.rows) this.listedBytes += bytesOfListed(row);
+      if ("records" in response)
+        for (const { storageKey } of response.records) this.listedBytes += bytesOfListed(storageKey);
       this.next();
     });
   }
@@ -76,16 +77,17 @@ export class BlockResponses {
     const isSmall = theirs.count <= rowsMax && (ours === undefined || ours.count <= rowsMax);
     const known = isSmall ? [] : subBlocksOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     if (known.length > 1) return onResponse({ kind: "split", parts: known });
-    const rows = Math.max(theirs.count, ours?.count ?? 0);
-    if (isCrowded(rows, this.deps.limits) && this.deps.hasSegments(this.peer)) return onResponse({ kind: "crowded" });
-    if (rows > CROWD_SCANS * scanRowsMax || theirs.bits === TOKEN_BITS) return this.list(theirs, onResponse);
+    const records = Math.max(theirs.count, ours?.count ?? 0);
+    if (isCrowded(records, this.deps.limits) && this.deps.hasSegments(this.peer))
+      return onResponse({ kind: "crowded" });
+    if (records > CROWD_SCANS * scanRowsMax || theirs.bits === TOKEN_BITS) return this.list(theirs, onResponse);
     this.blocks.read(placement, theirs, isSmall ? rowsMax : 0, (read) => onResponse(responseOf(theirs, read)));
   }
 
   private list(theirs: SummedBlock, onResponse: (response: BlockResponse) => void): void {
-    this.blocks.list(restOf(this.request.placement, theirs), ({ rows, next, isDamaged }) => {
+    this.blocks.list(restOf(this.request.placement, theirs), ({ records, next, isDamaged }) => {
       if (isDamaged) onResponse({ kind: "damaged" });
-      else onResponse(next === undefined ? { kind: "rows", rows } : { kind: "first-rows", rows, next });
+      else onResponse(next === undefined ? { kind: "rows", records } : { kind: "first-rows", records, next });
     });
   }
 }
@@ -94,6 +96,6 @@ function responseOf(theirs: BlockSum, read: BlockRead): BlockResponse {
   if (read.isDamaged) return { kind: "damaged" };
   const ours = blockSum(read.sum);
   if (equalBytes(ours.digest, theirs.digest)) return { kind: "same" };
-  if (read.rows !== undefined) return { kind: "rows", rows: read.rows };
+  if (read.records !== undefined) return { kind: "rows", records: read.records };
   return { kind: "split", parts: read.parts.map(blockSum) };
 }

@@ -1,15 +1,15 @@
 /**
- * One sync session with one peer: finds the rows that differ, and moves them until both nodes have the same.
+ * One sync session with one peer: finds the records that differ, and moves them until both nodes have the same.
  *
- * The method is range-based set reconciliation (Meyer 2022) over the sums of core/replica/merkle/tree.ts. First the nodes
- * compare one digest of eight bytes over all that both own; mostly it is equal, and the session ends. Otherwise they
- * compare blocks of tokens, the lowest first. A block that differs is split into its parts, and a small one is listed
- * row by row. So d differences among n rows cost O(d log n).
+ * The method is range-based set reconciliation (Meyer 2022) over the sums of core/replica/merkle/tree.ts. First the
+ * nodes compare one digest of eight bytes over all that both own; mostly it is equal, and the session ends. Otherwise
+ * they compare blocks of tokens, the lowest first. A block that differs is split into its parts, and a small one is
+ * listed record by record. So d differences among n records cost O(d log n).
  *
- * Rows that differ are moved as soon as they fill a message, so that memory does not grow with the difference.
+ * Records that differ are moved as soon as they fill a message, so that memory does not grow with the difference.
  *
- * A block of which this node lacks most rows is fetched whole (transfer.ts), and then compared like any other. So a fetch
- * only saves work, and decides nothing. The cells of a wide row share one token, so their block is compared by
+ * A block of which this node lacks most records is fetched whole (transfer.ts), and then compared like any other. So a
+ * fetch only saves work, and decides nothing. The cells of a wide row share one token, so their block is compared by
  * crowded-block.ts. Before a large leaf is read, recent-sync.ts tries the keys that were written last.
  *
  * The stack has the blocks that remain, with the lowest tokens on top. So all partitions before the top block are
@@ -53,7 +53,7 @@ import { Transfer } from "./transfer.js";
 
 /**
  * `complete`: all shared partitions were compared. `broken`: the peer went away or refused. `busy`: the peer, or this
- * node, exchanges rows with another node, or the two are at different versions of the topology.
+ * node, exchanges records with another node, or the two are at different versions of the topology.
  */
 export type SessionEnd = "complete" | "broken" | "busy";
 
@@ -61,11 +61,11 @@ export interface SessionOrder {
   readonly peer: NodeId;
   /** Only count the differences, and move nothing. */
   readonly isCheck: boolean;
-  /** The bucket whose rows are moved, or undefined for all buckets. */
+  /** The bucket whose records are moved, or undefined for all buckets. */
   readonly bucket: string | undefined;
   /**
-   * The session is complete only if this node has all rows of the peer at its end, even young ones that are probably on
-   * their way here.
+   * The session is complete only if this node has all records of the peer at its end, even young ones that are probably
+   * on their way here.
    */
   readonly isWhole?: boolean;
   /** The session is one of anti-entropy's own: nobody waits for it, and the peer leads such sessions too. */
@@ -82,7 +82,7 @@ export interface Move {
   readonly partitions: PartitionSet;
   /** Called for each partition that is in sync. */
   onSynced(placement: number, partition: number, isPeerReady: boolean): void;
-  /** Called with the size of the rows that have come from the peer. */
+  /** Called with the size of the records that have come from the peer. */
   onPulled(bytes: number): void;
 }
 
@@ -90,7 +90,7 @@ export interface Move {
 export interface SessionReport {
   /** How many of the shared partitions are compared. */
   partitions: number;
-  /** Rows that differed between the two nodes. */
+  /** Records that differed between the two nodes. */
   differing: number;
   pulled: number;
   pushed: number;
@@ -98,7 +98,7 @@ export interface SessionReport {
 
 export interface SessionHost {
   /**
-   * The partitions, all of `wanted` or some, whose rows this node may exchange with the peer now; undefined if it is
+   * The partitions, all of `wanted` or some, whose records this node may exchange with the peer now; undefined if it is
    * busy. Otherwise it is busy for all others until the session ends.
    */
   beginExchange(wanted: PartitionSet, peerReadyPartitions: readonly Uint8Array[]): PartitionSet | undefined;
@@ -110,9 +110,9 @@ export interface SessionHost {
 interface PendingBlock {
   readonly placement: number;
   readonly block: SummedBlock;
-  /** The peer's rows in a block that is fetched before it is compared. */
-  readonly rowsToFetch?: number;
-  /** The block lies in one that was fetched. It is not fetched again, because this node may refuse the rows. */
+  /** The peer's records in a block that is fetched before it is compared. */
+  readonly recordsToFetch?: number;
+  /** The block lies in one that was fetched. It is not fetched again, because this node may refuse the records. */
   readonly wasFetched?: boolean;
   readonly isCrowded?: boolean;
   /** The last keys of the block have been compared, and it still differs. */
@@ -133,7 +133,7 @@ export class SyncSession {
   private scope: SyncScope | undefined;
   /** How many of the shared partitions have been compared. */
   private compared = 0;
-  /** Partitions with a row that still differs or could not be read. */
+  /** Partitions with a record that still differs or could not be read. */
   private readonly notSynced = new Set<string>();
   private differing = 0;
   private peerReadyPartitions: readonly Uint8Array[] = [];
@@ -156,7 +156,7 @@ export class SyncSession {
       move: order.move,
       isExtra: () => host.isExtra(),
       call: (request, onReply) => this.call(request, onReply),
-      onNotSynced: (row) => this.notSynced.add(nameOf(placementOfRow(row), this.partitionOf(row))),
+      onNotSynced: (storageKey) => this.notSynced.add(nameOf(placementOfRow(storageKey), this.partitionOf(storageKey))),
     });
   }
 
@@ -206,13 +206,13 @@ export class SyncSession {
   }
 
   private get isFetchNext(): boolean {
-    return this.stack.at(-1)?.rowsToFetch !== undefined;
+    return this.stack.at(-1)?.recordsToFetch !== undefined;
   }
 
   /** Whether the top block is compared by `sync-blocks`. */
   private get isUsualBlockNext(): boolean {
     const top = this.stack.at(-1);
-    return top !== undefined && top.rowsToFetch === undefined && top.isCrowded !== true;
+    return top !== undefined && top.recordsToFetch === undefined && top.isCrowded !== true;
   }
 
   /** Compares the top block by its segments. It stays on the stack meanwhile, so its partition is not in sync yet. */
@@ -225,7 +225,7 @@ export class SyncSession {
       scope: this.scope,
       call: (request, onReply) => this.call(request, onReply),
       treatmentOf: (ours, theirs) => (mayFetch ? this.treatmentOf(ours, theirs) : "compare"),
-      compareRows: (ours, theirs) => this.compareRows({ placement, block }, ours, theirs),
+      compareRecords: (ours, theirs) => this.compareRecords({ placement, block }, ours, theirs),
       onNotSynced: () => this.markNotSynced(placement, block),
       onBroken: () => this.end("broken"),
       onCompared: () => {
@@ -241,15 +241,15 @@ export class SyncSession {
     const { from } = boundsOf(placement, first);
     const fetched: TokenBlock[] = [];
     let to = from;
-    let rows = 0;
-    while (this.isFetchNext && rows < FETCH_PAGES * this.deps.limits.syncBatchRowsMax) {
+    let records = 0;
+    while (this.isFetchNext && records < FETCH_PAGES * this.deps.limits.syncBatchRowsMax) {
       const top = this.stack.at(-1) as Required<PendingBlock>;
       const bounds = boundsOf(top.placement, top.block);
       if (!equalBytes(bounds.from, to)) break;
       this.stack.pop();
       fetched.push(top.block);
       to = bounds.to;
-      rows += top.rowsToFetch;
+      records += top.recordsToFetch;
     }
     this.transfer.fetch(from, to, this.scope, () => {
       for (const block of fetched.reverse()) {
@@ -274,15 +274,12 @@ export class SyncSession {
     const large = sent.filter((pending) => this.mayGuess(pending)).map(({ block }) => block);
     if (large.length > 0) return this.compareRecent(top.placement, sent, large);
     const blocks = sent.map(({ block }) => block);
-    this.call(
-      { kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope },
-      ({ answers: responses }) => {
-        if (responses.length === 0 || responses.length > sent.length) return this.end("broken");
-        // Blocks without a response are sent again.
-        this.stack.push(...sent.splice(responses.length).reverse());
-        this.handleResponses(sent, responses, 0, []);
-      },
-    );
+    this.call({ kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope }, ({ responses }) => {
+      if (responses.length === 0 || responses.length > sent.length) return this.end("broken");
+      // Blocks without a response are sent again.
+      this.stack.push(...sent.splice(responses.length).reverse());
+      this.handleResponses(sent, responses, 0, []);
+    });
   }
 
   /** Only routine sessions guess. The others count each difference once, or are not about missed writes. */
@@ -298,7 +295,7 @@ export class SyncSession {
       transfer: this.transfer,
       scope: this.scope,
       call: (request, onReply) => this.call(request, onReply),
-      compareRows: (block, ours, theirs) => this.compareRows({ placement, block }, ours, theirs),
+      compareRecords: (block, ours, theirs) => this.compareRecords({ placement, block }, ours, theirs),
       onBroken: () => this.end("broken"),
       onEnd: (equal) => {
         for (const pending of taken.reverse()) {
@@ -345,7 +342,7 @@ export class SyncSession {
       case "rows":
       case "first-rows":
         return this.blocks.list(restOf(placement, block), (ours) => {
-          const rest = this.compareRows(pending, ours, response);
+          const rest = this.compareRecords(pending, ours, response);
           onDone(rest === undefined ? [] : [{ ...pending, block: { ...block, rest } }]);
         });
       case "crowded":
@@ -374,7 +371,7 @@ export class SyncSession {
           const pending = { placement, block: { ...part, ...sum }, wasFetched };
           const treatment = mayFetch ? this.treatmentOf(sum, peerSum) : "compare";
           if (treatment === "compare") return [pending];
-          if (treatment === "fetch") return [{ ...pending, rowsToFetch: peerSum.count }];
+          if (treatment === "fetch") return [{ ...pending, recordsToFetch: peerSum.count }];
           this.markNotSynced(placement, part);
           return [];
         }),
@@ -385,14 +382,14 @@ export class SyncSession {
       return onDone([{ ...whole, isCrowded: true }]);
     }
     this.blocks.read(placement, block, 0, (ours) => {
-      // The sums lack the rows that could not be read, so they may be equal by mistake.
+      // The sums lack the records that could not be read, so they may be equal by mistake.
       if (ours.isDamaged && !this.isHandOver) this.markNotSynced(placement, block);
       differing(ours.parts.map(blockSum));
     });
   }
 
   /**
-   * Only blocks that lie within one partition are fetched, because their counts are of shared rows alone.
+   * Only blocks that lie within one partition are fetched, because their counts are of shared records alone.
    * `murmur repair` counts each difference, so it fetches nothing.
    */
   private mayFetch(block: TokenBlock): boolean {
@@ -402,8 +399,8 @@ export class SyncSession {
   }
 
   /**
-   * A fetch also brings the rows that this node has. If these are more than a page, as after a broken fetch, the block
-   * is split first, and only the parts that are still missing are fetched.
+   * A fetch also brings the records that this node has. If these are more than a page, as after a broken fetch, the
+   * block is split first, and only the parts that are still missing are fetched.
    */
   private treatmentOf(ours: BlockSum, theirs: BlockSum): Treatment {
     if (this.lacksMost(ours, theirs)) return ours.count <= this.deps.limits.syncBatchRowsMax ? "fetch" : "compare";
@@ -416,24 +413,30 @@ export class SyncSession {
     return many.count >= this.deps.limits.syncFetchRowsMin && 2 * few.count < many.count;
   }
 
-  /** Queues the rows that differ between two listings. Returns the position from which the rest is not compared yet. */
-  private compareRows({ placement, block }: PendingBlock, ours: BlockListing, theirs: Listing): Uint8Array | undefined {
-    if (this.isHandOver) return this.handOverRows(ours, theirs);
+  /**
+   * Queues the records that differ between two listings. Returns the position from which the rest is not compared yet.
+   */
+  private compareRecords(
+    { placement, block }: PendingBlock,
+    ours: BlockListing,
+    theirs: Listing,
+  ): Uint8Array | undefined {
+    if (this.isHandOver) return this.handOverRecords(ours, theirs);
     if (ours.isDamaged) this.markNotSynced(placement, block);
     const difference = differenceOf(ours, theirs);
-    for (const { row, young } of difference.theirs) {
-      // A rebuilding node takes young rows too: it must not become ready while a write is still on its way to it.
+    for (const { storageKey, young } of difference.theirs) {
+      // A rebuilding node takes young records too: it must not become ready while a write is still on its way to it.
       const isWanted = !young || this.deps.readiness.rebuilding > 0 || this.order.isWhole === true;
-      if (isWanted) this.onDiffering(row, "pull");
+      if (isWanted) this.onDiffering(storageKey, "pull");
     }
-    for (const { row, young } of difference.ours) if (!young) this.onDiffering(row, "push");
+    for (const { storageKey, young } of difference.ours) if (!young) this.onDiffering(storageKey, "push");
     return difference.next;
   }
 
-  /** Sends every row that the peer lacks or has in another state. What cannot be read is given up. */
-  private handOverRows(ours: Listing, theirs: Listing): Uint8Array | undefined {
+  /** Sends every record that the peer lacks or has in another state. What cannot be read is given up. */
+  private handOverRecords(ours: Listing, theirs: Listing): Uint8Array | undefined {
     const { theirs: differing, next } = differenceOf(theirs, ours);
-    for (const { row } of differing) this.onDiffering(row, "push");
+    for (const { storageKey } of differing) this.onDiffering(storageKey, "push");
     return next;
   }
 
@@ -441,18 +444,18 @@ export class SyncSession {
     return this.order.move?.kind === "hand-over";
   }
 
-  private onDiffering(row: Uint8Array, direction: "pull" | "push"): void {
+  private onDiffering(storageKey: Uint8Array, direction: "pull" | "push"): void {
     // Each replica purges a dropped bucket at its own pace.
-    if (this.deps.replica.isForgotten(row)) return;
+    if (this.deps.replica.isForgotten(storageKey)) return;
     const { bucket, isCheck } = this.order;
-    if (bucket !== undefined && bucketOfRow(row) !== bucket) return this.markRowNotSynced(row);
+    if (bucket !== undefined && bucketOfRow(storageKey) !== bucket) return this.markRecordNotSynced(storageKey);
     this.differing++;
-    if (isCheck) this.markRowNotSynced(row);
-    else this.transfer[direction](row);
+    if (isCheck) this.markRecordNotSynced(storageKey);
+    else this.transfer[direction](storageKey);
   }
 
-  private markRowNotSynced(row: Uint8Array): void {
-    this.notSynced.add(nameOf(placementOfRow(row), this.partitionOf(row)));
+  private markRecordNotSynced(storageKey: Uint8Array): void {
+    this.notSynced.add(nameOf(placementOfRow(storageKey), this.partitionOf(storageKey)));
   }
 
   private markNotSynced(placement: number, { from, bits }: TokenBlock): void {
@@ -497,8 +500,8 @@ export class SyncSession {
     this.deps.readiness.markSynced(placement, partition, this.order.peer, isReady, this.isPeerEmpty);
   }
 
-  private partitionOf(row: Uint8Array): number {
-    return partitionOfRow(row, this.deps.ring.partitions);
+  private partitionOf(storageKey: Uint8Array): number {
+    return partitionOfRow(storageKey, this.deps.ring.partitions);
   }
 
   private partitionAt(token: bigint): number {

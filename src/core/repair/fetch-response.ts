@@ -1,8 +1,8 @@
 /**
- * The answering side of a fetch: a page of stored rows, for a peer that lacks most of them (transfer.ts).
+ * The responding side of a fetch: a page of stored records, for a peer that lacks most of them (transfer.ts).
  *
- * Rows that cannot be read are left out without a word: the comparison that follows each fetch finds them. Cells that a
- * mark covers are left out too (covered-cells.ts).
+ * Records that cannot be read are left out without a word: the comparison that follows each fetch finds them. Cells
+ * that a mark covers are left out too (covered-cells.ts).
  */
 
 import { compareBytes } from "../../util/bytes.js";
@@ -15,28 +15,28 @@ import type { MessageOf, Refused } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
 import { CoveredCells } from "./covered-cells.js";
 
-export function answerFetch(
+export function serveFetch(
   deps: SyncDeps,
   { from, to }: MessageOf<"sync-fetch">,
   reply: (reply: MessageOf<"sync-fetch-reply"> | Refused) => void,
 ): void {
   const { storage, limits, ring, replica, throttle } = deps;
-  const isAmongRows =
+  const isAmongRecords =
     compareBytes(ALL_ROWS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_ROWS.to) <= 0;
-  if (!isAmongRows) return reply({ kind: "refused", reason: "malformed" });
+  if (!isAmongRecords) return reply({ kind: "refused", reason: "malformed" });
   const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
-  const answer = () => {
+  const respond = () => {
     const slice = readSlice(storage, from, to, size);
     const covered = new CoveredCells(deps);
-    const rows = slice.rows
+    const records = slice.rows
       .filter(({ key, value }) => isRow(key) && ownsAt(ring, key) && isSoundRecord(key, value))
       .filter(({ key, value }) => !covered.leavesOut(key, value.subarray(DIGEST_BYTES)))
       .map(({ key, value }) => ({
-        row: key,
+        storageKey: key,
         state: value.subarray(DIGEST_BYTES),
         isReady: replica.isOwnAndReady(key),
       }));
-    reply({ kind: "sync-fetch-reply", rows, next: slice.next });
+    reply({ kind: "sync-fetch-reply", records, next: slice.next });
   };
-  whenCached(storage, { from, to, ...size }, () => throttle.soon(answer));
+  whenCached(storage, { from, to, ...size }, () => throttle.soon(respond));
 }

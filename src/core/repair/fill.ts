@@ -2,8 +2,8 @@
  * The filling of an empty disk from several peers at once.
  *
  * A session that finds a difference narrows itself to a *share*: partitions in which its peer is ready, and which no
- * other session has taken. So each row is fetched once. This only saves time. Partitions get ready as always, when the
- * usual sessions have compared them with further replicas.
+ * other session has taken. So each record is fetched once. This only saves time. Partitions get ready as always, when
+ * the usual sessions have compared them with further replicas.
  */
 
 import type { NodeId } from "../ports.js";

@@ -169,23 +169,23 @@ export class HintDelivery {
     this.next(target, done > 0 ? 0 : jitter(this.deps.random, hintRetryMs, SPREAD));
   }
 
-  private isUndeliverable({ entry: { row, state } }: SentHint, status: MergeResult["status"]): boolean {
+  private isUndeliverable({ entry: { storageKey, state } }: SentHint, status: MergeResult["status"]): boolean {
     const { replica, ring, latticeOf } = this.deps;
-    // A replica acknowledges the rows of a dropped bucket without storing them.
-    if (status === "ok") return replica.isForgotten(row) && replica.isStray(row, state);
+    // A replica acknowledges the records of a dropped bucket without storing them.
+    if (status === "ok") return replica.isForgotten(storageKey) && replica.isStray(storageKey, state);
     if (status !== "refused") return false;
     // Once layouts change, a refused hint may be for a replica that comes or goes (hint-rerouting.ts).
     return (
       ring.topologyVersion === FIRST_TOPOLOGY_VERSION ||
-      replica.isStray(row, state) ||
-      !canDecode(latticeOf(bucketOfRow(row)), state)
+      replica.isStray(storageKey, state) ||
+      !canDecode(latticeOf(bucketOfRow(storageKey)), state)
     );
   }
 
   /** The hint may be the only copy of a write at ANY, so it is removed only when the shelf has it. */
   private shelve(target: NodeId, hint: SentHint): void {
     const { shelf, hints, meter } = this.deps;
-    shelf.keep(hint.entry.row, hint.entry.state, (error) => {
+    shelf.keep(hint.entry.storageKey, hint.entry.state, (error) => {
       if (error !== undefined || this.isStopped) return;
       meter.count("murmur_hints_dropped_total", { reason: "refused" });
       hints.onDelivered(target, hint);

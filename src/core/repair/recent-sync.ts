@@ -1,7 +1,7 @@
 /**
  * The repair of large leaves by their last writes, on both sides of a sync.
  *
- * A leaf of a large store has thousands of rows, and both replicas would read them all to find the one that differs.
+ * A leaf of a large store has thousands of records, and both replicas would read them all to find the one that differs.
  * But what a replica has missed is nearly always what the other has written last (core/replica/merkle/recent-keys.ts).
  * So they compare the last key of each, then the last two, four and so on, until the sums of the leaf agree.
  *
@@ -34,8 +34,8 @@ import { partitionsIn } from "./sync-scope.js";
 import type { Transfer, TransferHost } from "./transfer.js";
 
 const WORD_BITS = 32;
-/** To look up one key costs about as much as to read so many rows in their order. */
-const KEY_COST_ROWS = 8;
+/** To look up one key costs about as much as to read so many records in their order. */
+const KEY_COST_RECORDS = 8;
 
 type RecentReply = MessageOf<"sync-recent-reply">;
 
@@ -45,8 +45,8 @@ export interface RecentSyncHost {
   readonly transfer: Transfer;
   readonly scope: SyncScope | undefined;
   readonly call: TransferHost["call"];
-  /** Queues the rows that differ between two listings. */
-  compareRows(block: SummedBlock, ours: BlockListing, theirs: Listing): void;
+  /** Queues the records that differ between two listings. */
+  compareRecords(block: SummedBlock, ours: BlockListing, theirs: Listing): void;
   /** The peer's response makes no sense, so the session ends. */
   onBroken(): void;
   /** Called at the end with the blocks whose sums agree. */
@@ -58,7 +58,7 @@ interface OpenBlock {
   readonly block: SummedBlock;
   /** The words of the keys that have been compared. */
   readonly tried: Set<number>;
-  /** A young row differs. A sync leaves it alone, so no further key would make the sums agree. */
+  /** A young record differs. A sync leaves it alone, so no further key would make the sums agree. */
   hasYoung: boolean;
 }
 
@@ -68,14 +68,14 @@ interface Guess {
   readonly block: SummedBlock;
 }
 
-/** Whether a block has many rows, which would have to be read because its parts have no sums in memory. */
+/** Whether a block has many records, which would have to be read because its parts have no sums in memory. */
 export function isWorthGuessing({ merkle, limits }: SyncDeps, placement: number, block: SummedBlock): boolean {
   const stretch = merkle.leaves.stretchOf(placement, block);
   if (stretch === undefined || stretch.end - stretch.first >= PARTS) return false;
   return block.rest === undefined && isLargeLeaf(block.count / (stretch.end - stretch.first), limits);
 }
 
-export function answerRecent(deps: SyncDeps, from: NodeId, request: MessageOf<"sync-recent">): RecentReply | Refused {
+export function serveRecent(deps: SyncDeps, from: NodeId, request: MessageOf<"sync-recent">): RecentReply | Refused {
   const { placement, blocks, depth, scope } = request;
   const isValid = placement < deps.ring.placements && blocks.every((block) => isBlock(placement, block));
   if (!isValid || blocks.length > deps.limits.syncBlocksMax) return { kind: "refused", reason: "malformed" };
@@ -84,7 +84,7 @@ export function answerRecent(deps: SyncDeps, from: NodeId, request: MessageOf<"s
     sum: own.sumOf(placement, block),
     words: lastWordsIn(deps, placement, block, depth),
   }));
-  return { kind: "sync-recent-reply", answers: responses };
+  return { kind: "sync-recent-reply", responses };
 }
 
 function lastWordsIn({ merkle }: SyncDeps, placement: number, block: TokenBlock, depth: number): number[] {
@@ -112,7 +112,7 @@ export class RecentSync {
     const { placement, depth, host } = this;
     if (this.open.length === 0) return host.onEnd(this.equal);
     const blocks = this.open.map(({ block }) => block);
-    host.call({ kind: "sync-recent", placement, blocks, depth, scope: host.scope }, ({ answers: responses }) => {
+    host.call({ kind: "sync-recent", placement, blocks, depth, scope: host.scope }, ({ responses }) => {
       if (responses.length !== blocks.length) return host.onBroken();
       this.open = this.open.filter((open, index) => this.guess(open, responses[index] as (typeof responses)[number]));
       this.depth *= 2;
@@ -121,7 +121,7 @@ export class RecentSync {
   }
 
   /** Queues the keys of a block that have not been tried. Returns false if the block is equal, or is given up. */
-  private guess(open: OpenBlock, { sum: theirs, words }: RecentReply["answers"][number]): boolean {
+  private guess(open: OpenBlock, { sum: theirs, words }: RecentReply["responses"][number]): boolean {
     const { deps, placement, depth } = this;
     const { block, tried } = open;
     if (theirs === undefined) return false;
@@ -131,7 +131,7 @@ export class RecentSync {
       return false;
     }
     const keysNeeded = tried.size + Math.abs(ours.count - theirs.count);
-    if (open.hasYoung || depth > RECENT_PER_LEAF_MAX || keysNeeded * KEY_COST_ROWS > ours.count) return false;
+    if (open.hasYoung || depth > RECENT_PER_LEAF_MAX || keysNeeded * KEY_COST_RECORDS > ours.count) return false;
     const all = [...words, ...lastWordsIn(deps, placement, block, depth)];
     for (const word of all) {
       if (tried.has(word)) continue;
@@ -148,13 +148,13 @@ export class RecentSync {
     if (guesses.length === 0) return host.transfer.run(() => this.ask());
     if (host.transfer.waiting >= syncBatchRowsMax) return host.transfer.run(() => this.compareGuesses());
     const blocks = guesses.slice(0, syncBlocksMax).map(({ block }) => block);
-    host.call({ kind: "sync-blocks", placement, blocks, scope: host.scope }, ({ answers: responses }) => {
+    host.call({ kind: "sync-blocks", placement, blocks, scope: host.scope }, ({ responses }) => {
       if (responses.length === 0 || responses.length > blocks.length) host.onBroken();
       else this.takeResponses(responses, 0);
     });
   }
 
-  /** Compares the responses from `index` on with this node's rows. */
+  /** Compares the responses from `index` on with this node's records. */
   private takeResponses(responses: readonly BlockResponse[], index: number): void {
     const theirs = responses[index];
     if (theirs === undefined) return this.compareGuesses();
@@ -163,7 +163,7 @@ export class RecentSync {
     this.host.blocks.list(boundsOf(this.placement, block), (ours) => {
       const difference = differenceOf(ours, theirs);
       within.hasYoung ||= [...difference.ours, ...difference.theirs].some(({ young }) => young);
-      this.host.compareRows(block, ours, theirs);
+      this.host.compareRecords(block, ours, theirs);
       this.takeResponses(responses, index + 1);
     });
   }

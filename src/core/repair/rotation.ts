@@ -8,10 +8,10 @@ import type { NodeId } from "../ports.js";
 export const PEERS_PER_INTERVAL = 8;
 
 export class Rotation {
-  /** The peers that have had a turn, the one that has waited longest first. */
+  /** The peers that have been chosen, the one that has waited longest first. */
   private readonly served = new Set<NodeId>();
 
-  /** The next `count` of these peers. Each has its turn before any has another. */
+  /** The next `count` of these peers. Each is chosen once before any is chosen again. */
   next(peers: readonly NodeId[], count: number): NodeId[] {
     const wanted = new Set(peers);
     const unserved = peers.filter((peer) => !this.served.has(peer));

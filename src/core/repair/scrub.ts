@@ -1,19 +1,19 @@
 /**
- * The scrubber: reads all stored rows in the background and checks them against their checksums.
+ * The scrubber: reads all stored records in the background and checks them against their checksums.
  *
- * A row that is never read can be damaged unnoticed, and on the day it is needed it may be the last copy. So the whole
- * store is read once in `scrubIntervalMs`, throttled like all background work. The position of the walk follows from
- * the clock, so that a node that restarts every day still gets through its store. After a power cut the disk may have
- * torn pages: then a walk without pauses begins at once, and begins again if it is interrupted. It passes over the rows
- * that the building of the hash trees has just read and found sound, so that the store is read only once.
+ * A record that is never read can be damaged unnoticed, and on the day it is needed it may be the last copy. So the
+ * whole store is read once in `scrubIntervalMs`, throttled like all background work. The position of the walk follows
+ * from the clock, so that a node that restarts every day still gets through its store. After a power cut the disk may
+ * have torn pages: then a walk without pauses begins at once, and begins again if it is interrupted. It passes over the
+ * records that the building of the hash trees has just read and found sound, so that the store is read only once.
  *
  * It finds:
- * - a damaged row: row-repair.ts fetches it from the other replicas;
- * - a stray, a row whose key has a flipped bit, so that no request can find it: it is deleted, and the original row
- *   comes back by sync;
- * - a leaf of the hash tree whose sum differs from the stored rows, because the disk has lost some: it is summed up
- *   again, so that the next sync finds the difference. The rows that come back may lack the last changes, if these are
- *   only on a replica that is down. So this node first gets a new incarnation, as in row repair;
+ * - a damaged record: record-repair.ts fetches it from the other replicas;
+ * - a stray, a record whose key has a flipped bit, so that no request can find it: it is deleted, and the original
+ *   record comes back by sync;
+ * - a leaf of the hash tree whose sum differs from the stored records, because the disk has lost some: it is summed up
+ *   again, so that the next sync finds the difference. The records that come back may lack the last changes, if these
+ *   are only on a replica that is down. So this node first gets a new incarnation, as in record repair;
  * - keys out of order, or not found by a search: then no search can be trusted, and the whole store is rebuilt
  *   (store-rebuild.ts).
  */
@@ -33,7 +33,7 @@ import {
   keyOfRow,
   orderedToken,
   positionAfter,
-  tokenOfRow,
+  tokenOfStorageKey,
 } from "../replica/rows.js";
 import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
 import { isForgotten } from "../ring/generations.js";
@@ -44,10 +44,10 @@ type ScrubDeps = Pick<
   "clock" | "meter" | "storage" | "limits" | "ring" | "merkle" | "jobs" | "onDisorder"
 > & {
   readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked" | "isCopyOfRunning">;
-  readonly onDamaged: (row: Uint8Array) => void;
-  /** Called with the rows of each step, unless the walk repairs nothing. */
-  readonly onScrubbed: (rows: readonly Row[]) => void;
-  /** Rows are missing here: sync with the peers at once. */
+  readonly onDamaged: (storageKey: Uint8Array) => void;
+  /** Called with the records of each step, unless the walk repairs nothing. */
+  readonly onScrubbed: (records: readonly Row[]) => void;
+  /** Records are missing here: sync with the peers at once. */
   readonly onMissing: () => void;
   /** Whether a peer has said since the start what it remembers of this store, so that the store is no old copy. */
   readonly isConfirmed: () => boolean;
@@ -57,7 +57,7 @@ type ScrubDeps = Pick<
 
 /**
  * The damage found, by kind. `row`: wrong checksum. `stray`: impossible key. `gap`: a range that the disk cannot read.
- * `leaf`: a sum that differs from the rows. `order`: keys out of order.
+ * `leaf`: a sum that differs from the records. `order`: keys out of order.
  */
 export interface ScrubFound {
   row: number;
@@ -68,7 +68,7 @@ export interface ScrubFound {
 }
 
 export interface ScrubReport {
-  readonly rows: number;
+  readonly records: number;
   /** How much of the store has been read, from 0 to 1. */
   readonly progress: number;
   readonly found: Readonly<ScrubFound>;
@@ -77,15 +77,15 @@ export interface ScrubReport {
 export interface ScrubOrder {
   /** Only count the damage, and repair nothing. */
   readonly isCheck: boolean;
-  /** The bucket whose rows are checked, or undefined for all buckets. */
+  /** The bucket whose records are checked, or undefined for all buckets. */
   readonly bucket: string | undefined;
 }
 
 const WHOLE: ScrubOrder = { isCheck: false, bucket: undefined };
 
-/** One walk over all stored rows. */
+/** One walk over all stored records. */
 interface Pass extends ScrubOrder {
-  rows: number;
+  records: number;
   /** How many leaves the walk has passed. The slow walk begins anywhere, and goes round. */
   leaves: number;
   readonly found: ScrubFound;
@@ -93,7 +93,7 @@ interface Pass extends ScrubOrder {
   readonly onEnd: ((report: ScrubReport) => void) | undefined;
 }
 
-/** The rows from `from` up to `to` are sound. */
+/** The records from `from` up to `to` are sound. */
 interface SoundRange {
   readonly from: Uint8Array;
   to: Uint8Array;
@@ -108,11 +108,13 @@ export class Scrub implements Job {
   private position: Uint8Array = ALL_ROWS.from;
   /** The position is the beginning of a leaf. */
   private isAtLeaf = true;
-  /** The incarnation was renewed for missing rows. The slow walk may do so once in each turn, any other walk once. */
+  /**
+   * The incarnation was renewed for missing records. The slow walk may do so once in each turn, any other walk once.
+   */
   private hasRenewed = false;
   /** Strays that could not be deleted, by map key. */
   private readonly undeletable = new Set<string>();
-  /** What the first walk after a power cut need not read, in the order of the rows. */
+  /** What the first walk after a power cut need not read, in the order of the records. */
   private sound: SoundRange[] = [];
   /** Whether the walk has its position. */
   private hasBegun = false;
@@ -133,7 +135,7 @@ export class Scrub implements Job {
 
   /**
    * The store may have lost writes. A copy that was written over its files looks like a killed store at first, and its
-   * saved trees may count rows that it lacks.
+   * saved trees may count records that it lacks.
    */
   onDoubted(): void {
     const { hybridClock } = this.deps;
@@ -145,7 +147,7 @@ export class Scrub implements Job {
   }
 
   /**
-   * Whether to wait for a peer to confirm that this store is no old copy. If a row is missed before that, the store
+   * Whether to wait for a peer to confirm that this store is no old copy. If a record is missed before that, the store
    * loses its readiness in all partitions. That is not worth the first moments after a start. And while the layout
    * changes, the replicas that it would need to become ready again may have been given up as dead.
    */
@@ -156,7 +158,7 @@ export class Scrub implements Job {
 
   /**
    * Checks a slice that was read for the hash trees at the start. One with any damage is left to the walk. So is what
-   * follows the last row of a range: a damaged key may have ended the reading too early.
+   * follows the last record of a range: a damaged key may have ended the reading too early.
    */
   onReadAtStart(from: Uint8Array, { rows, gapFrom, hasDisorder }: Slice): void {
     const last = rows.at(-1);
@@ -180,8 +182,8 @@ export class Scrub implements Job {
 
   /** The report of the current walk so far. */
   report(): ScrubReport {
-    const { rows, found } = this.pass;
-    return { rows, progress: this.leaves.numberOf(this.position) / this.leaves.total, found: { ...found } };
+    const { records, found } = this.pass;
+    return { records, progress: this.leaves.numberOf(this.position) / this.leaves.total, found: { ...found } };
   }
 
   /** Resumes the slow walk where it should be at this time; an unchecked store first gets a walk without pauses. */
@@ -230,13 +232,13 @@ export class Scrub implements Job {
     if (this.pass.onEnd === undefined) this.hasRenewed = false;
     const first = this.leaves.numberOf(this.position);
     const slice = readSlice(storage, this.position, ALL_ROWS.to, this.sliceSize);
-    const rows = this.checkSlice(slice, first);
-    this.pass.rows += rows.length;
-    meter.count("murmur_scrubbed_rows_total", {}, rows.length);
-    this.checkRows(rows);
-    if (!this.pass.isCheck) this.deps.onScrubbed(rows);
+    const records = this.checkSlice(slice, first);
+    this.pass.records += records.length;
+    meter.count("murmur_scrubbed_rows_total", {}, records.length);
+    this.checkRecords(records);
+    if (!this.pass.isCheck) this.deps.onScrubbed(records);
     this.skipSound();
-    step.count(rows.length);
+    step.count(records.length);
     const isAtEnd = slice.next === undefined;
     const leaves = isAtEnd ? Math.max(1, this.leaves.total - first) : this.leaves.numberOf(this.position) - first;
     this.pass.leaves += leaves;
@@ -274,7 +276,7 @@ export class Scrub implements Job {
     }
   }
 
-  /** Checks the leaves that the slice has read to their end, and moves on behind them; returns their rows. */
+  /** Checks the leaves that the slice has read to their end, and moves on behind them; returns their records. */
   private checkSlice({ rows, next, gapFrom, hasDisorder }: Slice, first: number): readonly Row[] {
     const isWhole = this.isAtLeaf;
     if (hasDisorder) this.onDisorder();
@@ -308,13 +310,13 @@ export class Scrub implements Job {
 
   private onGap(first: number, end: number): void {
     this.note("gap");
-    // From now on these leaves differ from those of every peer, so the next sync compares their unreadable rows.
+    // From now on these leaves differ from those of every peer, so the next sync compares their unreadable records.
     if (!this.pass.isCheck) this.leaves.recheck(first, end);
   }
 
-  private checkLeaves(first: number, end: number, rows: readonly Row[]): void {
+  private checkLeaves(first: number, end: number, records: readonly Row[]): void {
     const isCounted = ({ key }: Row) => this.leaves.numberOf(key) >= first && this.leaves.numberOf(key) < end;
-    if (!this.leaves.areTrue(first, end, rows.filter(isCounted))) this.onWrongLeaf(first, end);
+    if (!this.leaves.areTrue(first, end, records.filter(isCounted))) this.onWrongLeaf(first, end);
   }
 
   private onWrongLeaf(first: number, end: number): void {
@@ -325,52 +327,53 @@ export class Scrub implements Job {
     this.deps.onMissing();
   }
 
-  private checkRows(rows: readonly Row[]): void {
+  private checkRecords(records: readonly Row[]): void {
     const { bucket } = this.pass;
-    for (const row of rows) if (bucket === undefined || bucketOfRow(row.key) === bucket) this.checkRow(row);
+    for (const record of records)
+      if (bucket === undefined || bucketOfRow(record.key) === bucket) this.checkRecord(record);
   }
 
-  private checkRow({ key, value }: Row): void {
+  private checkRecord({ key, value }: Row): void {
     let found: Uint8Array | undefined;
     try {
       found = this.deps.storage.durable(key);
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
-      return this.onDamagedRow(key);
+      return this.onDamagedRecord(key);
     }
     if (found === undefined || !equalBytes(found, value)) return this.onDisorder();
     if (isSoundRecord(key, value)) return;
-    // A flipped name may look like that of a dropped generation. No repair takes such a row, and no purge finds it.
+    // A flipped name may look like that of a dropped generation. No repair takes such a record, and no purge finds it.
     const { ring } = this.deps;
-    if (isPossibleRow(ring, key) && !isForgotten(ring.topology, bucketOfRow(key))) this.onDamagedRow(key);
+    if (isPossibleStorageKey(ring, key) && !isForgotten(ring.topology, bucketOfRow(key))) this.onDamagedRecord(key);
     else this.onStray(key);
   }
 
-  private onDamagedRow(row: Uint8Array): void {
+  private onDamagedRecord(storageKey: Uint8Array): void {
     this.note("row");
-    if (!this.pass.isCheck) this.deps.onDamaged(row);
+    if (!this.pass.isCheck) this.deps.onDamaged(storageKey);
   }
 
-  private onStray(row: Uint8Array): void {
+  private onStray(storageKey: Uint8Array): void {
     const { merkle, storage, ring } = this.deps;
     this.note("stray");
     if (this.pass.isCheck) return;
-    if (!this.undeletable.has(bytesToMapKey(row))) this.onLost();
-    const onRemoved = (error?: StorageError) => this.onRemoved(row, error);
-    // The original row is missing, most likely from the same leaf.
-    if (hasLeaf(ring, row)) merkle.replace(row, undefined, onRemoved);
-    else storage.commit([{ key: row, value: undefined }], onRemoved);
+    if (!this.undeletable.has(bytesToMapKey(storageKey))) this.onLost();
+    const onRemoved = (error?: StorageError) => this.onRemoved(storageKey, error);
+    // The original record is missing, most likely from the same leaf.
+    if (hasLeaf(ring, storageKey)) merkle.replace(storageKey, undefined, onRemoved);
+    else storage.commit([{ key: storageKey, value: undefined }], onRemoved);
   }
 
-  private onRemoved(row: Uint8Array, error: StorageError | undefined): void {
+  private onRemoved(storageKey: Uint8Array, error: StorageError | undefined): void {
     const { limits, onMissing } = this.deps;
-    const mapKey = bytesToMapKey(row);
+    const mapKey = bytesToMapKey(storageKey);
     this.undeletable.delete(mapKey);
     if (error !== undefined && this.undeletable.size < limits.healRowsPendingMax) this.undeletable.add(mapKey);
     onMissing();
   }
 
-  /** Renews the incarnation once for all rows found missing together, before the first of them comes back. */
+  /** Renews the incarnation once for all records found missing together, before the first of them comes back. */
   private onLost(): void {
     if (this.hasRenewed) return;
     this.hasRenewed = true;
@@ -388,11 +391,15 @@ export class Scrub implements Job {
   }
 }
 
-/** Whether a row can have been written here under this key. */
-export function isPossibleRow(ring: ScrubDeps["ring"], row: Uint8Array): boolean {
-  return isRow(row) && hasLeaf(ring, row) && tokenOfRow(row) === orderedToken(tokenOf(keyOfRow(row)));
+/** Whether a record can have been written here under this key. */
+export function isPossibleStorageKey(ring: ScrubDeps["ring"], storageKey: Uint8Array): boolean {
+  return (
+    isRow(storageKey) &&
+    hasLeaf(ring, storageKey) &&
+    tokenOfStorageKey(storageKey) === orderedToken(tokenOf(keyOfRow(storageKey)))
+  );
 }
 
 function newPass({ isCheck, bucket }: ScrubOrder, onEnd: Pass["onEnd"]): Pass {
-  return { isCheck, bucket, onEnd, rows: 0, leaves: 0, found: { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 } };
+  return { isCheck, bucket, onEnd, records: 0, leaves: 0, found: { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 } };
 }

@@ -1,9 +1,10 @@
 /**
  * The shelf: where a node keeps the records that it must take out of service although nobody has deleted them.
  *
- * Such records fit no living generation of their bucket, or no replica accepts them. Among the rows they would block
+ * Such records fit no living generation of their bucket, or no replica accepts them. Among the records they would block
  * anti-entropy and hand-overs, and a merge into the bucket could bring back deleted keys. So they wait here, on this
- * node alone, until they expire or an operator discards them. The job of the shelf counts them and deletes expired ones.
+ * node alone, until they expire or an operator discards them. The job of the shelf counts them and deletes expired
+ * ones.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -77,7 +78,7 @@ export class Shelf implements Job {
     return this.counted;
   }
 
-  /** Moves the latest record of a row or of an agreement to the shelf, in one commit. A row's record must be sound. */
+  /** Moves the latest record of a key or of an agreement to the shelf, in one commit. A key's record must be sound. */
   move({ key, value }: Row, onDone: OnCommitted): void {
     const { storage, merkle } = this.deps;
     const isAgreement = key[0] === SPACE.agreements;
@@ -89,9 +90,12 @@ export class Shelf implements Job {
     else merkle.deleteWith(key, value, writes, onCommitted);
   }
 
-  /** Shelves a copy of a state that no replica accepts. Its hint or row may be deleted once this commit has succeeded. */
-  keep(row: Uint8Array, state: Uint8Array, onDone: OnCommitted): void {
-    const writes = this.writesFor(row, state);
+  /**
+   * Shelves a copy of a state that no replica accepts. Its hint or record may be deleted once this commit has
+   * succeeded.
+   */
+  keep(storageKey: Uint8Array, state: Uint8Array, onDone: OnCommitted): void {
+    const writes = this.writesFor(storageKey, state);
     this.deps.storage.commit(writes, this.countingAfter(writes, onDone));
   }
 
@@ -179,10 +183,10 @@ export class Shelf implements Job {
   }
 
   /** Tombstones, expired values and pages of ids have nothing that an export could show, so they are not kept. */
-  private writesFor(row: Uint8Array, state: Uint8Array): Write[] {
-    if (isPageRow(row)) return [];
-    const type = typeOfState(row, state, this.deps.notes.all.get(bucketOfRow(row))?.type) ?? "unknown";
-    return this.expiryMsOf(type, state) === undefined ? [] : [shelfWrite(row, type, state)];
+  private writesFor(storageKey: Uint8Array, state: Uint8Array): Write[] {
+    if (isPageRow(storageKey)) return [];
+    const type = typeOfState(storageKey, state, this.deps.notes.all.get(bucketOfRow(storageKey))?.type) ?? "unknown";
+    return this.expiryMsOf(type, state) === undefined ? [] : [shelfWrite(storageKey, type, state)];
   }
 
   /** When the last value of a state expires, which may be never; undefined if it has no value left. */

@@ -1,7 +1,8 @@
 /**
- * The answering side of crowded-block.ts: splits a span into parts with their sums, or lists its rows.
+ * The responding side of crowded-block.ts: splits a span into parts with their sums, or lists its records.
  *
- * The first split of a wide row reads all its cells. That may take several requests, each of which keeps what it has read.
+ * The first split of a wide row reads all its cells. That may take several requests, each of which keeps what it has
+ * read.
  */
 
 import type { NodeId } from "../ports.js";
@@ -14,7 +15,7 @@ import { partitionsIn } from "./sync-scope.js";
 
 type SpanReply = MessageOf<"sync-span-reply">;
 
-export function answerSpan(
+export function serveSpan(
   deps: SyncDeps,
   from: NodeId,
   request: MessageOf<"sync-span">,
@@ -24,35 +25,35 @@ export function answerSpan(
     return reply({ kind: "refused", reason: "malformed" });
   }
   const blocks = new Blocks(deps, partitionsIn(deps.ring, from, request.scope));
-  const answer = (given: SpanReply["answer"]) => reply({ kind: "sync-span-reply", answer: given });
+  const respond = (given: SpanReply["response"]) => reply({ kind: "sync-span-reply", response: given });
   const list = () =>
-    blocks.list(request, ({ rows, next, isDamaged }) =>
-      answer(isDamaged ? { kind: "damaged" } : { kind: "rows", rows, next }),
+    blocks.list(request, ({ records, next, isDamaged }) =>
+      respond(isDamaged ? { kind: "damaged" } : { kind: "rows", records, next }),
     );
-  if (request.wantsRows) return list();
+  if (request.wantsRecords) return list();
   blocks.smallSegmentsOf(request, responseDueMs(deps), (segments) => {
-    if (segments === "late") return answer({ kind: "reading" });
+    if (segments === "late") return respond({ kind: "reading" });
     // Without sums, one page is listed. The peer then asks for the sums of the rest again.
     if (segments === "unknown") return list();
-    const rows = countOf(sumOfSegments(segments));
-    const split = isSmallSpan(rows, deps.limits) ? [] : partsOf(request, segments, rows / PARTS);
+    const records = countOf(sumOfSegments(segments));
+    const split = isSmallSpan(records, deps.limits) ? [] : partsOf(request, segments, records / PARTS);
     if (split.length < 2) list();
-    else answer({ kind: "split", parts: split });
+    else respond({ kind: "split", parts: split });
   });
 }
 
-/** Groups segments into parts. A part ends with the segment that gives it `rowsPerPart` rows. */
-function partsOf(span: Span, segments: readonly Segment[], rowsPerPart: number): SpanPart[] {
+/** Groups segments into parts. A part ends with the segment that gives it `rowsPerPart` records. */
+function partsOf(span: Span, segments: readonly Segment[], recordsPerPart: number): SpanPart[] {
   const parts: SpanPart[] = [];
   let first = 0;
-  let rows = 0;
+  let records = 0;
   for (const [index, { sum }] of segments.entries()) {
-    rows += countOf(sum);
-    if (rows < rowsPerPart && index < segments.length - 1) continue;
+    records += countOf(sum);
+    if (records < recordsPerPart && index < segments.length - 1) continue;
     const from = first === 0 ? span.from : (segments[first] as Segment).from;
     parts.push({ from, ...blockSum(sumOfSegments(segments.slice(first, index + 1))) });
     first = index + 1;
-    rows = 0;
+    records = 0;
   }
   return parts;
 }

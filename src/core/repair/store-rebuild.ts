@@ -1,14 +1,14 @@
 /**
  * Store rebuild: replaces a store whose structure is damaged.
  *
- * A flipped bit can break the order of SQLite's tree. Then a search for one row may find another one, or none, so rows
- * cannot be repaired one by one, and "absent" means nothing. A flipped bit can also leave a page that is still read
- * correctly, but fails each commit that changes it. In both cases the node does this:
+ * A flipped bit can break the order of SQLite's tree. Then a search for one record may find another one, or none, so
+ * records cannot be repaired one by one, and "absent" means nothing. A flipped bit can also leave a page that is still
+ * read correctly, but fails each commit that changes it. In both cases the node does this:
  *
  * 1. It renews its incarnation, and is not ready from now on.
  * 2. It copies all readable records into a new file, which replaces the old one.
  * 3. It builds the hash trees from the new file, and renews its incarnation again.
- * 4. It gets the missing rows by sync, like a node with an empty disk.
+ * 4. It gets the missing records by sync, like a node with an empty disk.
  *
  * Without enough space for a new file, the node takes writes but is not ready until a later attempt succeeds.
  *
@@ -63,11 +63,11 @@ export class StoreRebuild {
     if (readiness.isBlocked) hybridClock.isUnchecked = true;
   }
 
-  /** A file with missing rows must never lie on disk together with an incarnation that was ready. */
+  /** A file with missing records must never lie on disk together with an incarnation that was ready. */
   private copyAfterRenewal(damage: string, triesLeft: number): void {
     const { storage, hybridClock } = this.deps;
     storage.commit([], (error) => {
-      if (error === undefined) return storage.rebuild((rows) => this.onRebuilt(damage, rows));
+      if (error === undefined) return storage.rebuild((entries) => this.onRebuilt(damage, entries));
       if (!error.isDamage || triesLeft === 1 || this.isStopped) return this.onRebuilt(damage, undefined);
       // This commits the new incarnation again.
       hybridClock.advance();
@@ -81,17 +81,17 @@ export class StoreRebuild {
     this.deps.log.warn(`the store is damaged again soon after its rebuild (${damage}): replace this node's disk`);
   }
 
-  private onRebuilt(damage: string, rows: number | undefined): void {
+  private onRebuilt(damage: string, entries: number | undefined): void {
     const { clock, limits, log, merkle, meter, hybridClock, readiness, onRebuilt } = this.deps;
-    meter.count("murmur_store_rebuilds_total", { end: rows === undefined ? "failed" : "complete" });
-    if (rows === undefined) {
+    meter.count("murmur_store_rebuilds_total", { end: entries === undefined ? "failed" : "complete" });
+    if (entries === undefined) {
       log.warn(
         "the store could not be rebuilt, and this node counts towards no quorum. Either free disk space for a second copy of the store: it is tried again. Or stop this node, move its data directory away and start it: it gets its records from the other nodes",
       );
       if (!this.isStopped) this.cancel = clock.after(limits.salvageIntervalMs, () => this.begin(damage));
       return;
     }
-    log.info("the store was rebuilt; missing records come from the other nodes", { rows });
+    log.info("the store was rebuilt; missing records come from the other nodes", { rows: entries });
     merkle.rebuild(() => {
       readiness.isBlocked = false;
       hybridClock.isUnchecked = true;

@@ -26,26 +26,26 @@ type SurplusIdsDeps = PollDeps &
   Pick<SyncDeps, "clock" | "isAlive"> & {
     readonly ring: Pick<Ring, "writeReplicaSetsOf">;
     readonly others: readonly NodeId[];
-    readonly replica: Pick<Replica, "latestRow">;
+    readonly replica: Pick<Replica, "latestRecord">;
     readonly entryAges: Pick<EntryAges, "passedMs">;
     readonly latticeOf: (bucket: string) => AnyLattice;
     /** Whether all members have the ability `folded-sums`. Each of them merges states, as a coordinator at least. */
     readonly doAllKeepSums: () => boolean;
-    /** Reads a row from all its replicas, and repairs those that are behind. */
-    readonly repairRow: (row: Uint8Array, onDone: () => void) => void;
+    /** Reads a record from all its replicas, and repairs those that are behind. */
+    readonly repairRecord: (storageKey: Uint8Array, onDone: () => void) => void;
   };
 
 /** The first replica leads a vote at this multiple of `keptIdsMax`, so that many writes share the cost of one. */
 const FIRST_LEADS_AT = 1.0625;
 /** The others lead later. They are needed if the first replica runs an earlier release, or its clock is ahead. */
 const OTHERS_LEAD_AT = 1.25;
-/** The pause between two attempts for one row. */
+/** The pause between two attempts for one record. */
 const PAUSE_MS = 1000;
-/** The most rows at a time. Any other has its turn at a later write. */
-const ROWS_MAX = 1024;
+/** The most records at a time. Any other waits for a later write. */
+const RECORDS_MAX = 1024;
 
 export class SurplusIds {
-  /** The rows that are in an attempt or in the pause after it, each with its timer. */
+  /** The records that are in an attempt or in the pause after it, each with its timer. */
   private readonly timers = new Map<string, Cancel>();
   private isStopped = false;
 
@@ -58,14 +58,14 @@ export class SurplusIds {
   }
 
   /** The replica has read or committed this state. Reads count too, because a key that refuses writes has no commits. */
-  consider(row: Uint8Array, state: Uint8Array): void {
+  consider(storageKey: Uint8Array, state: Uint8Array): void {
     const { limits, ring } = this.deps;
     const share = countIds(state) / limits.keptIdsMax;
-    if (share < FIRST_LEADS_AT || (share < OTHERS_LEAD_AT && this.replicasOf(row)[0] !== ring.self)) return;
-    const key = bytesToMapKey(row);
-    if (this.timers.has(key) || this.timers.size >= ROWS_MAX) return;
-    // The row may be a view of a large frame.
-    const copy = copyOf(row);
+    if (share < FIRST_LEADS_AT || (share < OTHERS_LEAD_AT && this.replicasOf(storageKey)[0] !== ring.self)) return;
+    const key = bytesToMapKey(storageKey);
+    if (this.timers.has(key) || this.timers.size >= RECORDS_MAX) return;
+    // The storage key may be a view of a large frame.
+    const copy = copyOf(storageKey);
     const pause = () => this.after(key, PAUSE_MS, () => this.timers.delete(key));
     this.after(key, 0, () => this.forget(copy, pause));
   }
@@ -79,31 +79,31 @@ export class SurplusIds {
     if (!this.isStopped) this.timers.set(key, this.deps.clock.after(delayMs, callback));
   }
 
-  private forget(row: Uint8Array, onDone: () => void): void {
-    const candidate = this.candidateOf(row);
+  private forget(storageKey: Uint8Array, onDone: () => void): void {
+    const candidate = this.candidateOf(storageKey);
     if (candidate === undefined) return onDone();
     pollVotes(this.patientDeps, [candidate], (unanimous) => {
       if (this.isStopped) return;
-      // One replica alone may have an old change. Quorums need not ask it, and anti-entropy skips rows that keep
+      // One replica alone may have an old change. Quorums need not ask it, and anti-entropy skips records that keep
       // changing.
-      if (unanimous.length === 0) this.deps.repairRow(row, onDone);
+      if (unanimous.length === 0) this.deps.repairRecord(storageKey, onDone);
       else collectAtReplicas(this.deps, unanimous, onDone);
     });
   }
 
-  private candidateOf(row: Uint8Array): Candidate | undefined {
+  private candidateOf(storageKey: Uint8Array): Candidate | undefined {
     const { replica, latticeOf, limits, entryAges, isAlive } = this.deps;
-    const replicas = this.replicasOf(row);
-    const encoded = replicas.every(isAlive) ? replica.latestRow(row)?.state : undefined;
+    const replicas = this.replicasOf(storageKey);
+    const encoded = replicas.every(isAlive) ? replica.latestRecord(storageKey)?.state : undefined;
     if (encoded === undefined) return undefined;
-    const lattice = latticeOf(bucketOfRow(row));
+    const lattice = latticeOf(bucketOfRow(storageKey));
     const state = lattice.decode(encoded);
     // Each replica votes only for a time that has passed by its own clock.
     const passedUs = (entryAges.passedMs - CLOCKS_DIFFER_MS) * 1000;
     const surplusUs = lattice.forgettableUs(state, 0, limits.keptIdsMax);
     const upToUs = surplusUs <= passedUs ? surplusUs : lattice.forgettableUs(state, passedUs, Number.POSITIVE_INFINITY);
     if (upToUs === 0 || !this.isOneVoteEnough(lattice, state, upToUs)) return undefined;
-    return { row, upToUs, replicas, digest: digestOfIds(lattice, row, state, upToUs) };
+    return { storageKey, upToUs, replicas, digest: digestOfIds(lattice, storageKey, state, upToUs) };
   }
 
   /**
@@ -117,9 +117,13 @@ export class SurplusIds {
     );
   }
 
-  /** All nodes that get the writes of a row: while it moves, its replicas in both layouts. */
-  private replicasOf(row: Uint8Array): NodeId[] {
+  /** All nodes that get the writes of a record: while it moves, its replicas in both layouts. */
+  private replicasOf(storageKey: Uint8Array): NodeId[] {
     const { ring } = this.deps;
-    return [...new Set(ring.writeReplicaSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions)).flat())];
+    return [
+      ...new Set(
+        ring.writeReplicaSetsOf(placementOfRow(storageKey), partitionOfRow(storageKey, ring.partitions)).flat(),
+      ),
+    ];
   }
 }

@@ -23,7 +23,7 @@ export function partitionsWhere(ring: Ring, isWanted: (placement: number, partit
   };
 }
 
-/** What anti-entropy compares with a peer. Newcomers are left out: each fetches its rows once, in copying.ts. */
+/** What anti-entropy compares with a peer. Newcomers are left out: each fetches its records once, in copying.ts. */
 export function usualPartitions(ring: Ring, peer: NodeId): PartitionSet {
   if (ring.topology.phase === "stable") return ring.sharedWith(peer);
   return partitionsWhere(

@@ -18,7 +18,7 @@ const DIGEST_SEED = 0;
 const INTERVAL_SPREAD = 0.2;
 /**
  * How long after a start this node waits for the tables of its peers. A peer that is down must not make this node
- * answer "not known yet" for ever.
+ * report "not known yet" for ever.
  */
 const NEWS_MS_MAX = 10_000;
 

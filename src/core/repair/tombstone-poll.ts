@@ -1,5 +1,5 @@
 /**
- * The round trips of tombstone collection: the leader of some rows asks all their replicas to vote, or to collect.
+ * The round trips of tombstone collection: the leader of some records asks all their replicas to vote, or to collect.
  */
 
 import type { Actor } from "../crdt/stamp.js";
@@ -9,7 +9,7 @@ import type { SyncDeps } from "./blocks.js";
 
 export type PollDeps = Pick<SyncDeps, "rpc" | "ring" | "limits">;
 
-/** Every replica of a row, and the incarnation of its store that voted. */
+/** Every replica of a record, and the incarnation of its store that voted. */
 export type Voters = ReadonlyMap<NodeId, Actor>;
 
 export interface Candidate extends Collectable {
@@ -28,13 +28,16 @@ export function pollVotes<C extends Candidate>(
   candidates: readonly C[],
   onDone: (unanimous: Unanimous<C>[]) => void,
 ): void {
-  const requestFor = (_node: NodeId, rows: readonly Collectable[]): TombstoneVote => ({ kind: "tombstone-vote", rows });
+  const requestFor = (_node: NodeId, records: readonly Collectable[]): TombstoneVote => ({
+    kind: "tombstone-vote",
+    records,
+  });
   poll(deps, candidates, { requestFor, isAsked: () => true }, onDone);
 }
 
 /**
- * Collects the rows of one vote at the other replicas first, and here last. If another replica still has a row, this
- * node must find its own copy later, to lead the votes again. `onDone` gets the candidates that all replicas have
+ * Collects the records of one vote at the other replicas first, and here last. If another replica still has a record,
+ * this node must find its own copy later, to lead the votes again. `onDone` gets the candidates that all replicas have
  * collected.
  */
 export function collectAtReplicas<C extends Candidate>(
@@ -43,9 +46,9 @@ export function collectAtReplicas<C extends Candidate>(
   onDone: (collected: C[]) => void,
 ): void {
   const { self } = deps.ring;
-  const requestFor = (node: NodeId, rows: readonly Collectable[]): CollectTombstones => {
+  const requestFor = (node: NodeId, records: readonly Collectable[]): CollectTombstones => {
     const actor = confirmed.find(({ voters }) => voters.has(node))?.voters.get(node) as Actor;
-    return { kind: "collect-tombstones", actor, rows };
+    return { kind: "collect-tombstones", actor, records };
   };
   const candidatesOf = (agreed: readonly Unanimous<C>[]) => agreed.map(({ candidate }) => candidate);
   poll(deps, candidatesOf(confirmed), { requestFor, isAsked: (node) => node !== self }, (elsewhere) => {
@@ -57,10 +60,10 @@ export function collectAtReplicas<C extends Candidate>(
 
 interface Question {
   isAsked(replica: NodeId): boolean;
-  requestFor(replica: NodeId, rows: readonly Collectable[]): TombstoneVote | CollectTombstones;
+  requestFor(replica: NodeId, records: readonly Collectable[]): TombstoneVote | CollectTombstones;
 }
 
-/** Sends each asked replica its rows; `onDone` gets those on which all of them agreed. */
+/** Sends each asked replica its records; `onDone` gets those on which all of them agreed. */
 function poll<C extends Candidate>(
   { rpc, limits }: PollDeps,
   candidates: readonly C[],
@@ -75,8 +78,8 @@ function poll<C extends Candidate>(
   if (left === 0) return onDone(polled);
   for (const node of nodes) {
     const owned = polled.filter(({ candidate }) => candidate.replicas.includes(node));
-    const rows = owned.map(({ candidate: { row, upToUs, digest } }) => ({ row, upToUs, digest }));
-    const request = requestFor(node, rows);
+    const records = owned.map(({ candidate: { storageKey, upToUs, digest } }) => ({ storageKey, upToUs, digest }));
+    const request = requestFor(node, records);
     // The timeout of a vote is short, because a vote takes no time: a missing reply must not delay the others.
     const timeoutMs = request.kind === "tombstone-vote" ? limits.peerSilenceMsMax : limits.syncDeadlineMs;
     rpc.call(node, request, timeoutMs, (reply) => {

@@ -1,11 +1,12 @@
 /**
- * The transfer of rows during a sync.
+ * The transfer of records during a sync.
  *
- * Rows that differ, or that only the peer has, are pulled and merged here. Rows that the peer lacks are pushed, and so
- * are rows in which the merge has joined changes of both sides. Both ways use the same idempotent merge, one message at
- * a time.
+ * Records that differ, or that only the peer has, are pulled and merged here. Records that the peer lacks are pushed,
+ * and so are records in which the merge has joined changes of both sides. Both ways use the same idempotent merge, one
+ * message at a time.
  *
- * A range of which this node lacks most is fetched: page by page in the order of the rows, without a list of them first.
+ * A range of which this node lacks most is fetched: page by page in the order of the records, without a list of them
+ * first.
  */
 
 import { assert } from "../../util/assert.js";
@@ -13,7 +14,7 @@ import { compareBytes, equalBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
-import { markRowOf } from "../replica/marks.js";
+import { markKeyOf } from "../replica/marks.js";
 import { bucketOfRow, isRow } from "../replica/rows.js";
 import {
   type Entry,
@@ -21,7 +22,7 @@ import {
   type ReplyTo,
   type Request,
   type RequestOf,
-  type RowResponse,
+  type RecordResponse,
   type SyncScope,
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
@@ -36,8 +37,8 @@ export interface TransferHost {
   isExtra(): boolean;
   /** Sends a request to the peer. If the peer does not reply, the session ends, and `onReply` is not called. */
   call<Kind extends Request["kind"]>(request: RequestOf<Kind>, onReply: (reply: ReplyTo[Kind]) => void): void;
-  /** A row did not arrive, so its partition is not in sync yet. */
-  onNotSynced(row: Uint8Array): void;
+  /** A record did not arrive, so its partition is not in sync yet. */
+  onNotSynced(storageKey: Uint8Array): void;
 }
 
 /** Fetched pages that may wait for the disk: one is synced while the next ones come. */
@@ -46,7 +47,7 @@ const PAGES_PENDING_MAX = 3;
 export class Transfer {
   private readonly toPull: Uint8Array[] = [];
   private readonly toPush: Uint8Array[] = [];
-  /** Rows moved so far. */
+  /** Records moved so far. */
   readonly moved = { pulled: 0, pushed: 0 };
 
   constructor(
@@ -54,25 +55,25 @@ export class Transfer {
     private readonly host: TransferHost,
   ) {}
 
-  /** The number of rows to be moved. */
+  /** The number of records to be moved. */
   get waiting(): number {
     return this.toPull.length + this.toPush.length;
   }
 
-  pull(row: Uint8Array): void {
-    this.toPull.push(row);
+  pull(storageKey: Uint8Array): void {
+    this.toPull.push(storageKey);
   }
 
-  push(row: Uint8Array): void {
-    this.toPush.push(row);
+  push(storageKey: Uint8Array): void {
+    this.toPush.push(storageKey);
   }
 
-  /** Moves all waiting rows, then calls `onMoved`. */
+  /** Moves all waiting records, then calls `onMoved`. */
   run(onMoved: () => void): void {
     const { storage, limits, throttle } = this.deps;
-    const rows = (this.toPull.length > 0 ? this.toPull : this.toPush).slice(0, limits.syncBatchRowsMax);
+    const storageKeys = (this.toPull.length > 0 ? this.toPull : this.toPush).slice(0, limits.syncBatchRowsMax);
     const onCached = () => void throttle.soon(() => this.moveSome(onMoved));
-    if (storage.readAhead?.(rows, onCached) !== true) this.moveSome(onMoved);
+    if (storage.readAhead?.(storageKeys, onCached) !== true) this.moveSome(onMoved);
   }
 
   private moveSome(onMoved: () => void): void {
@@ -83,8 +84,8 @@ export class Transfer {
   }
 
   /**
-   * Merges the peer's rows from `from` up to `to`, then calls `onFetched`. Nothing is promised of the result: the caller
-   * compares the range afterwards.
+   * Merges the peer's records from `from` up to `to`, then calls `onFetched`. Nothing is promised of the result: the
+   * caller compares the range afterwards.
    */
   fetch(from: Uint8Array, to: Uint8Array, scope: SyncScope | undefined, onFetched: () => void): void {
     let position: Uint8Array | undefined = from;
@@ -117,11 +118,11 @@ export class Transfer {
   private pushMissedMarks(fetched: readonly Entry[], onPushed: () => void): void {
     const covered = new CoveredCells(this.deps);
     let last: Uint8Array | undefined;
-    for (const { row, state } of fetched) {
-      if (!covered.isCovered(row, state)) continue;
-      const markRow = markRowOf(row);
-      if (last === undefined || !equalBytes(last, markRow)) this.push(markRow);
-      last = markRow;
+    for (const { storageKey, state } of fetched) {
+      if (!covered.isCovered(storageKey, state)) continue;
+      const markKey = markKeyOf(storageKey);
+      if (last === undefined || !equalBytes(last, markKey)) this.push(markKey);
+      last = markKey;
     }
     if (last === undefined) onPushed();
     else this.run(onPushed);
@@ -136,11 +137,12 @@ export class Transfer {
     onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
   ): void {
     const requestedUs = this.deps.entryAges.nowUs();
-    const isAsked = (row: Uint8Array) => compareBytes(request.from, row) <= 0 && compareBytes(row, request.to) < 0;
+    const isAsked = (storageKey: Uint8Array) =>
+      compareBytes(request.from, storageKey) <= 0 && compareBytes(storageKey, request.to) < 0;
     this.host.call(request, (page) => {
-      const responses = page.rows.filter(({ row }) => isRow(row) && isAsked(row));
+      const responses = page.records.filter(({ storageKey }) => isRow(storageKey) && isAsked(storageKey));
       const entries = this.entriesOf(
-        responses.map(({ row }) => row),
+        responses.map(({ storageKey }) => storageKey),
         responses,
         requestedUs,
       );
@@ -155,20 +157,20 @@ export class Transfer {
 
   private onPulled(entries: readonly Entry[]): void {
     this.count("pulled", entries.length);
-    this.host.move?.onPulled(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
+    this.host.move?.onPulled(entries.reduce((sum, { storageKey, state }) => sum + storageKey.length + state.length, 0));
   }
 
   private pullSome(onMoved: () => void): void {
-    const rows = this.toPull.slice(0, this.deps.limits.syncBatchRowsMax);
+    const storageKeys = this.toPull.slice(0, this.deps.limits.syncBatchRowsMax);
     const requestedUs = this.deps.entryAges.nowUs();
-    this.host.call({ kind: "read", rows }, ({ answers: responses }) => {
-      // No responses at all: the next sync tries these rows again.
-      for (const row of responses.length === 0 ? rows : []) this.host.onNotSynced(row);
+    this.host.call({ kind: "read", storageKeys }, ({ responses }) => {
+      // No responses at all: the next sync tries these records again.
+      for (const storageKey of responses.length === 0 ? storageKeys : []) this.host.onNotSynced(storageKey);
       this.toPull.splice(0, Math.max(1, responses.length));
       for (const [index, { status }] of responses.entries()) {
-        if (status === "damaged") this.host.onNotSynced(rows[index] as Uint8Array);
+        if (status === "damaged") this.host.onNotSynced(storageKeys[index] as Uint8Array);
       }
-      const entries = this.entriesOf(rows, responses, requestedUs);
+      const entries = this.entriesOf(storageKeys, responses, requestedUs);
       this.onPulled(entries);
       this.deps.replica.merge("sync", entries, (results) => {
         this.onMerged(entries, results);
@@ -178,24 +180,24 @@ export class Transfer {
   }
 
   private onMerged(entries: readonly Entry[], results: readonly MergeResult[]): void {
-    const stored = this.deps.replica.read(entries.map(({ row }) => row));
-    for (const [index, { row, state }] of entries.entries()) {
-      if (results[index]?.status !== "ok") this.host.onNotSynced(row);
+    const stored = this.deps.replica.read(entries.map(({ storageKey }) => storageKey));
+    for (const [index, { storageKey, state }] of entries.entries()) {
+      if (results[index]?.status !== "ok") this.host.onNotSynced(storageKey);
       const merged = stored[index]?.state;
       // Changes of both sides were joined: the peer needs the result. (After TRY_AGAIN_LATER the next sync does.)
       const isNews = merged !== undefined && !equalBytes(merged, state);
-      if (isNews && results[index]?.status !== TRY_AGAIN_LATER) this.toPush.push(row);
+      if (isNews && results[index]?.status !== TRY_AGAIN_LATER) this.toPush.push(storageKey);
     }
   }
 
   private pushSome(onMoved: () => void): void {
-    const rows = this.toPush.slice(0, this.deps.limits.syncBatchRowsMax);
-    // Before the rows are read, so that no entry seems younger than it is.
+    const storageKeys = this.toPush.slice(0, this.deps.limits.syncBatchRowsMax);
+    // Before the records are read, so that no entry seems younger than it is.
     const nowUs = this.deps.entryAges.nowUs();
-    const responses = this.deps.replica.read(rows);
+    const responses = this.deps.replica.read(storageKeys);
     assert(responses.length > 0, "a read of rows answers at least the first");
     this.toPush.splice(0, responses.length);
-    const entries = this.entriesOf(rows, responses, nowUs);
+    const entries = this.entriesOf(storageKeys, responses, nowUs);
     this.count("pushed", entries.length);
     const onPushed = (): void => void this.deps.throttle.soon(() => this.run(onMoved));
     if (entries.length === 0) return onPushed();
@@ -208,22 +210,26 @@ export class Transfer {
   }
 
   /**
-   * Sends rows that this node no longer owns. They are current if it was ready when it left, and no tombstone was
+   * Sends records that this node no longer owns. They are current if it was ready when it left, and no tombstone was
    * forgotten since. Otherwise they carry their own age, and the peer refuses those that may have been deleted.
    */
   private handOverSome(onMoved: () => void): void {
     const { replica, entryAges, latticeOf, ring, limits, throttle } = this.deps;
     const nowUs = entryAges.nowUs();
     const responses = replica.read(this.toPush.slice(0, limits.syncBatchRowsMax), true);
-    const rows = this.toPush.splice(0, responses.length);
+    const storageKeys = this.toPush.splice(0, responses.length);
     const isAwaited = ring.topology.leaving.includes(ring.self);
     const entries = responses.flatMap(({ state, isReady }, index): Entry[] => {
-      const row = rows[index] as Uint8Array;
-      // A stray row goes to the shelf when its partition is deleted.
-      if (!state || replica.isStray(row, state)) return [];
-      const lattice = latticeOf(bucketOfRow(row));
+      const storageKey = storageKeys[index] as Uint8Array;
+      // A stray record goes to the shelf when its partition is deleted.
+      if (!state || replica.isStray(storageKey, state)) return [];
+      const lattice = latticeOf(bucketOfRow(storageKey));
       return [
-        { row, state, createdAtUs: isReady && isAwaited ? nowUs : writtenAtUs(lattice, lattice.decode(state), nowUs) },
+        {
+          storageKey,
+          state,
+          createdAtUs: isReady && isAwaited ? nowUs : writtenAtUs(lattice, lattice.decode(state), nowUs),
+        },
       ];
     });
     this.count("pushed", entries.length);
@@ -232,12 +238,12 @@ export class Transfer {
       for (const [index, entry] of entries.entries()) {
         const status = results[index]?.status;
         if (status === "stale" && entry.createdAtUs < nowUs) tooOld.push(entry);
-        else if (status !== "ok") this.host.onNotSynced(entry.row);
+        else if (status !== "ok") this.host.onNotSynced(entry.storageKey);
       }
-      // Such a row may have been deleted since, but it may also be the only copy of a write.
-      const shelve = ({ row, state }: Entry, onDone: (result: undefined) => void) =>
-        this.deps.shelf.keep(row, state, (error) => {
-          if (error !== undefined) this.host.onNotSynced(row);
+      // Such a record may have been deleted since, but it may also be the only copy of a write.
+      const shelve = ({ storageKey, state }: Entry, onDone: (result: undefined) => void) =>
+        this.deps.shelf.keep(storageKey, state, (error) => {
+          if (error !== undefined) this.host.onNotSynced(storageKey);
           onDone(undefined);
         });
       each(tooOld, shelve, () => void throttle.soon(() => this.run(onMoved)));
@@ -246,12 +252,12 @@ export class Transfer {
 
   /** Decides about entries that the peer has refused as too old: this node's disk may be a restored one. */
   private decideRefused(entries: readonly Entry[], onDone: () => void): void {
-    const { restoredRows } = this.deps;
+    const { restoredRecords } = this.deps;
     let undecided = entries.length;
     if (undecided === 0) return onDone();
     for (const entry of entries) {
-      restoredRows.decide(this.deps, entry, (isDecided) => {
-        if (!isDecided) this.host.onNotSynced(entry.row);
+      restoredRecords.decide(this.deps, entry, (isDecided) => {
+        if (!isDecided) this.host.onNotSynced(entry.storageKey);
         undecided--;
         if (undecided === 0) onDone();
       });
@@ -259,20 +265,20 @@ export class Transfer {
   }
 
   private entriesOf(
-    rows: readonly Uint8Array[],
-    responses: readonly Omit<RowResponse, "status">[],
+    storageKeys: readonly Uint8Array[],
+    responses: readonly Omit<RecordResponse, "status">[],
     readUs: number,
   ): Entry[] {
     return responses.flatMap(({ state, isReady }, index) => {
-      const row = rows[index] as Uint8Array;
+      const storageKey = storageKeys[index] as Uint8Array;
       if (state === undefined) return [];
-      const createdAtUs = isReady ? readUs : this.deps.restoredRows.createdAtUs(row, state, readUs);
-      return [{ row, state, createdAtUs }];
+      const createdAtUs = isReady ? readUs : this.deps.restoredRecords.createdAtUs(storageKey, state, readUs);
+      return [{ storageKey, state, createdAtUs }];
     });
   }
 
-  private count(direction: keyof Transfer["moved"], rows: number): void {
-    this.moved[direction] += rows;
-    this.deps.meter.count("murmur_sync_rows_total", { direction }, rows);
+  private count(direction: keyof Transfer["moved"], records: number): void {
+    this.moved[direction] += records;
+    this.deps.meter.count("murmur_sync_rows_total", { direction }, records);
   }
 }

@@ -18,7 +18,7 @@ export class AcceptorStatus {
   /** The actor of the incarnation that is admitted, or undefined if the present one is not. */
   private admittedAs: Actor | undefined;
 
-  /** `isReady` says that the store has all of its rows already. */
+  /** `isReady` says that the store has all of its records already. */
   constructor(
     private readonly world: Pick<World, "storage">,
     private readonly actor: () => Actor,

@@ -1,22 +1,22 @@
 /**
- * Agreement at one replica: the acceptor of Paxos (Lamport 1998), in the form of CASPaxos (Rystsov 2018), which agrees on
- * the state of one register and has no log. core/agreement/proposer.ts has the other side.
+ * Agreement at one replica: the acceptor of Paxos (Lamport 1998), in the form of CASPaxos (Rystsov 2018), which agrees
+ * on the state of one register and has no log. core/agreement/proposer.ts has the other side.
  *
- * Two records belong to a cell:
+ * Two things are stored for a cell:
  *
- *   the row         only decided states. Merges, hints, read repair and syncs move them, as in any bucket
+ *   the record      only decided states. Merges, hints, read repair and syncs move them, as in any bucket
  *   the agreement   the promised ballot, and the accepted state. Only `prepare` and `accept` change it, and it is never
  *                   sent to other replicas, apart from `agreement-records`
  *
  * An accepted state is current if a majority has accepted it, and no single replica knows that. So it must not get into
- * the row before it is decided: there a sync would spread it.
+ * the record before it is decided: there a sync would spread it.
  *
- * Promises are not deleted one by one. The *floor* of the store rises with time, and ballots below it are never taken. So
- * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
- * safe. For the same reason most promises of `prepare` need no record: see agreement-floor.ts.
+ * Promises are not deleted one by one. The *floor* of the store rises with time, and ballots below it are never taken.
+ * So everything below the floor is worthless, and a deleted agreement cannot be a forgotten promise. To refuse more is
+ * always safe. For the same reason most promises of `prepare` need not be stored: see agreement-floor.ts.
  *
- * A store that may have forgotten a promise is not admitted: it takes no part until core/agreement/agreement-join.ts has
- * admitted it again.
+ * A store that may have forgotten a promise is not admitted: it takes no part until core/agreement/agreement-join.ts
+ * has admitted it again.
  */
 
 import { copyOf, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
@@ -32,7 +32,7 @@ import type {
   AgreementResponse,
   AgreementStatus,
   Prepare,
-  PreparedRow,
+  PreparedRecord,
   Proposal,
 } from "../rpc/agreement-messages.js";
 import { AgreementDirectory } from "./agreement-directory.js";
@@ -45,13 +45,13 @@ import { bucketOfRow, encodeRecord, SPACE, stateOfRecord } from "./rows.js";
 
 const RECORD_FORMAT = 1;
 /**
- * The format of a record whose state is a copy. Its other bytes are as in `RECORD_FORMAT`. Only a change of the layout
+ * The format of an agreement whose state is a copy. Its other bytes are as in `RECORD_FORMAT`. Only a change of the layout
  * makes these.
  */
 const COPY_FORMAT = 2;
 /** Where the accepted state begins in an agreement: behind the format and the promised ballot. */
 export const ACCEPTED_OFFSET = 17;
-/** The most bytes of states in a reply with several answers. */
+/** The most bytes of states in a reply with several responses. */
 const REPLY_BYTES_MAX = 256 * 1024;
 
 /** The storage keys of all agreements; `to` is the first key behind them. */
@@ -88,7 +88,7 @@ export interface AcceptorDeps {
   readonly isAdmitted: () => boolean;
 }
 
-/** What a replica must be for a row. A new replica accepts before it has copied, but promises only afterwards. */
+/** What a replica must be for a cell. A new replica accepts before it has copied, but promises only afterwards. */
 type Role = "isOwnAndReady" | "countsForWrites";
 
 type OnResponse = (response: AgreementResponse) => void;
@@ -96,7 +96,7 @@ type OnResponse = (response: AgreementResponse) => void;
 export class Acceptor {
   readonly directory: AgreementDirectory = new AgreementDirectory();
   private readonly floor: Floor;
-  /** The highest ballot or version that this process has taken, or has scanned in a record. */
+  /** The highest ballot or version that this process has taken, or has scanned in an agreement. */
   private promisedUs = 0;
 
   constructor(private readonly deps: AcceptorDeps) {
@@ -108,7 +108,7 @@ export class Acceptor {
     return this.floor.timeUs;
   }
 
-  /** The highest ballot or version that this store has taken, or its floor. It is true once `noteStoredPromises` has seen all records. */
+  /** The highest ballot or version that this store has taken, or its floor. It is true once `noteStoredPromises` has seen all agreements. */
   get highestUs(): number {
     return Math.max(this.floorUs, this.promisedUs);
   }
@@ -118,26 +118,29 @@ export class Acceptor {
     for (const key of keys) this.noteRecord(this.readOrNothing(rowOfAgreementKey(key)));
   }
 
-  /** Answers for the first row, and for as many further ones as fit into the reply. For the others it promises nothing. */
-  prepare({ rows }: Prepare, onDone: (responses: AgreementResponse[]) => void): void {
+  /**
+   * Responds for the first cell, and for as many further ones as fit into the reply. For the others it promises
+   * nothing.
+   */
+  prepare({ records }: Prepare, onDone: (responses: AgreementResponse[]) => void): void {
     let bytes = 0;
-    const prepareOne = (asked: PreparedRow, onResponse: (response: AgreementResponse | undefined) => void) => {
+    const prepareOne = (asked: PreparedRecord, onResponse: (response: AgreementResponse | undefined) => void) => {
       if (bytes > REPLY_BYTES_MAX) return onResponse(undefined);
-      this.respond(asked.row, onResponse, () => {
-        const present = this.present(asked.row, asked.ballot === undefined ? "durable" : "latest");
+      this.respond(asked.storageKey, onResponse, () => {
+        const present = this.present(asked.storageKey, asked.ballot === undefined ? "durable" : "latest");
         bytes += present.state?.length ?? 0;
-        if (bytes > REPLY_BYTES_MAX && asked !== rows[0]) onResponse(undefined);
-        else this.prepareRow(asked, present, onResponse);
+        if (bytes > REPLY_BYTES_MAX && asked !== records[0]) onResponse(undefined);
+        else this.prepareRecord(asked, present, onResponse);
       });
     };
-    each(rows, prepareOne, (responses) => onDone(responses.filter((response) => response !== undefined)));
+    each(records, prepareOne, (responses) => onDone(responses.filter((response) => response !== undefined)));
   }
 
   accept({ proposals }: Accept, onDone: (responses: AgreementResponse[]) => void): void {
     each(
       proposals,
       (proposal, onResponse) =>
-        this.respond(proposal.row, onResponse, () => this.acceptState(proposal, onResponse), "countsForWrites"),
+        this.respond(proposal.storageKey, onResponse, () => this.acceptState(proposal, onResponse), "countsForWrites"),
       onDone,
     );
   }
@@ -147,35 +150,40 @@ export class Acceptor {
     this.deps.world.storage.commit(this.floor.raise(timeUs), onDone);
   }
 
-  /** The record of a row, for a replica that has lost its own; undefined if there is none. Throws StorageDamage. */
-  recordOf(row: Uint8Array, view: "latest" | "durable" = "durable"): AgreementRecord | undefined {
-    const { promised, state } = this.read(row, view);
-    return promised === NO_STAMP ? undefined : { row, promised, accepted: state };
+  /** The agreement of a cell, for a replica that has lost its own; undefined if there is none. Throws StorageDamage. */
+  recordOf(storageKey: Uint8Array, view: "latest" | "durable" = "durable"): AgreementRecord | undefined {
+    const { promised, state } = this.read(storageKey, view);
+    return promised === NO_STAMP ? undefined : { storageKey, promised, accepted: state };
   }
 
   /** Takes over what another replica has promised and accepted. This is done only while this store is not admitted. */
   takeOver(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
-    const writes = records.map(({ row, promised, accepted: state }) => {
-      const ours = this.readOrNothing(row);
+    const writes = records.map(({ storageKey, promised, accepted: state }) => {
+      const ours = this.readOrNothing(storageKey);
       const theirs = { promised, state, accepted: state === undefined ? undefined : decoded(state) };
       const isLater = compareStamps(stampOf(theirs.accepted), stampOf(ours.accepted)) > 0;
       const { state: kept, accepted } = isLater ? theirs : ours;
       const isCopy = !isLater && ours.isCopy;
-      return this.write(row, { promised: later(ours.promised, promised), state: kept, accepted, isCopy });
+      return this.write(storageKey, { promised: later(ours.promised, promised), state: kept, accepted, isCopy });
     });
     this.deps.world.storage.commit(writes, onDone);
   }
 
   /** Copies what an old replica has accepted, so that the new replicas find every state that may be decided. */
   copy(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
-    const writes = records.flatMap(({ row, accepted: state }) => {
+    const writes = records.flatMap(({ storageKey, accepted: state }) => {
       try {
-        const ours = this.read(row, "latest");
+        const ours = this.read(storageKey, "latest");
         const accepted = state === undefined ? undefined : decoded(state);
         if (compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0) return [];
-        return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
+        return this.write(storageKey, {
+          promised: later(ours.promised, stampOf(accepted)),
+          state,
+          accepted,
+          isCopy: true,
+        });
       } catch (error) {
-        // A damaged record stays, and keeps this replica silent about the cell.
+        // A damaged agreement stays, and keeps this replica silent about the cell.
         if (isUnusable(error)) return [];
         throw error;
       }
@@ -184,36 +192,37 @@ export class Acceptor {
   }
 
   /**
-   * Deletes the records below the floor whose state is in the row. Returns the rows with an accepted state that is old and
-   * not known to be decided, or with an old slot: somebody has to settle them.
+   * Deletes the agreements below the floor whose state is in the record. Returns the cells with an accepted state that
+   * is old and not known to be decided, or with an old slot: somebody has to settle them.
    */
   prune(keys: readonly Uint8Array[]): Uint8Array[] {
     const undecided: Uint8Array[] = [];
     const deleted: Write[] = [];
     for (const key of keys) {
-      const row = rowOfAgreementKey(key);
-      const fate = this.fateOf(row);
+      const storageKey = rowOfAgreementKey(key);
+      const fate = this.fateOf(storageKey);
       if (fate === "delete") {
         deleted.push({ key, value: undefined });
-        this.directory.delete(row);
-      } else this.directory.add(row);
-      if (fate === "settle") undecided.push(row);
+        this.directory.delete(storageKey);
+      } else this.directory.add(storageKey);
+      if (fate === "settle") undecided.push(storageKey);
     }
     // The floor is written first: without it, these would be forgotten promises.
     if (deleted.length > 0) this.deps.world.storage.commit([...this.floor.record(), ...deleted], () => {});
     return undecided;
   }
 
-  private fateOf(row: Uint8Array): "keep" | "delete" | "settle" {
+  private fateOf(storageKey: Uint8Array): "keep" | "delete" | "settle" {
     // The purge moves the accepted states of an orphaned generation to the shelf.
-    if (this.deps.replica.isForgotten(row)) return this.deps.isOrphaned?.(bucketOfRow(row)) ? "keep" : "delete";
+    if (this.deps.replica.isForgotten(storageKey))
+      return this.deps.isOrphaned?.(bucketOfRow(storageKey)) ? "keep" : "delete";
     try {
-      const { promised, accepted } = this.read(row, "latest");
+      const { promised, accepted } = this.read(storageKey, "latest");
       if (promised.timeUs > this.floorUs) return "keep";
-      const inRow = this.rowState(row, "latest").accepted;
-      // Only this record leads upkeep to a transaction that nobody meets.
-      if (inRow?.slot !== undefined) return "settle";
-      const decided = stampOf(inRow);
+      const inRecord = this.recordState(storageKey, "latest").accepted;
+      // Only this agreement leads upkeep to a transaction that nobody meets.
+      if (inRecord?.slot !== undefined) return "settle";
+      const decided = stampOf(inRecord);
       return compareStamps(stampOf(accepted), decided) <= 0 ? "delete" : "settle";
     } catch (error) {
       if (isUnusable(error)) return "keep";
@@ -222,60 +231,66 @@ export class Acceptor {
   }
 
   /** Whether this replica may delete a decided tombstone: nothing older can be accepted here any more. */
-  mayForget(row: Uint8Array, stamp: Stamp): boolean {
-    if (this.floor.promiseFor(row) !== undefined) return false;
-    return stamp.timeUs <= this.floorUs && this.recordOf(row, "latest") === undefined;
+  mayForget(storageKey: Uint8Array, stamp: Stamp): boolean {
+    if (this.floor.promiseFor(storageKey) !== undefined) return false;
+    return stamp.timeUs <= this.floorUs && this.recordOf(storageKey, "latest") === undefined;
   }
 
-  private prepareRow({ row, ballot }: PreparedRow, present: AgreementResponse, onResponse: OnResponse): void {
+  private prepareRecord(
+    { storageKey, ballot }: PreparedRecord,
+    present: AgreementResponse,
+    onResponse: OnResponse,
+  ): void {
     if (ballot === undefined) return onResponse(present);
-    const before = this.read(row, "latest");
-    const limit = later(later(this.promisedFor(row, before), stampIn(present)), this.floor.stamp);
+    const before = this.read(storageKey, "latest");
+    const limit = later(later(this.promisedFor(storageKey, before), stampIn(present)), this.floor.stamp);
     if (compareStamps(ballot, limit) <= 0) return onResponse(behind(limit));
     if (this.isTooFarAhead(ballot, limit)) return onResponse(failed("clock-skew"));
-    if (!this.floor.keepsPromise(row, ballot))
-      return this.commit([this.write(row, { ...before, promised: ballot })], () => present, onResponse);
+    if (!this.floor.keepsPromise(storageKey, ballot))
+      return this.commit([this.write(storageKey, { ...before, promised: ballot })], () => present, onResponse);
     this.notePromise(ballot);
     // A state that is only accepted counts as this replica's vote, so it must be durable.
     if (present.isDecided) onResponse(present);
     else this.commit([], () => present, onResponse);
   }
 
-  private promisedFor(row: Uint8Array, { promised }: Agreement): Stamp {
-    return later(promised, this.floor.promiseFor(row) ?? NO_STAMP);
+  private promisedFor(storageKey: Uint8Array, { promised }: Agreement): Stamp {
+    return later(promised, this.floor.promiseFor(storageKey) ?? NO_STAMP);
   }
 
-  private acceptState({ row, state, next }: Proposal, onResponse: OnResponse): void {
+  private acceptState({ storageKey, state, next }: Proposal, onResponse: OnResponse): void {
     const accepted = decoded(state);
     const ballot = accepted.stamp;
-    const before = this.read(row, "latest");
-    const inRow = this.rowState(row, "latest");
-    const decided = stampOf(inRow.accepted);
+    const before = this.read(storageKey, "latest");
+    const inRecord = this.recordState(storageKey, "latest");
+    const decided = stampOf(inRecord.accepted);
     const voted = before.isCopy ? NO_STAMP : stampOf(before.accepted);
     const isRepeated = compareStamps(voted, ballot) === 0 || compareStamps(decided, ballot) === 0;
     // Nothing is new, but the first copy may not be durable yet.
     if (isRepeated) return this.commit([], () => OK, onResponse);
-    const limit = later(later(this.promisedFor(row, before), stampOf(before.accepted)), decided);
+    const limit = later(later(this.promisedFor(storageKey, before), stampOf(before.accepted)), decided);
     if (compareStamps(ballot, limit) < 0) return onResponse(behind(limit));
     if (ballot.timeUs <= this.floorUs) return onResponse(behind(this.floor.stamp));
     if (this.isTooFarAhead(next ?? ballot, later(limit, this.floor.stamp))) return onResponse(failed("clock-skew"));
     const { world, replica } = this.deps;
     if (!replica.hasRoomFor(state.length)) return onResponse(failed("overloaded"));
     const needsRoom =
-      !accepted.tombstone && !finishesAttempt(accepted, before.accepted) && !finishesAttempt(accepted, inRow.accepted);
+      !accepted.tombstone &&
+      !finishesAttempt(accepted, before.accepted) &&
+      !finishesAttempt(accepted, inRecord.accepted);
     if (needsRoom && !world.storage.claimRoom(state.length)) return onResponse(failed("disk-full"));
     const promised = later(later(before.promised, ballot), next ?? NO_STAMP);
     this.deps.hybridClock.observe(ballot);
-    const inMemory = this.floor.promiseFor(row);
+    const inMemory = this.floor.promiseFor(storageKey);
     const onDurable = () => {
-      if (inMemory !== undefined) this.floor.onReplaced(row, inMemory);
+      if (inMemory !== undefined) this.floor.onReplaced(storageKey, inMemory);
       return OK;
     };
-    this.commit([this.write(row, { promised, state, accepted })], onDurable, onResponse);
+    this.commit([this.write(storageKey, { promised, state, accepted })], onDurable, onResponse);
   }
 
   /**
-   * Ballots are never far ahead of the clocks. So a store that has lost its records knows up to which time it may have
+   * Ballots are never far ahead of the clocks. So a store that has lost its agreements knows up to which time it may have
    * promised something.
    *
    * The exception: all clocks were ahead, and have been set back. Then only a ballot from the future is above `limit`, and
@@ -287,8 +302,13 @@ export class Acceptor {
   }
 
   /** Checks whether this store may take part, and turns damage into a response. */
-  private respond(row: Uint8Array, onResponse: OnResponse, take: () => void, role: Role = "isOwnAndReady"): void {
-    const refusal = this.refusalFor(row, role);
+  private respond(
+    storageKey: Uint8Array,
+    onResponse: OnResponse,
+    take: () => void,
+    role: Role = "isOwnAndReady",
+  ): void {
+    const refusal = this.refusalFor(storageKey, role);
     if (refusal !== undefined) return onResponse(failed(refusal));
     this.floor.recover();
     try {
@@ -302,62 +322,62 @@ export class Acceptor {
     }
   }
 
-  private refusalFor(row: Uint8Array, role: Role): AgreementStatus | undefined {
+  private refusalFor(storageKey: Uint8Array, role: Role): AgreementStatus | undefined {
     const { replica, isAdmitted, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.deps;
-    if (!replica[role](row) || !isAdmitted()) return "not-member";
+    if (!replica[role](storageKey) || !isAdmitted()) return "not-member";
     if (!isConfirmed()) return "unconfirmed";
     if (entryAges.isClockOff) return "clock-skew";
-    const bucket = bucketOfRow(row);
-    const isAgreed = latticeOf(bucket).tag === agreed.tag && replica.hasShapeOfBucket(row);
+    const bucket = bucketOfRow(storageKey);
+    const isAgreed = latticeOf(bucket).tag === agreed.tag && replica.hasShapeOfBucket(storageKey);
     return isAgreed && bucketRefusal(bucket) === undefined ? undefined : "other-writes";
   }
 
-  /** The state with the highest ballot, in the row or only accepted. */
-  private present(row: Uint8Array, view: "latest" | "durable"): AgreementResponse {
-    const agreement = this.read(row, view);
-    const decided = this.rowState(row, view);
+  /** The state with the highest ballot, in the record or only accepted. */
+  private present(storageKey: Uint8Array, view: "latest" | "durable"): AgreementResponse {
+    const agreement = this.read(storageKey, view);
+    const decided = this.recordState(storageKey, view);
     const isDecided = compareStamps(stampOf(decided.accepted), stampOf(agreement.accepted)) >= 0;
     const { state } = isDecided ? decided : agreement;
     return { status: "ok", above: undefined, state, isDecided };
   }
 
   /** Throws StorageDamage. */
-  private read(row: Uint8Array, view: "latest" | "durable"): Agreement {
-    const key = agreementKeyOf(row);
+  private read(storageKey: Uint8Array, view: "latest" | "durable"): Agreement {
+    const key = agreementKeyOf(storageKey);
     const record = this.deps.world.storage[view](key);
     return record === undefined ? NO_AGREEMENT : agreementIn(stateOfRecord(key, record));
   }
 
   /**
-   * Reads a record, and takes a damaged one for absent. That is safe for a store that is not admitted, which has
-   * forgotten more than that record.
+   * Reads an agreement, and takes a damaged one for absent. That is safe for a store that is not admitted, which has
+   * forgotten more than that agreement.
    */
-  private readOrNothing(row: Uint8Array): Agreement {
-    return unlessDamaged(() => this.read(row, "latest"), NO_AGREEMENT);
+  private readOrNothing(storageKey: Uint8Array): Agreement {
+    return unlessDamaged(() => this.read(storageKey, "latest"), NO_AGREEMENT);
   }
 
   /** The decided state, as if it were accepted. Throws StorageDamage. */
-  private rowState(row: Uint8Array, view: "latest" | "durable"): Pick<Agreement, "state" | "accepted"> {
+  private recordState(storageKey: Uint8Array, view: "latest" | "durable"): Pick<Agreement, "state" | "accepted"> {
     const { world, replica } = this.deps;
     try {
-      const record = world.storage[view](row);
+      const record = world.storage[view](storageKey);
       if (record === undefined) return NO_AGREEMENT;
-      const state = stateOfRecord(row, record);
+      const state = stateOfRecord(storageKey, record);
       return { state, accepted: decoded(state) };
     } catch (error) {
       // It is fetched from the other replicas.
-      if (error instanceof StorageDamage) replica.onDamaged(row);
+      if (error instanceof StorageDamage) replica.onDamaged(storageKey);
       throw error;
     }
   }
 
-  private write(row: Uint8Array, agreement: Agreement): Write {
+  private write(storageKey: Uint8Array, agreement: Agreement): Write {
     this.noteRecord(agreement);
-    this.directory.add(row);
-    // Another replica may hand over a record that it has not purged yet.
-    return this.deps.replica.isForgotten(row)
-      ? { key: agreementKeyOf(row), value: undefined }
-      : writeOf(row, agreement);
+    this.directory.add(storageKey);
+    // Another replica may hand over an agreement that it has not purged yet.
+    return this.deps.replica.isForgotten(storageKey)
+      ? { key: agreementKeyOf(storageKey), value: undefined }
+      : writeOf(storageKey, agreement);
   }
 
   /** Under a ballot that was promised in advance, a version may be above all ballots. */
@@ -370,11 +390,11 @@ export class Acceptor {
     this.promisedUs = Math.max(this.promisedUs, timeUs);
   }
 
-  private commit(writes: readonly Write[], answer: () => AgreementResponse, onResponse: OnResponse): void {
+  private commit(writes: readonly Write[], responseOf: () => AgreementResponse, onResponse: OnResponse): void {
     this.deps.world.storage.commit(writes, (error) => {
       if (error !== undefined) return onResponse(failed(error.kind === "full" ? "disk-full" : "damaged"));
       // This incarnation may have ended meanwhile, because the store may have lost something.
-      onResponse(this.deps.isAdmitted() ? answer() : failed("not-member"));
+      onResponse(this.deps.isAdmitted() ? responseOf() : failed("not-member"));
     });
   }
 }
@@ -401,20 +421,20 @@ function behind(above: Stamp): AgreementResponse {
   return { ...OK, status: "behind", above };
 }
 
-export function agreementKeyOf(row: Uint8Array): Uint8Array {
-  const key = copyOf(row);
+export function agreementKeyOf(storageKey: Uint8Array): Uint8Array {
+  const key = copyOf(storageKey);
   key[0] = SPACE.agreements;
   return key;
 }
 
 export function rowOfAgreementKey(key: Uint8Array): Uint8Array {
-  const row = copyOf(key);
-  row[0] = SPACE.rows;
-  return row;
+  const storageKey = copyOf(key);
+  storageKey[0] = SPACE.rows;
+  return storageKey;
 }
 
-function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write {
-  const key = agreementKeyOf(row);
+function writeOf(storageKey: Uint8Array, { promised, state, isCopy }: Agreement): Write {
+  const key = agreementKeyOf(storageKey);
   const writer = new Writer(32 + (state?.length ?? 0)).u8(isCopy ? COPY_FORMAT : RECORD_FORMAT);
   writeStamp(writer, promised);
   if (state !== undefined) writer.raw(state);
@@ -422,14 +442,14 @@ function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write
 }
 
 /**
- * Whether a row may lack an acknowledged write: the record of its agreement has a later state, or the change of a
+ * Whether a record may lack an acknowledged write: its agreement has a later state, or the change of a
  * transaction waits in it. Throws if either is damaged.
  */
-export function isAheadOfRow(storage: Pick<Storage, "durable">, { key, value }: Row): boolean {
+export function isAheadOfRecord(storage: Pick<Storage, "durable">, { key, value }: Row): boolean {
   const { accepted } = agreementIn(stateOfRecord(key, value));
-  const row = rowOfAgreementKey(key);
-  const record = storage.durable(row);
-  const decided = record === undefined ? undefined : decoded(stateOfRecord(row, record));
+  const storageKey = rowOfAgreementKey(key);
+  const record = storage.durable(storageKey);
+  const decided = record === undefined ? undefined : decoded(stateOfRecord(storageKey, record));
   return compareStamps(stampOf(accepted), stampOf(decided)) > 0 || hasWaitingChange(decided?.slot);
 }
 
@@ -468,7 +488,7 @@ function later(a: Stamp, b: Stamp): Stamp {
   return compareStamps(a, b) >= 0 ? a : b;
 }
 
-/** The storage keys of the acceptor's records from a position on, or none if the disk cannot read them. */
+/** The storage keys of the acceptor's agreements from a position on, or none if the disk cannot read them. */
 export function agreementKeysFrom(
   storage: Pick<Storage, "scan">,
   from: Uint8Array,

@@ -27,7 +27,7 @@ export class Floor {
   private aheadUs = 0;
   private durableAheadUs = 0;
   private isLost: boolean;
-  /** The promises that are in no record, by row. */
+  /** The promises that are in no stored agreement, by storage key. */
   private readonly promises = new TransientMap<string, Stamp>();
 
   constructor(
@@ -69,21 +69,21 @@ export class Floor {
   }
 
   /** Keeps a promise in memory. Returns false if it has to be stored instead. */
-  keepsPromise(row: Uint8Array, ballot: Stamp): boolean {
+  keepsPromise(storageKey: Uint8Array, ballot: Stamp): boolean {
     // With the earlier of two clocks, one that is wrong cannot move the floor of all cells into the future.
     this.stayAheadOf(Math.min(this.nowUs, ballot.timeUs));
     if (ballot.timeUs > this.durableAheadUs || this.promises.size >= PROMISES_MAX) return false;
-    this.promises.set(bytesToMapKey(row), ballot);
+    this.promises.set(bytesToMapKey(storageKey), ballot);
     return true;
   }
 
-  promiseFor(row: Uint8Array): Stamp | undefined {
-    return this.promises.size === 0 ? undefined : this.promises.get(bytesToMapKey(row));
+  promiseFor(storageKey: Uint8Array): Stamp | undefined {
+    return this.promises.size === 0 ? undefined : this.promises.get(bytesToMapKey(storageKey));
   }
 
-  /** A durable record has replaced this promise. A later promise for the row stays. */
-  onReplaced(row: Uint8Array, promise: Stamp): void {
-    if (this.promiseFor(row) === promise) this.promises.delete(bytesToMapKey(row));
+  /** A durable agreement has replaced this promise. A later promise for the cell stays. */
+  onReplaced(storageKey: Uint8Array, promise: Stamp): void {
+    if (this.promiseFor(storageKey) === promise) this.promises.delete(bytesToMapKey(storageKey));
   }
 
   private stayAheadOf(timeUs: number): void {

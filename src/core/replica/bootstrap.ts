@@ -3,8 +3,9 @@
  * ready though others are not up.
  *
  * The flag often stays in the command that starts a node. After a disk was replaced, an empty node would then be ready,
- * and answer "absent" for acknowledged writes. So it takes effect only after the peers that are up have had
- * `startSettleMs` to object. It has no effect if this node has rows, or a peer remembers an earlier incarnation of it.
+ * and report "absent" for acknowledged writes. So it takes effect only after the peers that are up have had
+ * `startSettleMs` to object. It has no effect if this node has records, or a peer remembers an earlier incarnation of
+ * it.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -22,7 +23,7 @@ interface BootstrapDeps {
   readonly readiness: Pick<Readiness, "makeAllReady">;
   readonly emptyDisk: Pick<EmptyDisk, "isReplaced" | "withdraw">;
   /** Whether each peer that is up has said what it remembers of this node. */
-  readonly haveAllAnswered: () => boolean;
+  readonly haveAllResponded: () => boolean;
 }
 
 export class Bootstrap {
@@ -70,7 +71,7 @@ export class Bootstrap {
     const { world, limits, hybridClock, readiness } = this.deps;
     this.cancelGrant = world.clock.after(limits.startSettleMs, () => {
       if (this.believedAs !== hybridClock.actor) return;
-      if (!this.deps.haveAllAnswered()) return this.grantLater();
+      if (!this.deps.haveAllResponded()) return this.grantLater();
       this.isGranted = true;
       readiness.makeAllReady();
     });

@@ -1,6 +1,6 @@
 /**
- * A walk over the durable records of one bucket: first its agreements, and then its rows. The key directory leads it past
- * the rows of other buckets. Agreements are kept for about a minute, so it reads all of those in its placement.
+ * A walk over the durable entries of one bucket: first its agreements, and then its records. The key directory leads it
+ * past the records of other buckets. Agreements are kept for about a minute, so it reads all of those in its placement.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -10,7 +10,7 @@ import { agreementKeyOf } from "./acceptor.js";
 import { unlessDamaged } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
 import { isPageRow } from "./page-rows.js";
-import { bucketOfRow, isSoundRecord, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX } from "./rows.js";
+import { bucketOfRow, isSoundRecord, positionAfter, positionAt, recordBounds, SPACE, TOKEN_MAX } from "./rows.js";
 import { readSlice, type SliceSize, shareOfWalk } from "./slice.js";
 
 export interface BucketWalkDeps {
@@ -19,7 +19,7 @@ export interface BucketWalkDeps {
   readonly directory: Pick<KeyDirectory, "spans">;
 }
 
-/** A record costs its reader more than a scan does, so a slice has this share of a scan's rows. */
+/** An entry costs its reader more than a scan does, so a slice has this share of a scan's records. */
 const SHARE_OF_SCAN = 1 / 4;
 
 function usualSize({ scanRowsMax, scanBytesMax }: Limits): SliceSize {
@@ -40,7 +40,7 @@ export class BucketWalk {
     position?: Uint8Array,
     private readonly size: SliceSize = usualSize(deps.limits),
   ) {
-    const { from, to } = rowBounds(placement, 0n, TOKEN_MAX);
+    const { from, to } = recordBounds(placement, 0n, TOKEN_MAX);
     this.position = position ?? agreementKeyOf(from);
     this.end = to;
   }
@@ -60,7 +60,7 @@ export class BucketWalk {
 
   /** The next records of the bucket. There may be none although the walk is not over. */
   next(): Row[] {
-    const read = this.position?.[0] === SPACE.agreements ? this.nextAgreements() : this.nextRows();
+    const read = this.position?.[0] === SPACE.agreements ? this.nextAgreements() : this.nextRecords();
     return read.filter(({ key }) => bucketOfRow(key) === this.bucket);
   }
 
@@ -87,8 +87,8 @@ export class BucketWalk {
     return records ?? [];
   }
 
-  /** The next rows that the walk reads, once it is past the agreements. Some may be of other buckets. */
-  nextRows(): Row[] {
+  /** The next records that the walk reads, once it is past the agreements. Some may be of other buckets. */
+  nextRecords(): Row[] {
     const spans = this.nextSpans();
     const left = { ...this.size };
     const isLast = spans.length <= left.rowsMax;
@@ -107,19 +107,19 @@ export class BucketWalk {
   }
 }
 
-/** `findRow` runs within one turn, so it gives up after so many short slices. */
+/** `findRecord` runs within one turn, so it gives up after so many short slices. */
 const SEARCH_SLICES_MAX = 8;
 const SEARCH_SLICE: SliceSize = { rowsMax: 16, bytesMax: 256 * 1024 };
 
-/** Looks for a sound row of a bucket. Where the key directory is complete, the first slice tells. */
-export function findRow(deps: BucketWalkDeps, bucket: string, placement: number): Row | "none" | "unknown" {
+/** Looks for a sound record of a bucket. Where the key directory is complete, the first slice tells. */
+export function findRecord(deps: BucketWalkDeps, bucket: string, placement: number): Row | "none" | "unknown" {
   const walk = new BucketWalk(deps, bucket, placement, positionAt(placement, 0n, bucket), SEARCH_SLICE);
   let hasSkipped = false;
   for (let slice = 0; slice < SEARCH_SLICES_MAX && !walk.isOver; slice++) {
-    const rows = walk.next();
-    const found = rows.find(({ key, value }) => isSoundRecord(key, value) && !isPageRow(key));
+    const records = walk.next();
+    const found = records.find(({ key, value }) => isSoundRecord(key, value) && !isPageRow(key));
     if (found !== undefined) return found;
-    hasSkipped ||= rows.length > 0;
+    hasSkipped ||= records.length > 0;
   }
   return walk.isOver && !walk.hasGaps && !hasSkipped ? "none" : "unknown";
 }

@@ -4,8 +4,8 @@
  *     storage key of an entry | 10 | length, bucket | placement | token |
  *     bytes                     1    1 + n            1           8
  *
- * An entry stands for all rows of its bucket with that token, so a key has one however long it is and however many cells
- * it has. Its value is only a checksum.
+ * An entry stands for all records of its bucket with that token, so a key has one however long it is and however many
+ * cells it has. Its value is only a checksum.
  */
 
 import { NO_BYTES, newBytes, Reader, Writer } from "../../util/bytes.js";
@@ -25,13 +25,13 @@ const COVERAGE_KEY = Uint8Array.of(SPACE.directory);
 
 export const ALL_ENTRIES: Span = { from: Uint8Array.of(SPACE.directory, 0), to: Uint8Array.of(SPACE.directory + 1) };
 
-/** The storage key of the entry for a row or a position. */
-export function entryOf(row: Uint8Array): Uint8Array {
-  const nameBytes = 1 + (row[BUCKET_OFFSET] ?? 0);
+/** The storage key of the entry for a storage key or a position. */
+export function entryOf(storageKey: Uint8Array): Uint8Array {
+  const nameBytes = 1 + (storageKey[BUCKET_OFFSET] ?? 0);
   const entry = newBytes(1 + nameBytes + PLACE_BYTES);
   entry[0] = SPACE.directory;
-  for (let index = 0; index < nameBytes; index++) entry[1 + index] = row[BUCKET_OFFSET + index] ?? 0;
-  for (let index = 0; index < PLACE_BYTES; index++) entry[1 + nameBytes + index] = row[1 + index] ?? 0;
+  for (let index = 0; index < nameBytes; index++) entry[1 + index] = storageKey[BUCKET_OFFSET + index] ?? 0;
+  for (let index = 0; index < PLACE_BYTES; index++) entry[1 + nameBytes + index] = storageKey[1 + index] ?? 0;
   return entry;
 }
 
@@ -39,8 +39,8 @@ export function putEntry(entry: Uint8Array): Write {
   return ownRecord(entry, ENTRY_CONTENT);
 }
 
-/** The bounds of the rows for which an entry stands. */
-export function rowsOfEntry(entry: Uint8Array): Span {
+/** The bounds of the records for which an entry stands. */
+export function recordsOfEntry(entry: Uint8Array): Span {
   const from = Buffer.concat([ALL_ROWS.from, entry.subarray(-PLACE_BYTES), entry.subarray(1, -PLACE_BYTES)]);
   return { from, to: Buffer.concat([from, HIGHEST]) };
 }
@@ -57,7 +57,7 @@ export function entriesBetween(position: Uint8Array, end: Uint8Array): Span {
   return { from, to: Buffer.concat([from.subarray(0, -PLACE_BYTES), end.subarray(1)]) };
 }
 
-/** Each row has its entry, with the exceptions that are named here. */
+/** Each record has its entry, with the exceptions that are named here. */
 export interface Coverage {
   /** The files and the run of releases for which this holds: see `DirectoryUpkeep.origin`. */
   readonly origin: string;
@@ -70,7 +70,7 @@ export interface Coverage {
 export interface Build {
   /** The buckets that may lack entries. */
   readonly buckets: readonly string[] | "all";
-  /** A position among the rows. A build of all buckets begins among the entries, and deletes them. */
+  /** A position among the records. A build of all buckets begins among the entries, and deletes them. */
   readonly position: Uint8Array;
 }
 

@@ -1,9 +1,9 @@
 /**
  * Decides which buckets are in the key directory (directory.ts), and adds or deletes their entries accordingly.
  *
- * Each node decides alone. All buckets are in it from their first row on, except the *large* ones: they have so many of
- * their placement's rows that a listing gains little, so their writes pay nothing. A large bucket returns when listings
- * find it sparse. Only the steps of this job change the coverage, and a change holds once it is durable.
+ * Each node decides alone. All buckets are in it from their first record on, except the *large* ones: they have so many
+ * of their placement's records that a listing gains little, so their writes pay nothing. A large bucket returns when
+ * listings find it sparse. Only the steps of this job change the coverage, and a change holds once it is durable.
  */
 
 import { equalBytes, wordAt } from "../../util/bytes.js";
@@ -23,7 +23,7 @@ import {
   putCoverage,
   putEntry,
   readCoverage,
-  rowsOfEntry,
+  recordsOfEntry,
 } from "./directory-records.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { countOf } from "./merkle/leaves.js";
@@ -50,14 +50,14 @@ export interface DirectoryDeps {
   readonly jobs: JobRunner;
   /** Called when the disk returns entries out of order. */
   readonly onDisorder: () => void;
-  /** Called when an entry is damaged or missing, so that earlier walks may have passed over its rows. */
+  /** Called when an entry is damaged or missing, so that earlier walks may have passed over its records. */
   readonly onIncomplete: () => void;
 }
 
-/** A large bucket has the keys of so many scans, and a key for every `LARGE_RATIO` rows of its placement. */
+/** A large bucket has the keys of so many scans, and a key for every `LARGE_RATIO` records of its placement. */
 const LARGE_SCANS = 10;
 const LARGE_RATIO = 16;
-/** A bucket is sparse if listings have read `LARGE_SCANS` scans, and less than one row in so many was its own. */
+/** A bucket is sparse if listings have read `LARGE_SCANS` scans, and less than one record in so many was its own. */
 const SPARSE_RATIO = 2 * LARGE_RATIO;
 /** A bucket's size is estimated from so many entries, once in so many new ones. */
 const SAMPLE_ENTRIES_MAX = 256;
@@ -73,7 +73,7 @@ export class DirectoryUpkeep implements Job {
   private undropped: string[];
   /** The bucket whose size is estimated next. */
   private growing: string | undefined;
-  /** How many rows the listings of each large bucket have read lately, and how many of those were its own. */
+  /** How many records the listings of each large bucket have read lately, and how many of those were its own. */
   private readonly listed = new Map<string, { read: number; own: number }>();
   private readonly sparse = new Set<string>();
   /** Whether damage was found for which no build is stored yet. */
@@ -93,30 +93,30 @@ export class DirectoryUpkeep implements Job {
     return this.coverage.large.includes(bucket);
   }
 
-  /** Whether each durable row of the bucket has its entry. */
+  /** Whether each durable record of the bucket has its entry. */
   isComplete(bucket: string): boolean {
     if (this.isTrusted) return !this.isLarge(bucket) && !isBeingBuilt(this.coverage, bucket);
     this.job.wake();
     return false;
   }
 
-  /** Returns the write of a row's new entry. */
-  add(row: Uint8Array): Write {
+  /** Returns the write of a record's new entry. */
+  add(storageKey: Uint8Array): Write {
     // Tokens are random, so no bucket needs a counter.
-    if (wordAt(row, TOKEN_OFFSET + 4) % this.sampleSize === 0) {
-      this.growing = bucketOfRow(row);
+    if (wordAt(storageKey, TOKEN_OFFSET + 4) % this.sampleSize === 0) {
+      this.growing = bucketOfRow(storageKey);
       this.job.wake();
     }
-    return putEntry(entryOf(row));
+    return putEntry(entryOf(storageKey));
   }
 
-  /** A listing of the bucket has read these rows. */
-  onListed(bucket: string, rows: readonly Row[]): void {
+  /** A listing of the bucket has read these records. */
+  onListed(bucket: string, records: readonly Row[]): void {
     if (!this.isLarge(bucket)) return;
     const counts = this.listed.get(bucket) ?? { read: 0, own: 0 };
     this.listed.set(bucket, counts);
-    counts.read += rows.length;
-    for (const { key } of rows) if (bucketOfRow(key) === bucket) counts.own++;
+    counts.read += records.length;
+    for (const { key } of records) if (bucketOfRow(key) === bucket) counts.own++;
     if (counts.read < LARGE_SCANS * this.deps.limits.scanRowsMax) return;
     this.listed.delete(bucket);
     if (counts.own * SPARSE_RATIO >= counts.read) return;
@@ -124,10 +124,10 @@ export class DirectoryUpkeep implements Job {
     this.job.wake();
   }
 
-  /** The scrubber has read these rows. Only this finds an entry that the disk has lost without an error. */
-  onScrubbed(rows: readonly Row[]): void {
+  /** The scrubber has read these records. Only this finds an entry that the disk has lost without an error. */
+  onScrubbed(records: readonly Row[]): void {
     if (!this.isTrusted) return this.job.wake();
-    const lacking = this.withoutEntries(rows, (bucket) => !isBeingBuilt(this.coverage, bucket));
+    const lacking = this.withoutEntries(records, (bucket) => !isBeingBuilt(this.coverage, bucket));
     if (lacking.some(({ key, value }) => isSoundRecord(key, value))) this.onDamaged();
   }
 
@@ -201,21 +201,21 @@ export class DirectoryUpkeep implements Job {
     this.advance(step, deletes, { buckets: "all", position: last ? positionAfter(last.key) : ALL_ROWS.from });
   }
 
-  /** A row that cannot be read blocks the build, because its bucket is unknown. */
+  /** A record that cannot be read blocks the build, because its bucket is unknown. */
   private buildNext(step: JobStep, { buckets, position }: Build): void {
     const { storage } = this.deps.world;
     const { scanRowsMax, scanBytesMax, healRetryMs } = this.deps.limits;
-    const rows = storage.scan(position, ALL_ROWS.to, scanRowsMax, scanBytesMax);
-    // A damaged key could lead the walk past other rows, or end a scan before them.
-    const last = rows.findLast(({ key, value }) => isSoundRecord(key, value));
+    const records = storage.scan(position, ALL_ROWS.to, scanRowsMax, scanBytesMax);
+    // A damaged key could lead the walk past other records, or end a scan before them.
+    const last = records.findLast(({ key, value }) => isSoundRecord(key, value));
     if (last === undefined && storage.scan(position, ALL_ROWS.to, 1, scanBytesMax, "descending").length > 0) {
       return step.end(blocked(UNTIL_REPAIRED, healRetryMs));
     }
-    const lacking = this.withoutEntries(rows, (bucket) => isBeingBuilt(this.coverage, bucket));
+    const lacking = this.withoutEntries(records, (bucket) => isBeingBuilt(this.coverage, bucket));
     const writes = lacking.map(({ key }) => this.add(key));
     const bytes = writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
     if (bytes > 0 && !storage.claimRoom(bytes)) return step.end(blocked(UNTIL_WRITABLE, healRetryMs));
-    step.count(rows.length);
+    step.count(records.length);
     this.advance(step, writes, last && { buckets, position: positionAfter(last.key) });
   }
 
@@ -227,13 +227,13 @@ export class DirectoryUpkeep implements Job {
     });
   }
 
-  /** One row for each entry that is missing or damaged, in those buckets that are wanted and not large. */
-  private withoutEntries(rows: readonly Row[], isWanted: (bucket: string) => boolean): Row[] {
+  /** One record for each entry that is missing or damaged, in those buckets that are wanted and not large. */
+  private withoutEntries(records: readonly Row[], isWanted: (bucket: string) => boolean): Row[] {
     let previous: Uint8Array | undefined;
-    return rows.filter(({ key: row }) => {
-      const bucket = bucketOfRow(row);
-      if (this.isLarge(bucket) || !isWanted(bucket) || !isRow(row)) return false;
-      const entry = entryOf(row);
+    return records.filter(({ key: storageKey }) => {
+      const bucket = bucketOfRow(storageKey);
+      if (this.isLarge(bucket) || !isWanted(bucket) || !isRow(storageKey)) return false;
+      const entry = entryOf(storageKey);
       if (previous !== undefined && equalBytes(previous, entry)) return false;
       previous = entry;
       const record = unlessDamaged(() => this.deps.world.storage.latest(entry), undefined);
@@ -242,29 +242,29 @@ export class DirectoryUpkeep implements Job {
   }
 
   /**
-   * Estimates a bucket's keys from how far its first entries reach into the partitions that have rows here. So a build
-   * recognizes a large bucket after a few steps.
+   * Estimates a bucket's keys from how far its first entries reach into the partitions that have records here. So a
+   * build recognizes a large bucket after a few steps.
    */
   private seemsLarge(bucket: string): boolean {
     const { world, limits, ownership, merkle } = this.deps;
     const { from, to } = entriesOfBucket(bucket);
     const last = unlessDamaged(() => world.storage.scan(from, to, this.sampleSize), [])[this.sampleSize - 1];
     if (last === undefined || !isSoundRecord(last.key, last.value) || !merkle.isBuilt) return false;
-    const position = rowsOfEntry(last.key).from;
+    const position = recordsOfEntry(last.key).from;
     if (placementOfRow(position) >= ownership.placements) return false;
     const reached = (wordAt(position, TOKEN_OFFSET) / 2 ** 32) * ownership.partitions;
-    let rows = 0;
+    let records = 0;
     let partitions = 0;
     let sampled = 0;
     for (let partition = 0; partition < ownership.partitions; partition++) {
       const count = countOf(merkle.leaves.root(placementOfRow(position), partition));
       if (count === 0) continue;
-      rows += count;
+      records += count;
       partitions++;
       sampled += Math.max(0, Math.min(1, reached - partition));
     }
-    const keys = Math.min(rows, (this.sampleSize * partitions) / sampled);
-    return keys >= LARGE_SCANS * limits.scanRowsMax && keys * LARGE_RATIO >= rows;
+    const keys = Math.min(records, (this.sampleSize * partitions) / sampled);
+    return keys >= LARGE_SCANS * limits.scanRowsMax && keys * LARGE_RATIO >= records;
   }
 
   private exclude(step: JobStep, bucket: string): void {

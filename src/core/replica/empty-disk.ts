@@ -60,7 +60,7 @@ export interface EmptyDiskOptions {
 
 export class EmptyDisk {
   private note: Note | undefined;
-  private readonly answered = new Set<NodeId>();
+  private readonly responded = new Set<NodeId>();
   /** Partitions were noted that `onLoss` has not reported yet. */
   private hasUnreported = false;
 
@@ -103,8 +103,8 @@ export class EmptyDisk {
   }
 
   /** Whether this peer has said what it remembers. */
-  hasAnswered(peer: NodeId): boolean {
-    return this.note === undefined || this.answered.has(peer);
+  hasResponded(peer: NodeId): boolean {
+    return this.note === undefined || this.responded.has(peer);
   }
 
   /** This node became ready in a partition. `empty` of its `owners`, this node included, had an empty disk. */
@@ -156,7 +156,7 @@ export class EmptyDisk {
   onRemembered(peer: NodeId, earliest: Actor): void {
     const { note } = this;
     if (note === undefined) return;
-    this.answered.add(peer);
+    this.responded.add(peer);
     if (earliest !== 0n && !note.actors.includes(earliest) && !note.isReplaced) {
       note.isReplaced = true;
       this.options.onReplaced();
@@ -188,7 +188,7 @@ export class EmptyDisk {
 
   /** Deletes the note once this node was ready and all peers have said what they remember. */
   private deleteIfDone(): void {
-    if (this.note?.wasReady !== true || !this.options.others.every((peer) => this.answered.has(peer))) return;
+    if (this.note?.wasReady !== true || !this.options.others.every((peer) => this.responded.has(peer))) return;
     // Reported again, because an earlier process may have been killed before its report was stored.
     if (this.note.isReplaced) this.report(this.note);
     const firstActors = this.note.isReplaced ? [] : this.note.actors.slice(0, 1);

@@ -12,7 +12,7 @@ import type { Ownership } from "./readiness.js";
 import { encodeRecord, isRow, placementOfRow, positionAfter, SPACE, stateOfRecord } from "./rows.js";
 
 export interface Hint {
-  /** The row, as a map key. */
+  /** The storage key, as a map key. */
   readonly mapKey: string;
   /** When the oldest part of the state was written, in microseconds since 1970. */
   readonly createdAtUs: number;
@@ -41,17 +41,17 @@ export interface HintCounts {
   readonly hasExpired: boolean;
 }
 
-/** The row of a hint. */
-export function rowOfHint({ mapKey }: Pick<Hint, "mapKey">): Uint8Array {
+/** The storage key of a hint. */
+export function storageKeyOfHint({ mapKey }: Pick<Hint, "mapKey">): Uint8Array {
   return Buffer.from(mapKey, "latin1");
 }
 
 export type Bounds = Pick<Limits, "hintRowsMax" | "hintBytesMax">;
 
 /**
- * The hints for one replica: their rows, sizes and ages. The states are on disk.
+ * The hints for one replica: their storage keys, sizes and ages. The states are on disk.
  *
- * The map keeps the order in which rows were added, so the first hint is the oldest. Each hint has the number of its
+ * The map keeps the order in which records were added, so the first hint is the oldest. Each hint has the number of its
  * first undelivered write. So it is known when all hints from before some moment have been delivered.
  */
 export class HintIndex {
@@ -145,7 +145,7 @@ export const ALL_HINTS = { from: Uint8Array.of(SPACE.hints), to: Uint8Array.of(S
 
 const FORMAT = 1;
 
-/** A hint as it is stored, under its replica and row, with a checksum like a row. */
+/** A hint as it is stored, under its replica and storage key, with a checksum like a record. */
 export interface KeptHint {
   /** When the oldest part of the state was written, in microseconds since 1970. */
   readonly createdAtUs: number;
@@ -153,12 +153,12 @@ export interface KeptHint {
   readonly state: Uint8Array;
 }
 
-export function hintKey(target: NodeId, row: Uint8Array): Uint8Array {
+export function hintKey(target: NodeId, storageKey: Uint8Array): Uint8Array {
   const name = utf8(target);
-  return new Writer(2 + name.length + row.length).u8(SPACE.hints).short(name).raw(row).finish();
+  return new Writer(2 + name.length + storageKey.length).u8(SPACE.hints).short(name).raw(storageKey).finish();
 }
 
-/** The replica and the row of a hint. Only for keys that `hintKey` has made. */
+/** The replica and the storage key of a hint. Only for keys that `hintKey` has made. */
 export function partsOfHintKey(key: Uint8Array): { target: NodeId; row: Uint8Array } {
   const reader = new Reader(key.subarray(1));
   return { target: Buffer.from(reader.short()).toString("utf8"), row: reader.rest() };
@@ -195,10 +195,10 @@ export function findHints(deps: SearchDeps, onFound: (found: ReadonlyMap<NodeId,
 function searchFrom(deps: SearchDeps, from: Uint8Array, found: Map<NodeId, Hint[]>, onEnd: () => void): void {
   const { world, limits } = deps;
   try {
-    const rows = world.storage.scan(from, ALL_HINTS.to, limits.scanRowsMax, limits.scanBytesMax);
-    const damaged = rows.filter((row) => !isAdded(deps, row, found));
+    const entries = world.storage.scan(from, ALL_HINTS.to, limits.scanRowsMax, limits.scanBytesMax);
+    const damaged = entries.filter((entry) => !isAdded(deps, entry, found));
     if (damaged.length > 0) drop(world, damaged);
-    const last = rows.at(-1);
+    const last = entries.at(-1);
     if (last === undefined) onEnd();
     else world.clock.after(0, () => searchFrom(deps, positionAfter(last.key), found, onEnd));
   } catch (error) {
@@ -226,10 +226,10 @@ function isAdded({ ownership }: SearchDeps, { key, value }: Row, found: Map<Node
   }
 }
 
-function drop({ meter, storage }: World, rows: readonly Row[]): void {
-  meter.count("murmur_hints_dropped_total", { reason: "damaged" }, rows.length);
+function drop({ meter, storage }: World, entries: readonly Row[]): void {
+  meter.count("murmur_hints_dropped_total", { reason: "damaged" }, entries.length);
   storage.commit(
-    rows.map(({ key }) => ({ key, value: undefined })),
+    entries.map(({ key }) => ({ key, value: undefined })),
     () => {},
   );
 }

@@ -2,8 +2,8 @@
  * The hint store keeps states for replicas that could not store them (hinted handoff, Dynamo 4.6).
  *
  * Reads never see a hint, only the level ANY counts it, and it is sent only to its *target* replica. There is one hint
- * for each target and row: the merge of all writes that the target has missed. The age, bytes and number of hints are
- * limited, for each target and in all. Beyond a limit, the target gets the writes by anti-entropy when it is back.
+ * for each target and record: the merge of all writes that the target has missed. The age, bytes and number of hints
+ * are limited, for each target and in all. Beyond a limit, the target gets the writes by anti-entropy when it is back.
  *
  * A hint counts as kept when it is durable. A disk failure costs hints, never writes. After a crash the stored hints
  * are found again (hint-index.ts).
@@ -26,7 +26,7 @@ import {
   hintKey,
   hintOfRecord,
   type KeptHint,
-  rowOfHint,
+  storageKeyOfHint,
   type SearchDeps,
   type SentHint,
 } from "./hint-index.js";
@@ -39,8 +39,8 @@ export interface HintDeps extends SearchDeps {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
-  /** Whether a row is of a dropped bucket, so that its hint counts as kept without being stored. */
-  readonly isForgotten?: (row: Uint8Array) => boolean;
+  /** Whether a record is of a dropped bucket, so that its hint counts as kept without being stored. */
+  readonly isForgotten?: (storageKey: Uint8Array) => boolean;
   readonly hybridClock: Pick<HybridClock, "observe">;
   readonly entryAges: EntryAges;
   readonly requiredAbilities: Pick<RequiredAbilities, "writesFor">;
@@ -144,10 +144,10 @@ export class HintStore {
   }
 
   /** Walks over all hints, which may change meanwhile. A hint is read from disk only when `read` is called. */
-  *walk(): Generator<{ target: NodeId; row: Uint8Array; read: () => SentHint | undefined }> {
+  *walk(): Generator<{ target: NodeId; storageKey: Uint8Array; read: () => SentHint | undefined }> {
     for (const [target, index] of this.indexes) {
       for (const hint of index.first(Number.POSITIVE_INFINITY, 0)) {
-        yield { target, row: rowOfHint(hint), read: () => this.read(target, hint) };
+        yield { target, storageKey: storageKeyOfHint(hint), read: () => this.read(target, hint) };
       }
     }
   }
@@ -158,7 +158,7 @@ export class HintStore {
     const present = index.get(hint.mapKey);
     if (present === undefined) return;
 
-    const latest = this.latest(hintKey(target, rowOfHint(hint)));
+    const latest = this.latest(hintKey(target, storageKeyOfHint(hint)));
     // An indexed hint is always stored, so undefined means that it cannot be read any more.
     if (latest === undefined || equalBytes(latest, record)) this.remove(target, present);
     else if (isNewest && present.first <= hint.last) {
@@ -194,28 +194,29 @@ export class HintStore {
 
   private keepEntry(target: NodeId, entry: Entry, onDone: (refusal?: Refusal) => void): void {
     const { latticeOf, bucketRefusal, entryAges, hybridClock, ownership } = this.deps;
-    const { row, state, createdAtUs } = entry;
-    if (target === ownership.self || !isRow(row) || !ownsAt(ownership, row, target)) return onDone("malformed");
+    const { storageKey, state, createdAtUs } = entry;
+    if (target === ownership.self || !isRow(storageKey) || !ownsAt(ownership, storageKey, target))
+      return onDone("malformed");
     if (entryAges.refuses(createdAtUs)) return onDone("age");
-    const bucket = bucketOfRow(row);
-    if (this.deps.isForgotten?.(row)) return onDone();
+    const bucket = bucketOfRow(storageKey);
+    if (this.deps.isForgotten?.(storageKey)) return onDone();
     if (bucketRefusal(bucket) !== undefined) return onDone("busy");
 
     const lattice = latticeOf(bucket);
     try {
       hybridClock.observe(lattice.lastStamp(lattice.decode(state)));
-      this.join(target, row, { state, createdAtUs }, onDone);
+      this.join(target, storageKey, { state, createdAtUs }, onDone);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       onDone("malformed");
     }
   }
 
-  private join(target: NodeId, row: Uint8Array, added: KeptHint, onDone: (refusal?: Refusal) => void): void {
-    const present = this.stored(hintKey(target, row));
-    if (present === undefined) return this.commit(target, row, added, onDone);
+  private join(target: NodeId, storageKey: Uint8Array, added: KeptHint, onDone: (refusal?: Refusal) => void): void {
+    const present = this.stored(hintKey(target, storageKey));
+    if (present === undefined) return this.commit(target, storageKey, added, onDone);
 
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
     const before = lattice.decode(present.state);
     const incoming = lattice.decode(added.state);
     const merged = lattice.merge(before, incoming);
@@ -226,14 +227,14 @@ export class HintStore {
     }
 
     // A state that replaces the older one completely also brings its own age.
-    if (merged === incoming) return this.commit(target, row, added, onDone);
+    if (merged === incoming) return this.commit(target, storageKey, added, onDone);
     const createdAtUs = Math.min(present.createdAtUs, added.createdAtUs);
-    this.commit(target, row, { createdAtUs, state: lattice.encode(merged) }, onDone);
+    this.commit(target, storageKey, { createdAtUs, state: lattice.encode(merged) }, onDone);
   }
 
-  private commit(target: NodeId, row: Uint8Array, hint: KeptHint, onDone: (refusal?: Refusal) => void): void {
-    const key = hintKey(target, row);
-    const mapKey = bytesToMapKey(row);
+  private commit(target: NodeId, storageKey: Uint8Array, hint: KeptHint, onDone: (refusal?: Refusal) => void): void {
+    const key = hintKey(target, storageKey);
+    const mapKey = bytesToMapKey(storageKey);
     const record = encodeHint(key, hint);
     const index = this.indexOf(target);
     const before = index.get(mapKey);
@@ -268,14 +269,14 @@ export class HintStore {
   /** The limits for one replica, as far as the hints for the others leave room. */
   private boundsFor(own: HintIndex): Bounds {
     const { hintRowsMax, hintBytesMax } = this.deps.limits;
-    let rows = FULL_REPLICAS_MAX * hintRowsMax;
+    let records = FULL_REPLICAS_MAX * hintRowsMax;
     let bytes = FULL_REPLICAS_MAX * hintBytesMax;
     for (const index of this.indexes.values()) {
       if (index === own) continue;
-      rows -= index.count;
+      records -= index.count;
       bytes -= index.bytes;
     }
-    return { hintRowsMax: Math.min(hintRowsMax, rows), hintBytesMax: Math.min(hintBytesMax, bytes) };
+    return { hintRowsMax: Math.min(hintRowsMax, records), hintBytesMax: Math.min(hintBytesMax, bytes) };
   }
 
   private remove(target: NodeId, hint: Hint): void {
@@ -283,7 +284,7 @@ export class HintStore {
     this.removedWhileLoading?.add(`${target} ${hint.mapKey}`);
     this.gauge(target);
     this.listener.onRemoved(hint.first, this.writes + 1);
-    this.deps.world.storage.commit([{ key: hintKey(target, rowOfHint(hint)), value: undefined }], (error) => {
+    this.deps.world.storage.commit([{ key: hintKey(target, storageKeyOfHint(hint)), value: undefined }], (error) => {
       onLeft();
       if (error !== undefined) this.restore(target, hint.mapKey);
     });
@@ -293,7 +294,7 @@ export class HintStore {
   private restore(target: NodeId, mapKey: string): void {
     const index = this.indexOf(target);
     const before = index.get(mapKey);
-    const key = hintKey(target, rowOfHint({ mapKey }));
+    const key = hintKey(target, storageKeyOfHint({ mapKey }));
     const stored = this.stored(key);
     if (stored === undefined) {
       index.delete(mapKey);
@@ -309,8 +310,8 @@ export class HintStore {
   }
 
   private read(target: NodeId, hint: Hint): SentHint | undefined {
-    const row = rowOfHint(hint);
-    const key = hintKey(target, row);
+    const storageKey = storageKeyOfHint(hint);
+    const key = hintKey(target, storageKey);
     try {
       const record = this.deps.world.storage.durable(key);
       // The hint's first commit is still pending.
@@ -318,7 +319,7 @@ export class HintStore {
 
       const latest = this.latest(key);
       const isNewest = latest !== undefined && equalBytes(latest, record);
-      return { hint, entry: { row, ...hintOfRecord(key, record) }, record, isNewest };
+      return { hint, entry: { storageKey, ...hintOfRecord(key, record) }, record, isNewest };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       this.countDamaged();

@@ -1,12 +1,12 @@
 /**
  * The horizon of the feeds: a change from before this time may be known only to the journals that recorded it.
  *
- * A new disk or member journals the rows that it copies, so a reader that has lost its place can still learn of every
- * change from the new journal. That fails for a change that has left no row behind, and the horizon says when there may
- * have been one:
+ * A new disk or member journals the records that it copies, so a reader that has lost its place can still learn of
+ * every change from the new journal. That fails for a change that has left no record behind, and the horizon says when
+ * there may have been one:
  * - A tombstone was collected. It was on all its replicas `carrierAgeMaxMs` before.
- * - A replica became ready without enough ready replicas, as after a restore, so rows may have gone back.
- * - A store wrote rows without entries, because it had not heard of the feed.
+ * - A replica became ready without enough ready replicas, as after a restore, so records may have gone back.
+ * - A store wrote records without entries, because it had not heard of the feed.
  *
  * The horizon is stored, and is passed on with every sync. So it outlives the disks on which it was raised.
  */
@@ -41,7 +41,9 @@ export class FeedHorizon {
     this.hear(Math.min(Math.max(timeUs, this.presentUs + 1), Number.MAX_SAFE_INTEGER));
   }
 
-  /** Rows may have been lost or set back. Without a feed nothing is noted: a later journal raises the horizon itself. */
+  /**
+   * Records may have been lost or set back. Without a feed nothing is noted: a later journal raises the horizon itself.
+   */
   onDoubt(): void {
     if ([...this.ring.features.values()].some(({ feed }) => feed !== undefined)) this.raise();
   }

@@ -30,11 +30,11 @@ interface IncarnationDeps {
 
 /** What an incarnation asks of the rest of its node, and tells it. The constructor calls none of these. */
 interface IncarnationHost {
-  storedRows(): number;
+  storedRecords(): number;
   /** Whether a peer has said since the start what it remembers of this store, so that the store is no old copy. */
   isConfirmed(): boolean;
   /** Whether each peer that is up has said which earlier store of this node it remembers. */
-  haveAllAnswered(): boolean;
+  haveAllResponded(): boolean;
   /** The replica has begun to rebuild, or is ready in all its partitions again. */
   onReadinessChanged(isRebuilding: boolean): void;
   /** The store may have lost acknowledged writes. `onRenewed` follows. */
@@ -93,17 +93,17 @@ export class Incarnation {
     this.emptyDisk = emptyDisk;
     this.readiness = readiness;
     if (readiness.rebuilding > 0) this.logRebuilding();
-    const hasAllRows = readiness.rebuilding === 0 && !emptyDisk.isEmpty;
-    this.acceptorStatus = new AcceptorStatus(world, actor, hasAllRows);
+    const hasAllRecords = readiness.rebuilding === 0 && !emptyDisk.isEmpty;
+    this.acceptorStatus = new AcceptorStatus(world, actor, hasAllRecords);
     this.mayBeFirstStore = emptyDisk.isFirstStore(actor());
     this.lostData = new LostData(world, partitions);
-    const haveAllAnswered = () => host.haveAllAnswered();
-    this.bootstrap = new Bootstrap({ world, limits, hybridClock, readiness, emptyDisk, haveAllAnswered });
+    const haveAllResponded = () => host.haveAllResponded();
+    this.bootstrap = new Bootstrap({ world, limits, hybridClock, readiness, emptyDisk, haveAllResponded });
   }
 
   /** Whether this is the first store of its node, as far as the peers that are up remember. */
   get isFirstStore(): boolean {
-    return this.mayBeFirstStore && this.host.haveAllAnswered();
+    return this.mayBeFirstStore && this.host.haveAllResponded();
   }
 
   /** The node was started with `--new-cluster`. A cluster whose layout has changed is not new, whatever the flag says. */
@@ -143,7 +143,7 @@ export class Incarnation {
 
   private onReadinessChanged(isRebuilding: boolean): void {
     if (isRebuilding) this.logRebuilding();
-    else this.deps.world.log.info("all partitions of this node are complete", { rows: this.host.storedRows() });
+    else this.deps.world.log.info("all partitions of this node are complete", { rows: this.host.storedRecords() });
     this.host.onReadinessChanged(isRebuilding);
   }
 

@@ -68,16 +68,18 @@ export class LostData {
     this.refresh();
   }
 
-  /** Whether all replicas of a row were empty, so that "not found" may be wrong. `rowOf` is called only if needed. */
-  covers(rowOf: () => Uint8Array): boolean {
+  /**
+   * Whether all replicas of a record were empty, so that "not found" may be wrong. `rowOf` is called only if needed.
+   */
+  covers(storageKeyOf: () => Uint8Array): boolean {
     if (this.summary.empty === 0) return false;
-    const row = rowOf();
-    const placement = placementOfRow(row);
-    const partition = partitionOfRow(row, this.partitions);
+    const storageKey = storageKeyOf();
+    const placement = placementOfRow(storageKey);
+    const partition = partitionOfRow(storageKey, this.partitions);
     return [...this.losses.values()].some(({ all }) => hasBit(all[placement] ?? NO_BYTES, partition));
   }
 
-  /** Whether `covers` is true for any row of a placement. */
+  /** Whether `covers` is true for any record of a placement. */
   coversAnyOf(placement: number): boolean {
     return (
       this.summary.empty > 0 && [...this.losses.values()].some(({ all }) => countBits(all[placement] ?? NO_BYTES) > 0)

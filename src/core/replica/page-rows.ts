@@ -1,8 +1,8 @@
 /**
- * The rows of pages of ids (core/crdt/id-page.ts).
+ * The records of pages of ids (core/crdt/id-page.ts).
  *
  * A page lies behind all cells of its key, under a sort key that is not UTF-8. So repair, moves and backups carry it as
- * any row, and no range or client reaches it. It has no value, so listings and indexes pass over it.
+ * any record, and no range or client reaches it. It has no value, so listings and indexes pass over it.
  */
 
 import { NO_VERSION } from "../crdt/agreed.js";
@@ -16,16 +16,16 @@ const OVERDUE_MS = 120_000;
 /** Each new page removes several overdue ones, so that their number falls. */
 const DROPPED_MAX = 4;
 
-export function rowOfPage(cell: Uint8Array, name: Uint8Array): Uint8Array {
+export function storageKeyOfPage(cell: Uint8Array, name: Uint8Array): Uint8Array {
   return Buffer.concat([positionBehindKey(cell), name]);
 }
 
-export function isPageRow(row: Uint8Array): boolean {
+export function isPageRow(storageKey: Uint8Array): boolean {
   return (
-    row.length > PAGE_NAME_BYTES &&
-    row[row.length - 1 - PAGE_NAME_BYTES] === 0xff &&
-    isRow(row) &&
-    sortOfRow(row).length === 1 + PAGE_NAME_BYTES
+    storageKey.length > PAGE_NAME_BYTES &&
+    storageKey[storageKey.length - 1 - PAGE_NAME_BYTES] === 0xff &&
+    isRow(storageKey) &&
+    sortOfRow(storageKey).length === 1 + PAGE_NAME_BYTES
   );
 }
 
@@ -37,10 +37,10 @@ export function dropOverduePages({ world, merkle, entryAges }: ReplicaDeps, newP
   if (entryAges.isClockOff) return;
   unlessUnusable(() => {
     const passedMs = Math.min(Math.floor(entryAges.passedMs), neededUntilMs(newPage.subarray(-PAGE_NAME_BYTES)));
-    const end = rowOfPage(newPage, pageName(Math.max(0, passedMs - OVERDUE_MS), NO_VERSION));
+    const end = storageKeyOfPage(newPage, pageName(Math.max(0, passedMs - OVERDUE_MS), NO_VERSION));
     for (const { key } of world.storage.scan(positionBehindKey(newPage), end, DROPPED_MAX)) {
       const record = world.storage.latest(key);
-      // A damaged record is left to the repair of rows.
+      // A damaged record is left to record repair.
       if (record !== undefined && isSoundRecord(key, record)) merkle.commit(key, record, undefined, () => {});
     }
   }, undefined);

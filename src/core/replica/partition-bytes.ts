@@ -1,8 +1,8 @@
 /**
  * The size of partitions, for the plan of a change of the layout.
  *
- * The hash trees count the rows of each partition. Their mean size comes from a sample: tokens are hashes, so the first
- * rows of a partition are as good as any.
+ * The hash trees count the records of each partition. Their mean size comes from a sample: tokens are hashes, so the
+ * first records of a partition are as good as any.
  */
 
 import type { Storage } from "../ports.js";
@@ -22,12 +22,12 @@ export function partitionBytes(storage: Storage, ownership: Ownership, merkle: M
       countOf(merkle.leaves.root(placement, each)),
     );
     const sampled = [...counts.keys()].filter((partition) => counts[partition] !== 0).slice(0, SAMPLED_PARTITIONS);
-    const rows = sampled.flatMap((partition) => {
+    const records = sampled.flatMap((partition) => {
       const { from, to } = partitionBounds(placement, ownership.partitions, partition);
       return readSlice(storage, from, to, SAMPLE).rows;
     });
     const meanBytes =
-      rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0) / Math.max(1, rows.length);
+      records.reduce((sum, { key, value }) => sum + key.length + value.length, 0) / Math.max(1, records.length);
     return counts.map((count) => Math.round(count * meanBytes));
   });
 }

@@ -1,11 +1,11 @@
 /**
- * Reading ahead, as the core uses it: while the disk is slow, work waits until its rows are cached, and other work goes on.
- * See `Storage.readAhead`.
+ * Reading ahead, as the core uses it: while the disk is slow, work waits until its records are cached, and other work
+ * goes on. See `Storage.readAhead`.
  */
 
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Read, Storage } from "../ports.js";
-import { bytesOfRowChange } from "../rpc/codec-fields.js";
+import { bytesOfKeyChange } from "../rpc/codec-fields.js";
 import type { MessageOf, Refused, Request } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
 import { isRow } from "./rows.js";
@@ -52,7 +52,7 @@ export class DiskQueue {
       onDone("overloaded");
       return true;
     }
-    // A page counts once however scattered its rows are, so that a few listings do not have other requests refused.
+    // A page counts once however scattered its records are, so that a few listings do not have other requests refused.
     const count = request.kind === "scan" ? request.positions.length : reads.length;
     const isWaiting = storage.readAhead?.(reads, () => {
       this.pendingReads -= count;
@@ -72,32 +72,36 @@ export class DiskQueue {
 }
 
 function bytesOf(request: Request): number {
-  if (request.kind === "update") return request.changes.reduce((sum, change) => sum + bytesOfRowChange(change), 0);
+  if (request.kind === "update") return request.changes.reduce((sum, change) => sum + bytesOfKeyChange(change), 0);
   const items = request.kind === "merge" ? request.entries : request.kind === "accept" ? request.proposals : [];
   return items.reduce((sum, { state }) => sum + state.length, 0);
 }
 
-/** What a request will read, more or less. A write reads the row that it replaces. */
+/** What a request will read, more or less. A write reads the record that it replaces. */
 function readsOf(request: Request, { scanRowsMax, rangeBytesMax }: Limits): readonly Read[] {
-  const rowsOf = (items: readonly { readonly row: Uint8Array }[]) => items.map(({ row }) => row);
-  const withRecords = (rows: readonly Uint8Array[]) => [...rows, ...rows.filter(isRow).map(agreementKeyOf)];
-  /** The rows that one page may read. The pages of one message share their limits. */
+  const storageKeysOf = (items: readonly { readonly storageKey: Uint8Array }[]) =>
+    items.map(({ storageKey }) => storageKey);
+  const withRecords = (storageKeys: readonly Uint8Array[]) => [
+    ...storageKeys,
+    ...storageKeys.filter(isRow).map(agreementKeyOf),
+  ];
+  /** The records that one page may read. The pages of one message share their limits. */
   const shareOf = (wanted: number, pages: number) => Math.min(wanted, Math.ceil(scanRowsMax / pages));
   switch (request.kind) {
     case "read":
-      return request.rows;
+      return request.storageKeys;
     case "merge":
-      return rowsOf(request.entries);
+      return storageKeysOf(request.entries);
     case "update":
-      return rowsOf(request.changes);
+      return storageKeysOf(request.changes);
     case "conditional-read":
     case "tombstone-vote":
     case "collect-tombstones":
-      return rowsOf(request.rows);
+      return storageKeysOf(request.records);
     case "prepare":
-      return withRecords(rowsOf(request.rows));
+      return withRecords(storageKeysOf(request.records));
     case "accept":
-      return withRecords(rowsOf(request.proposals));
+      return withRecords(storageKeysOf(request.proposals));
     case "range":
     case "reverse-range": {
       const rowsMax = shareOf(request.cellsMax, request.spans.length);

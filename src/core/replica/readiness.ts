@@ -12,7 +12,7 @@
  *
  * In a change of the layout the count applies to the replicas that reads ask. Each new replica of a moving partition
  * must also have *copied* it (core/rebalance/copying.ts) before it is asked. So must one that stays: the majorities of
- * the old and the new replicas need not meet. A replica that has left stays ready until it has handed its rows over
+ * the old and the new replicas need not meet. A replica that has left stays ready until it has handed its records over
  * (core/rebalance/hand-over.ts), which tells that they are not those of an old disk.
  *
  * bootstrap.ts makes a node ready at once when its operator says that the cluster is new.
@@ -47,11 +47,13 @@ export interface Ownership {
 /** The partition assignment together with the change of the layout that may be under way. */
 export type ChangingOwnership = Ownership & Pick<Ring, "topology" | "readReplicasOf" | "isMoving">;
 
-/** Whether the layout makes a node a replica of a row or position. False for a placement that does not exist. */
-export function ownsAt(ownership: Ownership, row: Uint8Array, node = ownership.self): boolean {
-  const placement = placementOfRow(row);
+/**
+ * Whether the layout makes a node a replica of a storage key or position. False for a placement that does not exist.
+ */
+export function ownsAt(ownership: Ownership, storageKey: Uint8Array, node = ownership.self): boolean {
+  const placement = placementOfRow(storageKey);
   if (placement >= ownership.placements) return false;
-  return ownership.replicasOf(placement, partitionOfRow(row, ownership.partitions)).includes(node);
+  return ownership.replicasOf(placement, partitionOfRow(storageKey, ownership.partitions)).includes(node);
 }
 
 /** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */
@@ -85,7 +87,7 @@ interface ReadinessHost {
   actor(): Actor;
   /** Called when this node starts to rebuild, or is ready in all its partitions again. The constructor does not call it. */
   onChanged(isRebuilding: boolean): void;
-  /** Called before a partition becomes ready although too few ready replicas vouch for its rows. */
+  /** Called before a partition becomes ready although too few ready replicas vouch for its records. */
   onUnvouched(): void;
 }
 
@@ -98,7 +100,7 @@ export class Readiness {
   private durable: Uint8Array[];
   private readonly progress: Map<number, OwnProgress>[];
   private change: LayoutProgress;
-  /** While true no partition becomes ready, because the store may still lose rows. */
+  /** While true no partition becomes ready, because the store may still lose records. */
   isBlocked = false;
   private cancelPersist: Cancel | undefined;
   private isStopped = false;
@@ -147,7 +149,7 @@ export class Readiness {
     );
   }
 
-  /** Whether the partitions that this node gains have no rows from an earlier time. */
+  /** Whether the partitions that this node gains have no records from an earlier time. */
   get isEmptied(): boolean {
     return this.change.isEmptied;
   }

@@ -18,7 +18,7 @@ const FORMAT_WITH_TRANSACTIONS = 5;
 /** Release 0.3.0 ignores unknown notes too, and cannot read an agreed state that names pages of ids. */
 const FORMAT_WITH_ID_PAGES = 6;
 /**
- * A release that knows no generations of buckets would serve dropped rows, and miss the present ones. It would also
+ * A release that knows no generations of buckets would serve dropped records, and miss the present ones. It would also
  * ignore overridden settings, and find nothing through typed indexes.
  */
 export const FORMAT_WITH_DROPS = 7;

@@ -1,6 +1,6 @@
 /**
  * Scans at one replica: `KeyScanner` lists the keys of a bucket, `RangeReader` reads the cells of one key in the order
- * of their sort keys. Both return pages of durable rows only, like everything that leaves a node.
+ * of their sort keys. Both return pages of durable records only, like everything that leaves a node.
  */
 
 import { bytesToMapKey, compareBytes, copyOf, equalBytes, NO_BYTES } from "../../util/bytes.js";
@@ -14,7 +14,7 @@ import type { Range, RangePage, RangeReply, Scan, ScannedKey, ScanPage, Span } f
 import { agreementKeyOf, rowOfAgreementKey } from "./acceptor.js";
 import { isUnusable } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
-import { markRowOf, type StoredMark } from "./marks.js";
+import { markKeyOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaDeps } from "./replica.js";
 import {
@@ -28,31 +28,31 @@ import {
   placementOfRow,
   positionAfter,
   positionAt,
-  rowBounds,
+  recordBounds,
   sortOfRow,
   stateOfRecord,
   TOKEN_MAX,
-  tokenOfRow,
+  tokenOfStorageKey,
 } from "./rows.js";
 import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 import { isUnsettled, unsettledIn } from "./unsettled.js";
 
-/** Rows and bytes that one message may still read. */
+/** Records and bytes that one message may still read. */
 interface Allowance {
-  rows: number;
+  records: number;
   bytes: number;
 }
 
-/** Each scan has a fixed cost, so it reads at least this many rows. */
-const SCAN_ROWS_MIN = 16;
-const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, rowsSeen: 0 };
+/** Each scan has a fixed cost, so it reads at least this many records. */
+const SCAN_RECORDS_MIN = 16;
+const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, recordsSeen: 0 };
 
 /**
  * Lists which keys of a bucket exist in a partition, from a position on.
  *
- * Rows are in the order of their tokens, with all buckets of a placement mixed. The key directory says where those of
- * a small bucket lie; otherwise all are read. So a page is limited by the rows read, not only by the keys found, and says
- * where to go on even if it found none.
+ * Records are in the order of their tokens, with all buckets of a placement mixed. The key directory says where those
+ * of a small bucket lie; otherwise all are read. So a page is limited by the records read, not only by the keys found,
+ * and says where to go on even if it found none.
  *
  * Keys without a value are left out. If one replica has a tombstone and another one a value, their pages differ, and
  * the coordinator reads the key.
@@ -61,20 +61,20 @@ export class KeyScanner {
   constructor(
     private readonly deps: ReplicaDeps,
     private readonly directory: KeyDirectory,
-    /** Called for each damaged row; see core/repair/row-repair.ts. */
-    private readonly onDamaged: (row: Uint8Array) => void,
+    /** Called for each damaged record; see core/repair/record-repair.ts. */
+    private readonly onDamaged: (storageKey: Uint8Array) => void,
   ) {}
 
   /** One page from each position, or from as many of the first ones as one message may read. */
   scan({ bucket, keysMax, positions }: Scan): ScanPage[] {
     const { scanRowsMax, scanBytesMax } = this.deps.limits;
-    const allowance = { rows: scanRowsMax, bytes: scanBytesMax };
+    const allowance = { records: scanRowsMax, bytes: scanBytesMax };
     const pages: ScanPage[] = [];
     for (const position of positions) {
-      if (allowance.rows <= 0 || allowance.bytes <= 0) break;
+      if (allowance.records <= 0 || allowance.bytes <= 0) break;
       pages.push(this.page(bucket, keysMax, position, allowance));
       // An empty page costs something too.
-      allowance.rows--;
+      allowance.records--;
     }
     return pages;
   }
@@ -111,20 +111,20 @@ export class KeyScanner {
   private readPage(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
     const end = this.endOfPartition(position);
     const keys: ScannedKey[] = [];
-    const allowed = allowance.rows;
-    const entriesMax = Math.min(allowed, Math.max(SCAN_ROWS_MIN, keysMax));
+    const allowed = allowance.records;
+    const entriesMax = Math.min(allowed, Math.max(SCAN_RECORDS_MIN, keysMax));
     let next: Uint8Array | undefined;
     for (const span of this.directory.spans(bucket, position, end, entriesMax)) {
-      const rowsLeft = allowance.rows;
+      const recordsLeft = allowance.records;
       next = this.readSpan(bucket, keysMax, span, keys, allowance);
       if (next !== undefined) break;
       const isWholeEntry = span.from !== position && span.to !== end;
-      if (!isWholeEntry || allowance.rows < rowsLeft) continue;
-      allowance.rows--;
+      if (!isWholeEntry || allowance.records < recordsLeft) continue;
+      allowance.records--;
       this.directory.onEmpty(span.from);
     }
     if (next !== undefined && compareBytes(next, end) >= 0) next = undefined;
-    return { isReady: true, keys, next, rowsSeen: allowed - allowance.rows };
+    return { isReady: true, keys, next, recordsSeen: allowed - allowance.records };
   }
 
   /** Adds the keys of a span to `keys`. Returns where to go on if a limit was reached, and otherwise undefined. */
@@ -136,24 +136,24 @@ export class KeyScanner {
     allowance: Allowance,
   ): Uint8Array | undefined {
     let from: Uint8Array | undefined = span.from;
-    let rowsWanted = keysMax - keys.length;
-    while (from !== undefined && keys.length < keysMax && allowance.rows > 0 && allowance.bytes > 0) {
-      const rowsMax = Math.min(allowance.rows, Math.max(SCAN_ROWS_MIN, rowsWanted));
-      const rows = this.deps.world.storage.scan(from, span.to, rowsMax, allowance.bytes);
-      const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
-      const isAll = rows.length < rowsMax && bytes < allowance.bytes;
-      allowance.rows -= rows.length;
+    let recordsWanted = keysMax - keys.length;
+    while (from !== undefined && keys.length < keysMax && allowance.records > 0 && allowance.bytes > 0) {
+      const rowsMax = Math.min(allowance.records, Math.max(SCAN_RECORDS_MIN, recordsWanted));
+      const records = this.deps.world.storage.scan(from, span.to, rowsMax, allowance.bytes);
+      const bytes = records.reduce((sum, { value }) => sum + value.length, 0);
+      const isAll = records.length < rowsMax && bytes < allowance.bytes;
+      allowance.records -= records.length;
       allowance.bytes -= bytes;
-      rowsWanted = 2 * rowsMax;
-      this.directory.upkeep.onListed(bucket, rows);
-      from = this.take(bucket, keysMax, rows, keys);
+      recordsWanted = 2 * rowsMax;
+      this.directory.upkeep.onListed(bucket, records);
+      from = this.take(bucket, keysMax, records, keys);
       if (isAll && keys.length < keysMax) from = undefined;
     }
     return from;
   }
 
   /**
-   * Adds the keys that have an accepted state which is not in their row yet, since such a write may have been
+   * Adds the keys that have an accepted state which is not in their record yet, since such a write may have been
    * acknowledged. They have no digest, so the coordinator reads them.
    */
   private withAcceptedStates(bucket: string, page: ScanPage, position: Uint8Array, allowance: Allowance): ScanPage {
@@ -162,13 +162,13 @@ export class KeyScanner {
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
     const slice = readSlice(world.storage, agreementKeyOf(position), agreementKeyOf(end), size);
     if (slice.gapFrom !== undefined) return NOT_MINE;
-    const keys = new Map(page.keys.map((key) => [bytesToMapKey(key.row), key]));
+    const keys = new Map(page.keys.map((key) => [bytesToMapKey(key.storageKey), key]));
     for (const record of slice.rows) {
-      allowance.rows--;
+      allowance.records--;
       allowance.bytes -= record.value.length;
-      const row = rowOfAgreementKey(record.key);
-      if (bucketOfRow(row) !== bucket || !isUnsettled(world.storage, record)) continue;
-      keys.set(bytesToMapKey(row), { row, digest: undefined });
+      const storageKey = rowOfAgreementKey(record.key);
+      if (bucketOfRow(storageKey) !== bucket || !isUnsettled(world.storage, record)) continue;
+      keys.set(bytesToMapKey(storageKey), { storageKey, digest: undefined });
     }
     const last = slice.next === undefined ? undefined : slice.rows.at(-1);
     const cut = last === undefined ? undefined : positionBehind(rowOfAgreementKey(last.key), bucket);
@@ -176,49 +176,54 @@ export class KeyScanner {
     return { ...page, keys: [...keys.values()], next };
   }
 
-  /** Adds the keys of `bucket` that have a value among `rows`. Returns the position behind the last row read. */
-  private take(bucket: string, keysMax: number, rows: readonly Row[], keys: ScannedKey[]): Uint8Array | undefined {
+  /** Adds the keys of `bucket` that have a value among `records`. Returns the position behind the last record read. */
+  private take(bucket: string, keysMax: number, records: readonly Row[], keys: ScannedKey[]): Uint8Array | undefined {
     const markOf = this.markReader(bucket);
-    for (const row of rows) {
-      if (bucketOfRow(row.key) !== bucket) continue;
-      const scanned = this.scanned(bucket, row, markOf(row.key));
+    for (const record of records) {
+      if (bucketOfRow(record.key) !== bucket) continue;
+      const scanned = this.scanned(bucket, record, markOf(record.key));
       if (scanned !== undefined) keys.push(scanned);
-      if (keys.length === keysMax) return positionAfter(row.key);
+      if (keys.length === keysMax) return positionAfter(record.key);
     }
-    const last = rows.at(-1);
+    const last = records.at(-1);
     return last === undefined ? undefined : positionBehind(last.key, bucket);
   }
 
-  /** Returns a function that gives the mark of a row's key. It reads a mark once for all cells that follow each other. */
-  private markReader(bucket: string): (row: Uint8Array) => StoredMark {
+  /**
+   * Returns a function that gives the mark of a record's key. It reads a mark once for all cells that follow each
+   * other.
+   */
+  private markReader(bucket: string): (storageKey: Uint8Array) => StoredMark {
     if (this.deps.latticeOf(bucket).hasMarks !== true) return () => undefined;
-    let last: { readonly markRow: Uint8Array; readonly mark: StoredMark } | undefined;
-    return (row) => {
-      if (!isRow(row)) return undefined;
-      const markRow = markRowOf(row);
-      if (last === undefined || !equalBytes(last.markRow, markRow))
-        last = { markRow, mark: this.deps.marks.of(row, "durable") };
+    let last: { readonly markKey: Uint8Array; readonly mark: StoredMark } | undefined;
+    return (storageKey) => {
+      if (!isRow(storageKey)) return undefined;
+      const markKey = markKeyOf(storageKey);
+      if (last === undefined || !equalBytes(last.markKey, markKey))
+        last = { markKey, mark: this.deps.marks.of(storageKey, "durable") };
       return last.mark;
     };
   }
 
-  /** The entry of a row in a page, or undefined for a row without a value. */
-  private scanned(bucket: string, { key: row, value: record }: Row, mark: StoredMark): ScannedKey | undefined {
-    if (mark === "damaged") return { row, digest: undefined };
+  /** The entry of a record in a page, or undefined for a record without a value. */
+  private scanned(bucket: string, { key: storageKey, value: record }: Row, mark: StoredMark): ScannedKey | undefined {
+    if (mark === "damaged") return { storageKey, digest: undefined };
     const { latticeOf, hybridClock } = this.deps;
     const lattice = latticeOf(bucket);
     try {
-      const state = lattice.decode(stateOfRecord(row, record));
+      const state = lattice.decode(stateOfRecord(storageKey, record));
       // One replica's clock does not decide that an agreed value has expired, so the coordinator reads the key.
-      if (lattice.tag === agreed.tag && isDue(state as Agreed, hybridClock.nowMs())) return { row, digest: undefined };
+      if (lattice.tag === agreed.tag && isDue(state as Agreed, hybridClock.nowMs()))
+        return { storageKey, digest: undefined };
       const isAbsent =
-        lattice.isAbsent(state, hybridClock.nowMs()) || mark?.covers(sortOfRow(row), lattice.lastStamp(state)) === true;
+        lattice.isAbsent(state, hybridClock.nowMs()) ||
+        mark?.covers(sortOfRow(storageKey), lattice.lastStamp(state)) === true;
       if (isAbsent) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
-      return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };
+      return isAbsent ? undefined : { storageKey, digest: copyOf(digestOfRecord(record)) };
     } catch (error) {
       if (!isUnusable(error)) throw error;
-      this.onDamaged(row);
-      return { row, digest: undefined };
+      this.onDamaged(storageKey);
+      return { storageKey, digest: undefined };
     }
   }
 
@@ -231,25 +236,25 @@ export class KeyScanner {
   private endOfPartition(position: Uint8Array): Uint8Array {
     const { partitions } = this.deps.ownership;
     const { from, to } = partitionTokens(partitions, partitionOfRow(position, partitions));
-    return rowBounds(placementOfRow(position), from, to).to;
+    return recordBounds(placementOfRow(position), from, to).to;
   }
 }
 
 /**
- * The next position where `bucket` may have rows, behind a row of any bucket. It does not reveal a key of another
- * bucket: it is the start of this bucket's rows for the same token, or for the next one.
+ * The next position where `bucket` may have records, behind a record of any bucket. It does not reveal a key of another
+ * bucket: it is the start of this bucket's records for the same token, or for the next one.
  */
-function positionBehind(row: Uint8Array, bucket: string): Uint8Array | undefined {
-  if (bucketOfRow(row) === bucket) return positionAfter(row);
-  const here = positionAt(placementOfRow(row), tokenOfRow(row), bucket);
-  if (compareBytes(row, here) < 0) return here;
-  const next = tokenOfRow(row) + 1n;
-  return next > TOKEN_MAX ? undefined : positionAt(placementOfRow(row), next, bucket);
+function positionBehind(storageKey: Uint8Array, bucket: string): Uint8Array | undefined {
+  if (bucketOfRow(storageKey) === bucket) return positionAfter(storageKey);
+  const here = positionAt(placementOfRow(storageKey), tokenOfStorageKey(storageKey), bucket);
+  if (compareBytes(storageKey, here) < 0) return here;
+  const next = tokenOfStorageKey(storageKey) + 1n;
+  return next > TOKEN_MAX ? undefined : positionAt(placementOfRow(storageKey), next, bucket);
 }
 
 interface ReadCells {
-  /** All rows that were read from the disk. */
-  readonly rows: readonly Row[];
+  /** All records that were read from the disk. */
+  readonly records: readonly Row[];
   /** The undamaged cells in ascending order, also in a reverse range. */
   readonly cells: Cell<Uint8Array>[];
   /** The bound of the cells that are left, or undefined if none is left. */
@@ -272,8 +277,8 @@ const NO_RESPONSE: RangePage = { isReady: false, state: undefined, next: undefin
 export class RangeReader {
   constructor(
     private readonly deps: ReplicaDeps,
-    /** Called for each damaged row; see core/repair/row-repair.ts. */
-    private readonly onDamaged: (row: Uint8Array) => void,
+    /** Called for each damaged record; see core/repair/record-repair.ts. */
+    private readonly onDamaged: (storageKey: Uint8Array) => void,
   ) {}
 
   /**
@@ -283,16 +288,16 @@ export class RangeReader {
   range(request: Range, wantsUnsettled: boolean): RangeReply {
     const { kind, cellsMax, spans } = request;
     const { scanRowsMax, rangeBytesMax } = this.deps.limits;
-    const allowance = { rows: scanRowsMax, bytes: rangeBytesMax };
+    const allowance = { records: scanRowsMax, bytes: rangeBytesMax };
     const pages: RangePage[] = [];
     const unsettled: Uint8Array[] = [];
     for (const span of spans) {
-      if (allowance.rows <= 0 || allowance.bytes <= 0) break;
+      if (allowance.records <= 0 || allowance.bytes <= 0) break;
       const page = this.page(request, span, Math.max(1, cellsMax), allowance);
       const isAgreed = page.isReady && this.deps.latticeOf(bucketOfRow(span.from)).tag === agreed.tag;
       pages.push(isAgreed && wantsUnsettled ? this.searched(kind, span, page, unsettled) : page);
       // An empty page costs something too.
-      allowance.rows--;
+      allowance.records--;
     }
     return unsettled.length === 0 ? { kind: "range-reply", pages } : { kind: "range-reply", pages, unsettled };
   }
@@ -305,7 +310,7 @@ export class RangeReader {
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.rangeBytesMax };
     const found = unsettledIn(world.storage, span, isReverse, size);
     if (found === undefined) return NO_RESPONSE;
-    unsettled.push(...found.rows);
+    unsettled.push(...found.storageKeys);
     const { next } = found;
     const isShorter = next !== undefined && compareBytes(next, span.from) > 0 && compareBytes(next, span.to) < 0;
     return isShorter ? { ...page, next } : page;
@@ -319,11 +324,11 @@ export class RangeReader {
     const mark = hasMarks ? this.deps.marks.of(from, "durable") : undefined;
     if (mark === "damaged") return NO_RESPONSE;
     const ofCells = mark !== undefined && sortOfRow(from).length === 0 ? { from: positionAfter(from), to } : span;
-    const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.rows), bytesMax: allowance.bytes };
-    const { rows, cells, next, hasDamage } =
+    const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.records), bytesMax: allowance.bytes };
+    const { records, cells, next, hasDamage } =
       kind === "range" ? this.firstCells(ofCells, size) : this.lastCells(ofCells, size);
-    allowance.rows -= rows.length;
-    for (const { value } of rows) allowance.bytes -= value.length;
+    allowance.records -= records.length;
+    for (const { value } of records) allowance.bytes -= value.length;
     if (hasDamage) this.deps.world.meter.count("murmur_damaged_rows_total");
     if (next !== undefined && cells.length === 0) return NO_RESPONSE;
     const isAtEnd =
@@ -355,36 +360,36 @@ export class RangeReader {
     const { rows, next, gapFrom } = readSlice(this.deps.world.storage, from, to, size);
     const { cells, stoppedAt } = this.soundCells(rows);
     const damagedFrom = stoppedAt ?? gapFrom;
-    return { rows, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
+    return { records: rows, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
   }
 
   private lastCells({ from, to }: Span, size: SliceSize): ReadCells {
     const slice = readReverseSlice(this.deps.world.storage, from, to, size);
-    if (slice === undefined) return { rows: [], cells: [], next: to, hasDamage: true };
+    if (slice === undefined) return { records: [], cells: [], next: to, hasDamage: true };
     const { rows } = slice;
     const { cells, stoppedAt } = this.soundCells(rows);
     const hasDamage = stoppedAt !== undefined;
     const next = hasDamage ? (rows[cells.length - 1]?.key ?? to) : slice.next;
-    return { rows, cells: cells.reverse(), next, hasDamage };
+    return { records: rows, cells: cells.reverse(), next, hasDamage };
   }
 
   /** The cells before the first damaged one. */
-  private soundCells(rows: readonly Row[]): { cells: Cell<Uint8Array>[]; stoppedAt?: Uint8Array } {
+  private soundCells(records: readonly Row[]): { cells: Cell<Uint8Array>[]; stoppedAt?: Uint8Array } {
     const cells: Cell<Uint8Array>[] = [];
-    for (const { key: row, value: record } of rows) {
-      const state = this.soundState(row, record);
-      if (state === undefined) return { cells, stoppedAt: row };
-      cells.push({ sort: sortOfRow(row), state });
+    for (const { key: storageKey, value: record } of records) {
+      const state = this.soundState(storageKey, record);
+      if (state === undefined) return { cells, stoppedAt: storageKey };
+      cells.push({ sort: sortOfRow(storageKey), state });
     }
     return { cells };
   }
 
-  private soundState(row: Uint8Array, record: Uint8Array): Uint8Array | undefined {
+  private soundState(storageKey: Uint8Array, record: Uint8Array): Uint8Array | undefined {
     try {
-      return stateOfRecord(row, record);
+      return stateOfRecord(storageKey, record);
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
-      this.onDamaged(row);
+      this.onDamaged(storageKey);
       return undefined;
     }
   }

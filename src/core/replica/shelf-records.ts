@@ -31,10 +31,10 @@ export interface ShelvedRecord {
 export const WHOLE_SHELF: Span = { from: ownKey("shelf"), to: ownKey("shelg") };
 const DIGEST_SEED = 0x7368656c;
 
-export function shelfWrite(row: Uint8Array, type: string, state: Uint8Array): Write {
-  const storedName = bucketOfRow(row);
-  const { from } = shelfSpan(publicNameOf(storedName), keyOfRow(row));
-  const key = new Writer().raw(from).long(sortOfRow(row)).text(storedName).text(type);
+export function shelfWrite(storageKey: Uint8Array, type: string, state: Uint8Array): Write {
+  const storedName = bucketOfRow(storageKey);
+  const { from } = shelfSpan(publicNameOf(storedName), keyOfRow(storageKey));
+  const key = new Writer().raw(from).long(sortOfRow(storageKey)).text(storedName).text(type);
   return ownRecord(key.raw(hash128(DIGEST_SEED, state)).finish(), state);
 }
 

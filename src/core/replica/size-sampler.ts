@@ -1,8 +1,8 @@
 /**
  * How much of each bucket a running node stores, for the dashboard.
  *
- * A running count would make every write slower, so the rows are read when somebody asks. Of a large store, only the
- * same share of each partition is read: tokens are hashes, so the first rows of a partition are as good as any.
+ * A running count would make every write slower, so the records are read when somebody asks. Of a large store, only the
+ * same share of each partition is read: tokens are hashes, so the first records of a partition are as good as any.
  */
 
 import type { World } from "../ports.js";
@@ -25,7 +25,7 @@ const OVERDUE_MS_MAX = 60_000;
 
 export interface BucketSize {
   readonly bucket: string;
-  /** The rows, with tombstones. */
+  /** The records, with tombstones. */
   readonly rows: number;
   /** The bytes of their keys and records. */
   readonly bytes: number;
@@ -33,7 +33,7 @@ export interface BucketSize {
 
 export interface StoreSizes {
   readonly buckets: readonly BucketSize[];
-  /** Whether some rows were not read. A small bucket may then be missing. */
+  /** Whether some records were not read. A small bucket may then be missing. */
   readonly estimated: boolean;
 }
 
@@ -90,7 +90,7 @@ function* readSample({ world: { storage }, ring, merkle }: SamplerDeps): Generat
   );
   const totalOf = (figures: number[][]) => figures.flat().reduce((sum, figure) => sum + figure, 0);
   const totalBytes = totalOf(partitionBytes(storage, ring, merkle));
-  // Each row of the sample stands for so many rows of the store.
+  // Each record of the sample stands for so many records of the store.
   const weight = Math.ceil(Math.max(1, totalOf(counts) / SAMPLE.rowsMax, totalBytes / SAMPLE.bytesMax));
 
   const sizes = new Map<string, BucketSize>();

@@ -1,10 +1,10 @@
 /**
- * Slices: as many stored rows as one turn may read, and the position to go on from.
+ * Slices: as many stored entries as one turn may read, and the position to go on from.
  *
- * Rows that the disk cannot read are skipped. First the rows before them are read in ever smaller scans. Then a binary
- * search finds the tokens where the unreadable part begins and ends, because its keys are unknown. So a damaged row or
- * page costs a walk its own rows and about a hundred short scans, not all rows behind it. Rows between two damaged ones
- * may be skipped with them: a later walk reads them after the repair.
+ * Entries that the disk cannot read are skipped. First the entries before them are read in ever smaller scans. Then a
+ * binary search finds the tokens where the unreadable part begins and ends, because its keys are unknown. So a damaged
+ * entry or page costs a walk its own entries and about a hundred short scans, not all entries behind it. Entries
+ * between two damaged ones may be skipped with them: a later walk reads them after the repair.
  */
 
 import { Writer, wordAt } from "../../util/bytes.js";
@@ -15,9 +15,9 @@ export interface Slice {
   readonly rows: readonly Row[];
   /** The position where the next slice begins, or undefined at the end. */
   readonly next: Uint8Array | undefined;
-  /** The rows from here up to `next`, or to the end, could not be read. */
+  /** The entries from here up to `next`, or to the end, could not be read. */
   readonly gapFrom: Uint8Array | undefined;
-  /** The disk returned keys out of order, so rows may be missing here. */
+  /** The disk returned keys out of order, so entries may be missing here. */
   readonly hasDisorder: boolean;
 }
 
@@ -29,32 +29,32 @@ export interface SliceSize {
   readonly bytesMax: number;
 }
 
-/** The cost of an empty scan, in rows. */
-export const SCAN_COST_ROWS = 16;
+/** The cost of an empty scan, in entries. */
+export const SCAN_COST_RECORDS = 16;
 
-/** Placement and token of a row as one number, for the binary search. */
+/** Placement and token of an entry as one number, for the binary search. */
 const PLACE_BITS = 72n;
 const PLACE_BYTES = 9;
 
-/** Reads rows with `from` <= key < `to`. Does not throw StorageDamage. */
+/** Reads entries with `from` <= key < `to`. Does not throw StorageDamage. */
 export function readSlice(storage: Scannable, from: Uint8Array, to: Uint8Array, size: SliceSize): Slice {
   let hasDisorder = false;
   for (let rowsMax = size.rowsMax; rowsMax >= 1; rowsMax >>= 1) {
-    const rows = readable(storage, from, to, rowsMax, size.bytesMax);
-    if (rows instanceof StorageDamage) {
-      hasDisorder ||= rows.isDisorder;
+    const entries = readable(storage, from, to, rowsMax, size.bytesMax);
+    if (entries instanceof StorageDamage) {
+      hasDisorder ||= entries.isDisorder;
       continue;
     }
-    const last = rows.at(-1);
-    const isEnd = last === undefined || isAll(rows, rowsMax, size.bytesMax);
-    return { rows, next: isEnd ? undefined : positionAfter(last.key), gapFrom: undefined, hasDisorder };
+    const last = entries.at(-1);
+    const isEnd = last === undefined || isAll(entries, rowsMax, size.bytesMax);
+    return { rows: entries, next: isEnd ? undefined : positionAfter(last.key), gapFrom: undefined, hasDisorder };
   }
   return { rows: [], ...gapAt(storage, from, to), hasDisorder };
 }
 
 /**
- * Reads the last rows with `from` <= key < `to`, in descending order. It ends before a row that cannot be read, and
- * skips nothing. `next` is the `to` of the next slice. Returns undefined if not even the last row can be read.
+ * Reads the last entries with `from` <= key < `to`, in descending order. It ends before an entry that cannot be read,
+ * and skips nothing. `next` is the `to` of the next slice. Returns undefined if not even the last entry can be read.
  */
 export function readReverseSlice(
   storage: Scannable,
@@ -63,22 +63,22 @@ export function readReverseSlice(
   size: SliceSize,
 ): Pick<Slice, "rows" | "next"> | undefined {
   for (let rowsMax = size.rowsMax; rowsMax >= 1; rowsMax >>= 1) {
-    const rows = readable(storage, from, to, rowsMax, size.bytesMax, "descending");
-    if (rows instanceof StorageDamage) continue;
-    return { rows, next: isAll(rows, rowsMax, size.bytesMax) ? undefined : rows.at(-1)?.key };
+    const entries = readable(storage, from, to, rowsMax, size.bytesMax, "descending");
+    if (entries instanceof StorageDamage) continue;
+    return { rows: entries, next: isAll(entries, rowsMax, size.bytesMax) ? undefined : entries.at(-1)?.key };
   }
   return undefined;
 }
 
-/** How far a walk over all placements has come at the position of a row or its agreement, from 0 to 1. */
+/** How far a walk over all placements has come at the position of an entry or its agreement, from 0 to 1. */
 export function shareOfWalk(position: Uint8Array, placements: number): number {
   if (position.length < TOKEN_OFFSET) return 0;
   return Math.min(1, (placementOfRow(position) + wordAt(position, TOKEN_OFFSET) / 2 ** 32) / placements);
 }
 
 /** Whether a scan has ended before one of its limits. */
-function isAll(rows: readonly Row[], rowsMax: number, bytesMax: number): boolean {
-  return rows.length < rowsMax && rows.reduce((sum, { value }) => sum + value.length, 0) < bytesMax;
+function isAll(entries: readonly Row[], rowsMax: number, bytesMax: number): boolean {
+  return entries.length < rowsMax && entries.reduce((sum, { value }) => sum + value.length, 0) < bytesMax;
 }
 
 function readable(
@@ -98,8 +98,8 @@ function readable(
 }
 
 /**
- * Finds the unreadable part. `gapFrom`: the last token up to which all rows from `from` on can be read. `next`: the
- * first token behind it from which rows can be read again; undefined if there is none before `to`.
+ * Finds the unreadable part. `gapFrom`: the last token up to which all entries from `from` on can be read. `next`: the
+ * first token behind it from which entries can be read again; undefined if there is none before `to`.
  */
 function gapAt(
   storage: Scannable,
@@ -130,7 +130,9 @@ function lastFalse(low: bigint, high: bigint, is: (place: bigint) => boolean): b
   return last;
 }
 
-/** Placement and token of a position as one number; a position behind all rows gives a number above all of theirs. */
+/**
+ * Placement and token of a position as one number; a position behind all entries gives a number above all of theirs.
+ */
 function placeOf(position: Uint8Array): bigint {
   if ((position[0] as number) > SPACE.rows) return 1n << PLACE_BITS;
   const place = Buffer.alloc(PLACE_BYTES);

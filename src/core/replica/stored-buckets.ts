@@ -1,9 +1,9 @@
 /**
- * Stored buckets: a note of the type and placement that each bucket had when its first row was stored here.
+ * Stored buckets: a note of the type and placement that each bucket had when its first record was stored here.
  *
- * A row is stored in the encoding of its bucket's type, among the rows of its placement. With another type it cannot be
- * read, and with another replication setting it is not found. So the note is stored before the first row of a bucket,
- * and from then on it counts for more than the cluster file (core/node/bucket-definitions.ts).
+ * A record is stored in the encoding of its bucket's type, among the records of its placement. With another type it
+ * cannot be read, and with another replication setting it is not found. So the note is stored before the first record
+ * of a bucket, and from then on it counts for more than the cluster file (core/node/bucket-definitions.ts).
  */
 
 import { Reader, Writer } from "../../util/bytes.js";
@@ -15,7 +15,7 @@ import { unlessDamaged, unlessUnusable } from "./damage.js";
 import { isPageRow } from "./page-rows.js";
 import { bucketOfRow, hasSortKey, ownKey, ownRecord, placementOfRow, stateOfRecord } from "./rows.js";
 
-/** The settings of a bucket on which its stored rows depend. */
+/** The settings of a bucket on which its stored records depend. */
 export interface Definition {
   /** The name of the bucket's lattice; for buckets with sort keys, `row of` the lattice of the cells. */
   readonly type: string;
@@ -25,8 +25,8 @@ export interface Definition {
 export interface StoredBucket extends Definition {
   readonly bucket: string;
   /**
-   * Set while no state of the cluster log has shown this node that the generation was alive. The rows may then have been
-   * written after a drop of which the node knew nothing.
+   * Set while no state of the cluster log has shown this node that the generation was alive. The records may then have
+   * been written after a drop of which the node knew nothing.
    */
   readonly isUnconfirmed?: boolean;
 }
@@ -36,7 +36,7 @@ export type BucketKind = Pick<BucketConfig, "type" | "cells" | "isAgreed">;
 const PREFIX = ownKey("bucket");
 /** The first key behind all that begin with `PREFIX`, made by raising its last letter. */
 const END = ownKey("buckeu");
-/** This record says that the store may have rows of buckets without a note. */
+/** This entry says that the store may have records of buckets without a note. */
 const OVERFLOW_KEY = ownKey("unnoted-buckets");
 const RECORD_FORMAT = 1;
 /** The flag at the end of a note. Earlier releases do not read that far. */
@@ -70,8 +70,8 @@ export function canDecode(lattice: AnyLattice | undefined, state: Uint8Array): b
 }
 
 /** The type in which a state is encoded. Some states can be read as two types, so the likely type is tried first. */
-export function typeOfState(row: Uint8Array, state: Uint8Array, likely: string | undefined): string | undefined {
-  const types = [...BUILT_TYPES, agreed.name].map((name) => (hasSortKey(row) ? OF_CELLS + name : name));
+export function typeOfState(storageKey: Uint8Array, state: Uint8Array, likely: string | undefined): string | undefined {
+  const types = [...BUILT_TYPES, agreed.name].map((name) => (hasSortKey(storageKey) ? OF_CELLS + name : name));
   const ofMarks = OF_CELLS + CLEARABLE_CELLS.name;
   const candidates = [...types.filter((type) => type === likely), ...types, ofMarks];
   return candidates.find((type) => canDecode(latticeOfStoredType(type), state));
@@ -100,7 +100,7 @@ export class StoredBuckets {
     this.hasOverflowed = unlessDamaged(() => storage.durable(OVERFLOW_KEY) !== undefined, true);
   }
 
-  /** Whether a bucket without a note is known to have no rows here. */
+  /** Whether a bucket without a note is known to have no records here. */
   get isComplete(): boolean {
     return !this.hasDamage && !this.hasOverflowed && !this.isFull;
   }
@@ -110,25 +110,25 @@ export class StoredBuckets {
     return this.noted;
   }
 
-  /** Called when all rows of a bucket are durably deleted or shelved. */
+  /** Called when all records of a bucket are durably deleted or shelved. */
   forget(bucket: string): void {
     // Earlier releases have left out notes without recording it.
     if (this.isFull) this.recordOverflow();
     if (this.noted.delete(bucket)) this.deps.storage.commit([{ key: keyOf(bucket), value: undefined }], () => {});
   }
 
-  /** Called before a row is committed. */
-  onRow(row: Uint8Array): void {
-    const bucket = bucketOfRow(row);
+  /** Called before a record is committed. */
+  onRecord(storageKey: Uint8Array): void {
+    const bucket = bucketOfRow(storageKey);
     // A page has a sort key, although its bucket may have no cells.
-    if (this.noted.has(bucket) || isPageRow(row)) return;
+    if (this.noted.has(bucket) || isPageRow(storageKey)) return;
     const { latticeOf, isDeclared, lacksClusterState } = this.deps;
     if (this.isFull && !isDeclared(bucket)) return this.recordOverflow();
 
     const { name, hasMarks } = latticeOf(bucket);
     // A mark has no sort key, although its bucket has cells.
-    const type = hasSortKey(row) || hasMarks ? OF_CELLS + name : name;
-    this.note({ bucket, type, placement: placementOfRow(row), isUnconfirmed: lacksClusterState() });
+    const type = hasSortKey(storageKey) || hasMarks ? OF_CELLS + name : name;
+    this.note({ bucket, type, placement: placementOfRow(storageKey), isUnconfirmed: lacksClusterState() });
   }
 
   note(stored: StoredBucket): void {

@@ -2,14 +2,14 @@
  * Tombstone collection at one replica: where a replica deletes a state.
  *
  * All other changes only add to a state: they move it up its lattice. Collection removes a tombstone, an expired value
- * or old idempotency keys, so all replicas of the row must agree first. core/repair/collection/votes.ts leads the
+ * or old idempotency keys, so all replicas of the record must agree first. core/repair/collection/votes.ts leads the
  * steps:
  *
  * 1. All replicas vote that they have the same dead state D, durably and with no commit pending. From this moment T1 on
  *    no replica has less than D.
  * 2. When no entry from before T1 can be accepted any more, all of them vote the same again, each in the same
  *    incarnation.
- * 3. Each deletes its row, if it still has exactly D.
+ * 3. Each deletes its record, if it still has exactly D.
  *
  * Deleted data does not come back: any state older than D was made, or read from a ready replica, before T1. Entries
  * with it are too old by step 3 (entry-age.ts). While a replica is down there is no vote, and nothing is collected. A
@@ -19,13 +19,16 @@
  * after T1 has a later stamp, and wins over a D that arrives late.
  *
  * A restored disk brings nothing back either. Before a replica collects, it raises the bound of its stamps, which its
- * peers remember. So the restored store finds out that it is old, and its rows are doubtful (core/repair/restored-rows.ts).
+ * peers remember. So the restored store finds out that it is old, and its records are doubtful
+ * (core/repair/restored-records.ts).
  *
  * The mark of cleared ranges counts as a tombstone once the replica has purged the cells that it covers (marks.ts).
  *
- * A page of ids needs no step 2, because its row never had another state. page-rows.ts deletes overdue ones without a vote.
+ * A page of ids needs no step 2, because its record never had another state. page-rows.ts deletes overdue ones without
+ * a vote.
  *
- * Nothing is collected while the layout changes, or while a former replica has rows: it would hand older states over.
+ * Nothing is collected while the layout changes, or while a former replica has records: it would hand older states
+ * over.
  *
  * Expiry is judged by a clock that never goes back, at the time of the slowest trusted clock. A replica whose own clock
  * is off does not vote.
@@ -58,12 +61,12 @@ import {
   stateOfRecord,
 } from "./rows.js";
 
-/** What is collected: a whole row (`upToUs` is 0), or its idempotency keys up to that time. */
-type RowOrIds = Pick<Collectable, "row" | "upToUs">;
+/** What is collected: a whole record (`upToUs` is 0), or its idempotency keys up to that time. */
+type RecordOrIds = Pick<Collectable, "storageKey" | "upToUs">;
 
 const IDS_SEED = 0x69647320;
 
-/** Whether the present replicas are the only nodes that have rows. */
+/** Whether the present replicas are the only nodes that have records. */
 export function isAtRest({ phase, leaving }: Topology): boolean {
   return phase === "stable" && leaving.length === 0;
 }
@@ -75,40 +78,45 @@ export class Tombstones {
     private readonly horizon: Pick<FeedHorizon, "raise">,
   ) {}
 
-  /** Votes, in steps 1 and 2 of a collection: says for which rows this replica has exactly this state. */
-  vote(rows: readonly Collectable[]): TombstoneReply {
-    const agreed = rows.map((each) => this.matchingRecord(each) !== undefined);
+  /** Votes, in steps 1 and 2 of a collection: says for which records this replica has exactly this state. */
+  vote(records: readonly Collectable[]): TombstoneReply {
+    const agreed = records.map((each) => this.matchingRecord(each) !== undefined);
     return { kind: "tombstone-reply", actor: this.deps.hybridClock.actor, agreed };
   }
 
   /**
-   * Deletes the rows, in step 3 of a collection. `onDone` is called when all that could be deleted is deleted durably.
+   * Deletes the records, in step 3 of a collection. `onDone` is called when all that could be deleted is deleted
+   * durably.
    */
-  collect(votedAs: Actor, rows: readonly Collectable[], onDone: (reply: TombstoneReply) => void): void {
+  collect(votedAs: Actor, records: readonly Collectable[], onDone: (reply: TombstoneReply) => void): void {
     const { actor } = this.deps.hybridClock;
     this.deps.hybridClock.advance();
     const { ownership, limits } = this.deps;
-    const isInFeed = ({ row, upToUs }: Collectable) =>
+    const isInFeed = ({ storageKey, upToUs }: Collectable) =>
       upToUs === 0 &&
-      isRow(row) &&
-      !isPageRow(row) &&
-      ownership.topology.features?.get(bucketOfRow(row))?.feed !== undefined;
-    if (rows.some(isInFeed)) this.horizon.raise(limits.carrierAgeMaxMs);
+      isRow(storageKey) &&
+      !isPageRow(storageKey) &&
+      ownership.topology.features?.get(bucketOfRow(storageKey))?.feed !== undefined;
+    if (records.some(isInFeed)) this.horizon.raise(limits.carrierAgeMaxMs);
     const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
       const record = actor === votedAs ? this.matchingRecord(dead) : undefined;
       if (record === undefined) return onDeleted(false);
       this.delete(dead, record, (isDeleted) => {
-        if (isDeleted && dead.upToUs === 0) this.deps.collectedRows.note(dead.row, dead.digest);
+        if (isDeleted && dead.upToUs === 0) this.deps.collectedRecords.note(dead.storageKey, dead.digest);
         onDeleted(isDeleted);
       });
     };
-    each(rows, collectOne, (agreed) => onDone({ kind: "tombstone-reply", actor, agreed }));
+    each(records, collectOne, (agreed) => onDone({ kind: "tombstone-reply", actor, agreed }));
   }
 
-  private delete({ row, upToUs }: RowOrIds, record: Uint8Array, onDeleted: (isDeleted: boolean) => void): void {
+  private delete(
+    { storageKey, upToUs }: RecordOrIds,
+    record: Uint8Array,
+    onDeleted: (isDeleted: boolean) => void,
+  ): void {
     const { world, merkle } = this.deps;
-    const remaining = upToUs === 0 ? undefined : this.recordWithoutIds(row, record, upToUs);
-    merkle.commit(row, record, remaining, (error) => {
+    const remaining = upToUs === 0 ? undefined : this.recordWithoutIds(storageKey, record, upToUs);
+    merkle.commit(storageKey, record, remaining, (error) => {
       if (error === undefined)
         world.meter.count(
           upToUs === 0 ? "murmur_tombstones_collected_total" : "murmur_idempotency_keys_collected_total",
@@ -117,42 +125,45 @@ export class Tombstones {
     });
   }
 
-  private recordWithoutIds(row: Uint8Array, record: Uint8Array, upToUs: number): Uint8Array {
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
-    return encodeRecord(row, lattice.encode(lattice.forget(lattice.decode(stateOfRecord(row, record)), upToUs)));
+  private recordWithoutIds(storageKey: Uint8Array, record: Uint8Array, upToUs: number): Uint8Array {
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    return encodeRecord(
+      storageKey,
+      lattice.encode(lattice.forget(lattice.decode(stateOfRecord(storageKey, record)), upToUs)),
+    );
   }
 
-  /** Deletes an old row of a restored disk that no ready replica has; see core/repair/restored-rows.ts. */
-  drop(row: Uint8Array, onDone: (isDeleted: boolean) => void): void {
-    const record = this.soleRecord(row, () => !this.isReadyFor(row));
+  /** Deletes an old record of a restored disk that no ready replica has; see core/repair/restored-records.ts. */
+  drop(storageKey: Uint8Array, onDone: (isDeleted: boolean) => void): void {
+    const record = this.soleRecord(storageKey, () => !this.isReadyFor(storageKey));
     if (record === undefined) return onDone(false);
     this.deps.world.meter.count("murmur_dropped_rows_total");
-    this.delete({ row, upToUs: 0 }, record, onDone);
+    this.delete({ storageKey, upToUs: 0 }, record, onDone);
   }
 
   /** Whether a whole record is collectable, as far as this node can tell. Throws StorageDamage. */
-  isDead(row: Uint8Array, record: Uint8Array): boolean {
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
+  isDead(storageKey: Uint8Array, record: Uint8Array): boolean {
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
     if (judgeUnchecked(lattice, record, (state) => this.seemsDead(lattice, state)) !== true) return false;
-    stateOfRecord(row, record);
+    stateOfRecord(storageKey, record);
     return true;
   }
 
   /**
-   * What is collectable of a stored row, for its replicas to vote on, or undefined if nothing is. For a second vote on
-   * idempotency keys, `votedUpToUs` is the time of the first one, because more keys are old enough by now. Throws
-   * StorageDamage if the row is damaged, but only when something seems collectable.
+   * What is collectable of a stored record, for its replicas to vote on, or undefined if nothing is. For a second vote
+   * on idempotency keys, `votedUpToUs` is the time of the first one, because more keys are old enough by now. Throws
+   * StorageDamage if the record is damaged, but only when something seems collectable.
    */
-  collectable(row: Uint8Array, record: Uint8Array, votedUpToUs: number | undefined): Collectable | undefined {
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
+  collectable(storageKey: Uint8Array, record: Uint8Array, votedUpToUs: number | undefined): Collectable | undefined {
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
     return judgeUnchecked(lattice, record, (state) => {
       const isDead = this.seemsDead(lattice, state);
       const upToUs = isDead ? 0 : this.votableUs(lattice, state, record, votedUpToUs);
       if (!isDead && upToUs === 0) return undefined;
-      // The checksum is verified last, because most rows have nothing to collect.
-      stateOfRecord(row, record);
-      const digest = isDead ? copyOf(digestOfRecord(record)) : digestOfIds(lattice, row, state, upToUs);
-      return { row, upToUs, digest };
+      // The checksum is verified last, because most records have nothing to collect.
+      stateOfRecord(storageKey, record);
+      const digest = isDead ? copyOf(digestOfRecord(record)) : digestOfIds(lattice, storageKey, state, upToUs);
+      return { storageKey, upToUs, digest };
     });
   }
 
@@ -172,70 +183,74 @@ export class Tombstones {
     return lattice.isDead(state, latestMs) && (lattice.lastStamp(state)?.timeUs ?? 0) <= latestMs * 1000;
   }
 
-  /** The latest record of a row, if it has exactly the state to collect and this replica may vote on it. */
+  /** The latest record under a storage key, if it has exactly the state to collect and this replica may vote on it. */
   private matchingRecord(toCollect: Collectable): Uint8Array | undefined {
-    const { row, digest, upToUs } = toCollect;
+    const { storageKey, digest, upToUs } = toCollect;
     if (upToUs > 0) return this.recordWithIds(toCollect);
     if (!isAtRest(this.deps.ownership.topology)) return undefined;
-    if (!this.isReadyFor(row) || this.deps.entryAges.isClockOff) return undefined;
-    const isSame = (record: Uint8Array) => equalBytes(digestOfRecord(record), digest) && this.isDead(row, record);
-    return this.soleRecord(row, (record) => isSame(record) && this.isPast(row, record) && this.isPurged(row, record));
+    if (!this.isReadyFor(storageKey) || this.deps.entryAges.isClockOff) return undefined;
+    const isSame = (record: Uint8Array) =>
+      equalBytes(digestOfRecord(record), digest) && this.isDead(storageKey, record);
+    return this.soleRecord(
+      storageKey,
+      (record) => isSame(record) && this.isPast(storageKey, record) && this.isPurged(storageKey, record),
+    );
   }
 
   /** Whether no cell would come back if this record were collected. Only a mark can hide cells. */
-  private isPurged(row: Uint8Array, record: Uint8Array): boolean {
-    return !isMarkState(record.subarray(DIGEST_BYTES)) || this.deps.marks.leftToPurge(row) === undefined;
+  private isPurged(storageKey: Uint8Array, record: Uint8Array): boolean {
+    return !isMarkState(record.subarray(DIGEST_BYTES)) || this.deps.marks.leftToPurge(storageKey) === undefined;
   }
 
   /** Whether nothing older than this tombstone can be agreed on any more. */
-  private isPast(row: Uint8Array, record: Uint8Array): boolean {
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
+  private isPast(storageKey: Uint8Array, record: Uint8Array): boolean {
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
     if (lattice.tag !== agreed.tag) return true;
-    const stamp = lattice.lastStamp(lattice.decode(stateOfRecord(row, record)));
-    return stamp !== undefined && this.acceptor.mayForget(row, stamp);
+    const stamp = lattice.lastStamp(lattice.decode(stateOfRecord(storageKey, record)));
+    return stamp !== undefined && this.acceptor.mayForget(storageKey, stamp);
   }
 
   /**
-   * The latest record of a row, if it has exactly the idempotency keys to collect. Only these must match and be
-   * durable: a row in use always has commits pending. The replica need not be ready, nor the layout at rest, because
-   * the state keeps a floor against older ones: see core/repair/surplus-ids.ts.
+   * The latest record under a storage key, if it has exactly the idempotency keys to collect. Only these must match and
+   * be durable: a record in use always has commits pending. The replica need not be ready, nor the layout at rest,
+   * because the state keeps a floor against older ones: see core/repair/surplus-ids.ts.
    */
-  private recordWithIds({ row, digest, upToUs }: Collectable): Uint8Array | undefined {
+  private recordWithIds({ storageKey, digest, upToUs }: Collectable): Uint8Array | undefined {
     const { world, latticeOf, ownership, entryAges } = this.deps;
-    if (!isRow(row) || !ownsAt(ownership, row) || entryAges.isClockOff) return undefined;
+    if (!isRow(storageKey) || !ownsAt(ownership, storageKey) || entryAges.isClockOff) return undefined;
     if (upToUs > entryAges.passedMs * 1000) return undefined;
-    const lattice = latticeOf(bucketOfRow(row));
+    const lattice = latticeOf(bucketOfRow(storageKey));
     const matches = (record: Uint8Array | undefined) =>
       record !== undefined &&
-      equalBytes(digestOfIds(lattice, row, lattice.decode(stateOfRecord(row, record)), upToUs), digest);
+      equalBytes(digestOfIds(lattice, storageKey, lattice.decode(stateOfRecord(storageKey, record)), upToUs), digest);
     try {
-      const latest = world.storage.latest(row);
-      return matches(world.storage.durable(row)) && matches(latest) ? latest : undefined;
+      const latest = world.storage.latest(storageKey);
+      return matches(world.storage.durable(storageKey)) && matches(latest) ? latest : undefined;
     } catch (error) {
       if (isUnusable(error)) return undefined;
       throw error;
     }
   }
 
-  /** The durable record of a row, if it meets a condition and no newer one is pending. */
-  private soleRecord(row: Uint8Array, condition: (record: Uint8Array) => boolean): Uint8Array | undefined {
+  /** The durable record under a storage key, if it meets a condition and no newer one is pending. */
+  private soleRecord(storageKey: Uint8Array, condition: (record: Uint8Array) => boolean): Uint8Array | undefined {
     const { storage } = this.deps.world;
     try {
-      const record = storage.durable(row);
-      const latest = storage.latest(row);
+      const record = storage.durable(storageKey);
+      const latest = storage.latest(storageKey);
       const isSole = record !== undefined && latest !== undefined && equalBytes(record, latest);
       return isSole && condition(record) ? record : undefined;
     } catch (error) {
-      // A damaged row may have had any state.
+      // A damaged record may have had any state.
       if (error instanceof StorageDamage) return undefined;
       throw error;
     }
   }
 
-  private isReadyFor(row: Uint8Array): boolean {
+  private isReadyFor(storageKey: Uint8Array): boolean {
     const { ownership, readiness } = this.deps;
-    if (!isRow(row) || !ownsAt(ownership, row)) return false;
-    return readiness.isReady(placementOfRow(row), partitionOfRow(row, ownership.partitions));
+    if (!isRow(storageKey) || !ownsAt(ownership, storageKey)) return false;
+    return readiness.isReady(placementOfRow(storageKey), partitionOfRow(storageKey, ownership.partitions));
   }
 }
 
@@ -252,7 +267,7 @@ function judgeUnchecked<T>(lattice: AnyLattice, record: Uint8Array, judge: (stat
   }
 }
 
-export function digestOfIds(lattice: AnyLattice, row: Uint8Array, state: unknown, upToUs: number): Uint8Array {
+export function digestOfIds(lattice: AnyLattice, storageKey: Uint8Array, state: unknown, upToUs: number): Uint8Array {
   const ids = lattice.forgettable(state, upToUs);
-  return hash128(IDS_SEED, new Writer(4 + row.length + ids.length).long(row).raw(ids).finish());
+  return hash128(IDS_SEED, new Writer(4 + storageKey.length + ids.length).long(storageKey).raw(ids).finish());
 }

@@ -1,16 +1,17 @@
 /**
- * Unsettled cells: those of an agreed bucket whose accepted state is ahead of their row at this replica. Such a write may
- * have been acknowledged, so listings and ranges name these cells, and the coordinator reads them by consensus.
+ * Unsettled cells: those of an agreed bucket whose accepted state is ahead of their record at this replica. Such a
+ * write may have been acknowledged, so listings and ranges name these cells, and the coordinator reads them by
+ * consensus.
  */
 
 import type { Row, Storage } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
-import { agreementKeyOf, isAheadOfRow, rowOfAgreementKey } from "./acceptor.js";
+import { agreementKeyOf, isAheadOfRecord, rowOfAgreementKey } from "./acceptor.js";
 import { unlessUnusable } from "./damage.js";
 import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 
 export interface Unsettled {
-  readonly rows: readonly Uint8Array[];
+  readonly storageKeys: readonly Uint8Array[];
   /** The bound up to which the span was searched, or undefined if that is all of it. */
   readonly next: Uint8Array | undefined;
 }
@@ -23,12 +24,12 @@ export function unsettledIn(storage: Storage, span: Span, isReverse: boolean, si
   const slice = forward ?? readReverseSlice(storage, from, to, size);
   if (slice === undefined || forward?.gapFrom !== undefined) return undefined;
   return {
-    rows: slice.rows.filter((record) => isUnsettled(storage, record)).map(({ key }) => rowOfAgreementKey(key)),
+    storageKeys: slice.rows.filter((record) => isUnsettled(storage, record)).map(({ key }) => rowOfAgreementKey(key)),
     next: slice.next === undefined ? undefined : rowOfAgreementKey(slice.next),
   };
 }
 
 export function isUnsettled(storage: Storage, agreement: Row): boolean {
   // The other replicas can tell.
-  return unlessUnusable(() => isAheadOfRow(storage, agreement), true);
+  return unlessUnusable(() => isAheadOfRecord(storage, agreement), true);
 }

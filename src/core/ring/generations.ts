@@ -1,6 +1,6 @@
 /**
- * The generations of buckets. After a drop, the rows of `orders` get a new *stored name*, such as `orders#12`, which no
- * client can write. So a late hint, a returning disk or a slow purge of the dropped rows never meets a new one.
+ * The generations of buckets. After a drop, the records of `orders` get a new *stored name*, such as `orders#12`, which
+ * no client can write. So a late hint, a returning disk or a slow purge of the dropped records never meets a new one.
  *
  * Clients, the cluster file and the cluster log use public names. All parts behind `Node` use stored names.
  * A generation is *present*, then *closed* if it was agreed, and then *forgotten*: see cluster-log/drop.ts.
@@ -12,7 +12,7 @@ export interface Generation {
   readonly step: number;
   /** No version in an earlier, agreed generation exceeds this time. */
   readonly aboveUs?: number | undefined;
-  /** Set if the name never had rows without a number. They are then known as dropped even without this entry. */
+  /** Set if the name never had records without a number. They are then known as dropped even without this entry. */
   readonly isDisposable?: true | undefined;
 }
 

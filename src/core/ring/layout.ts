@@ -50,7 +50,7 @@ export interface Layout {
   readonly partitions: number;
   /** The members, in order of their ids. */
   readonly members: readonly LayoutMember[];
-  /** The placements. Each keeps its index for ever, since the addresses of rows begin with it. */
+  /** The placements. Each keeps its index for ever, since the addresses of records begin with it. */
   readonly placements: readonly Placement[];
   /** The replicas of each partition of each placement, in preference order: `owners[placement][partition]`. */
   readonly owners: readonly (readonly (readonly NodeId[])[])[];
@@ -65,7 +65,7 @@ export interface LayoutRefusal {
 
 /** The most partitions. This bounds the memory of a node, since each partition of each placement has a hash tree. */
 export const PARTITIONS_MAX = 65_536;
-/** The most placements, because the number of a placement is one byte of every row's address. */
+/** The most placements, because the number of a placement is one byte of every record's address. */
 export const PLACEMENTS_MAX = 255;
 
 const TOKEN_LEAST = -(1n << 63n);
@@ -79,7 +79,7 @@ export function computeLayout(previous: Layout | undefined, spec: LayoutSpec): L
 
 /**
  * Like `computeLayout`, but `spec` gives each placement at its own number. So a placement can get another replication
- * and keep its rows, and two placements can have the same replication.
+ * and keep its records, and two placements can have the same replication.
  */
 export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): Layout | LayoutRefusal {
   const members = spec.members.map(({ id, rack, datacenter, capacity }) => ({ id, rack, datacenter, capacity }));

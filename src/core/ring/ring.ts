@@ -137,8 +137,8 @@ export class Ring {
   }
 
   /**
-   * The placement of a bucket for which the cluster log names none. The rows of such a bucket lie in the placement that
-   * had its replication setting when the cluster was created.
+   * The placement of a bucket for which the cluster log names none. The records of such a bucket lie in the placement
+   * that had its replication setting when the cluster was created.
    */
   private placementWith(replication: Replication): number {
     const known = this.index.placementBySetting.get(replication);

@@ -41,7 +41,7 @@ export interface Topology {
    * count.
    */
   readonly stores: Readonly<Record<NodeId, string>>;
-  /** Nodes that may still have rows of partitions which they no longer own. No tombstone is forgotten meanwhile. */
+  /** Nodes that may still have records of partitions which they no longer own. No tombstone is forgotten meanwhile. */
   readonly leaving: readonly NodeId[];
   /**
    * The members that the change removes as dead. The change does not wait for them, even if a datacenter has no others.

@@ -6,8 +6,10 @@ import { message } from "./declaration.js";
 import { bool, bytes, bytesOrNone, u53 } from "./fields.js";
 
 export const CLEAR_MESSAGES = {
-  /** Asks a replica what a new clear of the key with this mark's row has to be stamped above. */
-  "before-clear": message({ code: 82, lane: "small", work: "read", reply: "before-clear-reply" }).of({ row: bytes }),
+  /** Asks a replica what a new clear of the key with this mark's storage key has to be stamped above. */
+  "before-clear": message({ code: 82, lane: "small", work: "read", reply: "before-clear-reply" }).of({
+    storageKey: bytes,
+  }),
   "before-clear-reply": message({ code: 83, lane: "small" }).of({
     /** False if the response does not count: the replica rebuilds, its mark is damaged, or its clock is far off. */
     isReady: bool,

@@ -33,7 +33,7 @@ import {
   u64,
   variant,
 } from "./fields.js";
-import type { RowChange } from "./messages.js";
+import type { KeyChange } from "./messages.js";
 
 export const digest = fixed(DIGEST_BYTES);
 export const stamp: Field<Stamp> = { write: writeStamp, read: readStamp };
@@ -44,9 +44,11 @@ export const changeId = struct({ id: fixed(ID_BYTES), body: fixed(BODY_BYTES) })
  */
 export const readyPartitions = list(bytes);
 
-export const rowResponse = checked(
+export const recordResponse = checked(
   struct({
-    /** `absent`: no such row. `damaged`: the row cannot be read; this is an error, and never reported as `absent`. */
+    /**
+     * `absent`: no such record. `damaged`: the record cannot be read; this is an error, and never reported as `absent`.
+     */
     status: oneOf(["found", "absent", "damaged"]),
     /** False while the replica rebuilds this partition: its response is merged, but does not count towards a quorum. */
     isReady: bool,
@@ -161,8 +163,8 @@ export function writeOp(writer: Writer, value: Op): void {
 }
 
 /** The approximate size of a change. */
-export function bytesOfRowChange({ row, op, known }: RowChange): number {
-  return row.length + bytesOfOp(op) + (known?.state.length ?? 0);
+export function bytesOfKeyChange({ storageKey, op, known }: KeyChange): number {
+  return storageKey.length + bytesOfOp(op) + (known?.state.length ?? 0);
 }
 
 function bytesOfOp(op: Op): number {

@@ -23,11 +23,11 @@ export interface MessageTraits {
   readonly reply?: string;
   /** Set if the request waits for the receiver's disk. Circuit breakers count such requests apart from the others. */
   readonly writes?: true;
-  /** Set if the request is served even when its sender has another layout, because it moves no rows. */
+  /** Set if the request is served even when its sender has another layout, because it moves no records. */
   readonly isForAnyLayout?: true;
   /**
    * The name of the field that has the message's list of items. Requests that differ only in this list may be joined
-   * (message-batching.ts). The list of their reply answers the items in order, and may stop early when it is large
+   * (message-batching.ts). The list of their reply responds to the items in order, and may stop early when it is large
    * enough.
    */
   readonly items?: string;

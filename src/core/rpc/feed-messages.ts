@@ -2,7 +2,7 @@
  * The messages by which a coordinator reads the journals of a feed (core/feed/feed.ts). They are sent only in a
  * cluster that has a feed, where all nodes understand them.
  */
-import { rowResponse } from "./codec-fields.js";
+import { recordResponse } from "./codec-fields.js";
 import { message } from "./declaration.js";
 import {
   bool,
@@ -36,8 +36,8 @@ const journalItem = struct({
   sort: bytes,
   /** The cells that were cleared, if the entry is about the key's mark of cleared ranges. */
   cleared: optional(sortRange),
-  /** The row as the node has it now. Of several items of one row only the first has it. */
-  present: optional(rowResponse),
+  /** The record as the node has it now. Of several items of one record only the first has it. */
+  present: optional(recordResponse),
 });
 
 const journalPage = {

@@ -1,13 +1,13 @@
 /**
- * The messages of queries by a secondary index (core/indexes/find.ts). A *place* is a term followed by a row: see
- * core/indexes/index-entries.ts.
+ * The messages of queries by a secondary index (core/indexes/find.ts). A *place* is a term followed by a storage key:
+ * see core/indexes/index-entries.ts.
  */
 import { message } from "./declaration.js";
 import { bool, bytes, bytesOrNone, list, optional, struct, type TypeOf, text, u32, u53, variant } from "./fields.js";
 
 const hit = struct({
   place: bytes,
-  /** The row's state, as a read would get it from a ready replica. It is undefined if only a read can tell. */
+  /** The record's state, as a read would get it from a ready replica. It is undefined if only a read can tell. */
   state: bytesOrNone,
 });
 

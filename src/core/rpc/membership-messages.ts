@@ -33,7 +33,7 @@ export const MEMBERSHIP_MESSAGES = {
     gossip,
   }),
 
-  /** SWIM's indirect ping: `target` does not answer the sender, so another node tries to reach it. */
+  /** SWIM's indirect ping: `target` does not respond to the sender, so another node tries to reach it. */
   "ping-request": message({ code: 19, ...MEMBERSHIP, reply: "ping-request-reply" }).of({
     target: text,
     /** How long to wait for the target. A reply comes in any case: it shows the sender that its own messages arrive. */

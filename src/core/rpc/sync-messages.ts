@@ -1,7 +1,7 @@
 /**
- * The messages with which anti-entropy compares and fetches rows; see core/repair/exchange.ts.
+ * The messages with which anti-entropy compares and fetches records; see core/repair/exchange.ts.
  *
- * Single rows that differ travel in the ordinary `read` and `merge` of messages.ts.
+ * Single records that differ travel in the ordinary `read` and `merge` of messages.ts.
  */
 
 import { digest, readyPartitions } from "./codec-fields.js";
@@ -26,7 +26,7 @@ import {
   variant,
 } from "./fields.js";
 
-/** How many bytes of a sum of digests over many rows are sent; see core/replica/merkle/leaves.ts. */
+/** How many bytes of a sum of digests over many records are sent; see core/replica/merkle/leaves.ts. */
 export const SUM_DIGEST_BYTES = 8;
 const sumDigest = fixed(SUM_DIGEST_BYTES);
 
@@ -40,11 +40,11 @@ const diskNews = struct({
   lost: bytes,
 });
 
-/** The rows that one replica has in a block. */
+/** The records that one replica has in a block. */
 const blockSum = {
-  /** The sum of the digests of the rows that both nodes own. */
+  /** The sum of the digests of the records that both nodes own. */
   digest: sumDigest,
-  /** The number of all rows in the block, shared with the peer or not: the cost of reading it. */
+  /** The number of all records in the block, shared with the peer or not: the cost of reading it. */
   count: u32,
 };
 
@@ -57,8 +57,8 @@ const summedBlock = byHand(
     from: u64,
     bits: checked(u8, "too many bits", (bits) => bits < HAS_REST),
     /**
-     * The position before which the rows are compared already. The later rows are listed even if the sums agree. It is
-     * absent while none are compared.
+     * The position before which the records are compared already. The later records are listed even if the sums agree.
+     * It is absent while none are compared.
      */
     rest: omissible(optional(bytes)),
     ...blockSum,
@@ -78,12 +78,13 @@ const summedBlock = byHand(
   },
 );
 
-/** A row of the replying node. */
-const listedRow = struct({
-  row: bytes,
+/** A record of the replying node. */
+const listedRecord = struct({
+  storageKey: bytes,
   digest,
   /**
-   * Whether the row was written a moment ago. It is then probably still on its way to the peer, and not worth a repair.
+   * Whether the record was written a moment ago. It is then probably still on its way to the peer, and not worth a
+   * repair.
    */
   young: bool,
 });
@@ -93,26 +94,28 @@ const blockResponse = variant("kind", {
   same: {},
   /** The sums of the replying node for each part of the block. */
   split: { parts: list(struct(blockSum)) },
-  /** All rows that the replying node has in the block. */
-  rows: { rows: list(listedRow) },
-  /** The replying node cannot read all its rows, and so cannot say what it has. */
+  /** All records that the replying node has in the block. */
+  rows: { records: list(listedRecord) },
+  /** The replying node cannot read all its records, and so cannot say what it has. */
   damaged: {},
-  /** As many rows as fit into one message, and the position where more follow. */
-  "first-rows": { rows: list(listedRow), next: bytes },
-  /** The block has too many rows to list, and is to be compared by `sync-span`. This needs the ability "segments". */
+  /** As many records as fit into one message, and the position where more follow. */
+  "first-rows": { records: list(listedRecord), next: bytes },
+  /**
+   * The block has too many records to list, and is to be compared by `sync-span`. This needs the ability "segments".
+   */
   crowded: {},
 });
 
-/** A part of a span, which ends where the next one begins, and the rows that the replying node shares in it. */
+/** A part of a span, which ends where the next one begins, and the records that the replying node shares in it. */
 const spanPart = struct({ from: bytes, ...blockSum });
 
 const spanResponse = variant("kind", {
   split: { parts: list(spanPart) },
-  /** The first rows of the span, and the position where more follow. */
-  rows: { rows: list(listedRow), next: bytesOrNone },
-  /** The replying node cannot read all its rows in the span. */
+  /** The first records of the span, and the position where more follow. */
+  rows: { records: list(listedRecord), next: bytesOrNone },
+  /** The replying node cannot read all its records in the span. */
   damaged: {},
-  /** The replying node is still reading its rows to sum them up. It goes on when it is asked again. */
+  /** The replying node is still reading its records to sum them up. It goes on when it is asked again. */
   reading: {},
 });
 
@@ -132,7 +135,7 @@ export const REPAIRS = { lane: "bulk", work: "repair" } as const;
 export const SYNC_MESSAGES = {
   /**
    * The first step of a sync: one digest over all placements and partitions that both nodes own. If it differs,
-   * `sync-blocks` compares ever smaller blocks of tokens, and in the end rows.
+   * `sync-blocks` compares ever smaller blocks of tokens, and in the end records.
    */
   "sync-shared": message({ code: 6, ...REPAIRS, reply: "sync-shared-reply" }).of({
     digest: sumDigest,
@@ -147,36 +150,36 @@ export const SYNC_MESSAGES = {
     horizonUs: added(u53),
   }),
 
-  /** Compares blocks of tokens. Tokens are unsigned here, in the order of rows. */
+  /** Compares blocks of tokens. Tokens are unsigned here, in the order of records. */
   "sync-blocks": message({ code: 8, ...REPAIRS, reply: "sync-blocks-reply" }).of({
     placement: u8,
     blocks: list(summedBlock),
     scope: added(syncScope),
   }),
   /** The responses are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
-  "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockResponse) }),
+  "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ responses: list(blockResponse) }),
 
-  /** Asks for the first rows from `from` up to `to`, of which the sender lacks most; see core/repair/transfer.ts. */
+  /** Asks for the first records from `from` up to `to`, of which the sender lacks most; see core/repair/transfer.ts. */
   "sync-fetch": message({ code: 70, ...REPAIRS, reply: "sync-fetch-reply" }).of({
     from: bytes,
     to: bytes,
     scope: optional(syncScope),
   }),
   "sync-fetch-reply": message({ code: 71, lane: "bulk" }).of({
-    rows: list(struct({ row: bytes, state: bytes, isReady: bool })),
-    /** Where the next page begins, or undefined if there are no more rows. */
+    records: list(struct({ storageKey: bytes, state: bytes, isReady: bool })),
+    /** Where the next page begins, or undefined if there are no more records. */
     next: bytesOrNone,
   }),
 
-  /** Compares the rows from `from` up to `to`, which lie in a crowded block; see core/repair/crowded-block.ts. */
+  /** Compares the records from `from` up to `to`, which lie in a crowded block; see core/repair/crowded-block.ts. */
   "sync-span": message({ code: 78, ...REPAIRS, reply: "sync-span-reply" }).of({
     from: bytes,
     to: bytes,
-    /** Whether the rows are to be listed, however many they are. Otherwise a large span is split. */
-    wantsRows: bool,
+    /** Whether the records are to be listed, however many they are. Otherwise a large span is split. */
+    wantsRecords: bool,
     scope: optional(syncScope),
   }),
-  "sync-span-reply": message({ code: 79, lane: "bulk" }).of({ answer: spanResponse }),
+  "sync-span-reply": message({ code: 79, lane: "bulk" }).of({ response: spanResponse }),
 
   /** Asks for the last `depth` keys that were written in each leaf of some blocks; see core/repair/recent-sync.ts. */
   "sync-recent": message({ code: 126, ...REPAIRS, reply: "sync-recent-reply" }).of({
@@ -187,7 +190,7 @@ export const SYNC_MESSAGES = {
   }),
   /** For each block: its sum, unless it is less than a leaf, and the first 32 bits of the tokens of these keys. */
   "sync-recent-reply": message({ code: 127, lane: "bulk" }).of({
-    answers: list(struct({ sum: optional(struct(blockSum)), words: list(u32) })),
+    responses: list(struct({ sum: optional(struct(blockSum)), words: list(u32) })),
   }),
 };
 
@@ -197,5 +200,5 @@ export type SummedBlock = TypeOf<typeof summedBlock>;
 export type TokenBlock = Pick<SummedBlock, "from" | "bits">;
 export type BlockSum = Pick<SummedBlock, "digest" | "count">;
 export type BlockResponse = TypeOf<typeof blockResponse>;
-export type ListedRow = TypeOf<typeof listedRow>;
+export type ListedRecord = TypeOf<typeof listedRecord>;
 export type SpanPart = TypeOf<typeof spanPart>;

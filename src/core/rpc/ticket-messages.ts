@@ -5,7 +5,7 @@ import { message } from "./declaration.js";
 import { bool, list, milliseconds, oneOf, optional, struct, type TypeOf, text, u53 } from "./fields.js";
 
 const ticketKey = struct({
-  /** A hash of the row. */
+  /** A hash of the storage key. */
   name: text,
   isShared: bool,
   /** The time of the version that the request's condition needs, if it has one. It is 0 for a key without a value. */

@@ -3,7 +3,7 @@
  * every response must continue all responses that were given before its request began.
  */
 export class History {
-  /** The longest history that was answered. */
+  /** The longest history that a client has got. */
   longest = "";
 
   constructor(private readonly violations: string[]) {}

@@ -8,7 +8,7 @@ import { stateInRecord } from "../../core/replica/derived.js";
 import { ALL_ROWS, bucketOfRow, keyOfRow } from "../../core/replica/rows.js";
 import { textOf } from "../../util/bytes.js";
 import { AGREED_BUCKET } from "../cells.js";
-import { SIM_ROWS_MAX } from "../invariants.js";
+import { SIM_ENTRIES_MAX } from "../invariants.js";
 import type { SimCluster } from "../sim-cluster.js";
 
 /** The probe of each kind of leftovers. A run that hits one passes only if the leftover goes. */
@@ -37,13 +37,13 @@ export function leftoversOf(cluster: SimCluster, collects: boolean): Leftover[] 
       const state = record && stateInRecord(key, record);
       return state && agreed.decode(state);
     };
-    const keys = [ALL_ROWS, ALL_AGREEMENTS].flatMap(({ from, to }) => disk.keys(from, to, SIM_ROWS_MAX));
-    return keys.map(rowOfAgreementKey).flatMap((row) => {
-      if (bucketOfRow(row) !== AGREED_BUCKET) return [];
+    const keys = [ALL_ROWS, ALL_AGREEMENTS].flatMap(({ from, to }) => disk.keys(from, to, SIM_ENTRIES_MAX));
+    return keys.map(rowOfAgreementKey).flatMap((storageKey) => {
+      if (bucketOfRow(storageKey) !== AGREED_BUCKET) return [];
       // A lock usually lies only in the acceptor's record.
-      const accepted = unlessDamaged(() => stateAt(agreementKeyOf(row)), undefined);
-      const kind = kindOf(agreed.merge(stateAt(row), accepted?.slot && accepted));
-      return kind === undefined ? [] : { kind, place: `${textOf(keyOfRow(row))} at ${node}` };
+      const accepted = unlessDamaged(() => stateAt(agreementKeyOf(storageKey)), undefined);
+      const kind = kindOf(agreed.merge(stateAt(storageKey), accepted?.slot && accepted));
+      return kind === undefined ? [] : { kind, place: `${textOf(keyOfRow(storageKey))} at ${node}` };
     });
   });
 }

@@ -5,10 +5,11 @@
  * Increments and decrements are counted separately, so that neither hides the loss of the other. An addition with an id
  * is one addition, however often it was tried.
  *
- * A delete removes the additions that its own read has found: all that this read had to meet (ownership.ts), and perhaps
- * others that began before the delete ended. If the delete carries the context of an earlier response, it removes no
- * addition that began after that answer. It may even remove fewer than that answer counted, because replicas may have
- * lost additions that only a minority stored. A delete with an unknown outcome may still happen later.
+ * A delete removes the additions that its own read has found: all that this read had to meet (ownership.ts), and
+ * perhaps others that began before the delete ended. If the delete carries the context of an earlier response, it
+ * removes no addition that began after that response. It may even remove fewer than that response counted, because
+ * replicas may have lost additions that only a minority stored. A delete with an unknown outcome may still happen
+ * later.
  */
 
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
@@ -181,7 +182,7 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
   }
 }
 
-/** Records that as many replicas as answered store at least this value. */
+/** Records that as many replicas as responded store at least this value. */
 function raise({ highest }: KeyModel, { parts }: ClientOperation, value: number): void {
   highest.set(parts, Math.max(value, highest.get(parts) ?? value));
 }

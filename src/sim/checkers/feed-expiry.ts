@@ -8,7 +8,7 @@ import type { NodeId } from "../../core/ports.js";
 import { skewMsMax } from "../../core/replica/entry-age.js";
 import { isSoundRecord } from "../../core/replica/rows.js";
 import type { ClockHistory } from "../clock-history.js";
-import { SIM_ROWS_MAX } from "../invariants.js";
+import { SIM_ENTRIES_MAX } from "../invariants.js";
 import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
 
@@ -49,7 +49,7 @@ function mayBeTrimmed(cluster: SimCluster, node: NodeId, cursor: Cursor, doubted
   const fromMs = knowsStore(cluster, cursor, node) ? placeMs : Math.min(placeMs, doubtedMs);
   if (fromMs < cluster.clock.wallMs() + offMs - feedKeptMs) return true;
   const disk = cluster.disk(node);
-  const keys = disk.keys(ALL_JOURNALS.from, ALL_JOURNALS.to, SIM_ROWS_MAX);
+  const keys = disk.keys(ALL_JOURNALS.from, ALL_JOURNALS.to, SIM_ENTRIES_MAX);
   // The first record of a journal is no entry.
   const key = keys
     .filter((each) => feedOfKey(each) === cursor.feed)

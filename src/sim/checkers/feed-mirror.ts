@@ -22,7 +22,7 @@ import { ownsAt } from "../../core/replica/readiness.js";
 import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow, stateOfRecord } from "../../core/replica/rows.js";
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES, textOf } from "../../util/bytes.js";
 import type { ClockHistory } from "../clock-history.js";
-import { SIM_ROWS_MAX } from "../invariants.js";
+import { SIM_ENTRIES_MAX } from "../invariants.js";
 import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
 import type { Checks } from "./checks.js";
@@ -218,10 +218,13 @@ export class FeedMirror {
     for (const node of cluster.ids) {
       const member = cluster.runs(node) ? cluster.member(node) : undefined;
       const counts = member?.ring.topologyVersion === cluster.topology.step && member.describe().rebuilding === 0;
-      for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX)) {
-        const state = bucketOfRow(row) === this.bucket && !isPageRow(row) ? this.stateAt(node, row) : undefined;
-        if (state === undefined || !this.isFollowed(keyOfRow(row))) continue;
-        const cell = { key: keyOfRow(row), sort: sortOfRow(row) };
+      for (const storageKey of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX)) {
+        const state =
+          bucketOfRow(storageKey) === this.bucket && !isPageRow(storageKey)
+            ? this.stateAt(node, storageKey)
+            : undefined;
+        if (state === undefined || !this.isFollowed(keyOfRow(storageKey))) continue;
+        const cell = { key: keyOfRow(storageKey), sort: sortOfRow(storageKey) };
         if (hasCells && cell.sort.length === 0) {
           const cleared = ClearMark.decode(state);
           this.clears.set(bytesToMapKey(cell.key), this.clears.get(bytesToMapKey(cell.key))?.merge(cleared) ?? cleared);
@@ -230,16 +233,16 @@ export class FeedMirror {
         const stored: Stored = cells.get(nameOf(cell)) ?? { ...cell, states: [], onDisks: new Map() };
         cells.set(nameOf(cell), stored);
         stored.onDisks.set(node, state);
-        if (counts && member.ring.phase === "stable" && ownsAt(member.ring, row)) stored.states.push(state);
+        if (counts && member.ring.phase === "stable" && ownsAt(member.ring, storageKey)) stored.states.push(state);
       }
     }
     return { atMs: cluster.clock.wallMs(), cells };
   }
 
-  private stateAt(node: string, row: Uint8Array): Uint8Array | undefined {
-    const record = this.host.cluster.disk(node).peek(row);
+  private stateAt(node: string, storageKey: Uint8Array): Uint8Array | undefined {
+    const record = this.host.cluster.disk(node).peek(storageKey);
     try {
-      return record && stateOfRecord(row, record);
+      return record && stateOfRecord(storageKey, record);
     } catch (error) {
       if (error instanceof StorageDamage) return undefined;
       throw error;

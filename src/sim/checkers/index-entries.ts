@@ -16,8 +16,8 @@ import type { SimCluster } from "../sim-cluster.js";
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
 /**
- * What is wrong with the indexes of a running node whose rows are sound: one is not built, or an entry is missing, too
- * many or has another expiry. Returns undefined if nothing is.
+ * What is wrong with the indexes of a running node whose records are sound: one is not built, or an entry is missing,
+ * too many or has another expiry. Returns undefined if nothing is.
  */
 export function wrongEntryAt(cluster: SimCluster, node: NodeId): string | undefined {
   const statuses = cluster.member(node).indexStatus();

@@ -1,5 +1,5 @@
 /**
- * Checks the key directories and the listings against the rows on the disks.
+ * Checks the key directories and the listings against the records on the disks.
  */
 
 import type { ListPosition } from "../../core/coordinator/list.js";
@@ -8,7 +8,7 @@ import type { NodeId } from "../../core/ports.js";
 import { entryOf, isBeingBuilt, readCoverage } from "../../core/replica/directory-records.js";
 import { ALL_ROWS, bucketOfRow, isSoundRecord, keyOfRow, sortOfRow } from "../../core/replica/rows.js";
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
-import { areEqual, SIM_ROWS_MAX } from "../invariants.js";
+import { areEqual, SIM_ENTRIES_MAX } from "../invariants.js";
 import type { SimCluster } from "../sim-cluster.js";
 import type { Checks } from "./checks.js";
 
@@ -22,11 +22,15 @@ export function missingEntry(cluster: SimCluster, checks: Checks): string | unde
     const coverage = readCoverage({ durable: (key) => disk.peek(key) });
     if (!coverage.origin.endsWith(disk.identity())) continue;
     checks.count("directory");
-    for (const row of disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX)) {
-      const bucket = bucketOfRow(row);
+    for (const storageKey of disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX)) {
+      const bucket = bucketOfRow(storageKey);
       if (coverage.large.includes(bucket) || isBeingBuilt(coverage, bucket)) continue;
-      if (disk.holds(bytesToMapKey(entryOf(row))) || !isSoundRecord(row, disk.peek(row) ?? NO_BYTES)) continue;
-      return `the key directory of ${node} lacks the row ${Buffer.from(row).toString("hex")}`;
+      if (
+        disk.holds(bytesToMapKey(entryOf(storageKey))) ||
+        !isSoundRecord(storageKey, disk.peek(storageKey) ?? NO_BYTES)
+      )
+        continue;
+      return `the key directory of ${node} lacks the row ${Buffer.from(storageKey).toString("hex")}`;
     }
   }
   return undefined;
@@ -39,8 +43,8 @@ export function unlistedKey(cluster: SimCluster, checks: Checks): string | undef
   // A listing at ONE may lack a write that is still on its way.
   if (!checks.count("listedKeys", !areEqual(cluster))) return undefined;
   const disk = cluster.disk(node);
-  const rows = disk.scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX, Number.POSITIVE_INFINITY);
-  for (const bucket of new Set(rows.map(({ key }) => bucketOfRow(key)))) {
+  const records = disk.scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX, Number.POSITIVE_INFINITY);
+  for (const bucket of new Set(records.map(({ key }) => bucketOfRow(key)))) {
     const listed = new Set<string>();
     let after: ListPosition | undefined;
     do {
@@ -49,13 +53,14 @@ export function unlistedKey(cluster: SimCluster, checks: Checks): string | undef
       for (const key of page.keys) listed.add(bytesToMapKey(key));
       after = page.next;
     } while (after !== undefined);
-    for (const { key: row, value } of rows) {
-      const key = keyOfRow(row);
-      if (bucketOfRow(row) !== bucket || listed.has(bytesToMapKey(key))) continue;
-      const read = cluster.read(node, { ...how, bucket, key, sort: sortOfRow(row), readRepair: false });
+    for (const { key: storageKey, value } of records) {
+      const key = keyOfRow(storageKey);
+      if (bucketOfRow(storageKey) !== bucket || listed.has(bytesToMapKey(key))) continue;
+      const read = cluster.read(node, { ...how, bucket, key, sort: sortOfRow(storageKey), readRepair: false });
       // The listing may have asked a replica by whose clock the value has expired.
       const isLasting = read.ok && hasValue(read.view) && read.view.contents.some((each) => !each.expiresAtMs);
-      if (isLasting && disk.peek(row) === value) return `a listing of ${bucket} lacks the key ${bytesToMapKey(key)}`;
+      if (isLasting && disk.peek(storageKey) === value)
+        return `a listing of ${bucket} lacks the key ${bytesToMapKey(key)}`;
     }
   }
   return undefined;

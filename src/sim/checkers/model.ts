@@ -22,9 +22,9 @@ export interface ClientOperation {
   readonly operationId: string;
   readonly key: number;
   readonly client: number;
-  /** How many replicas answer at the operation's level, per datacenter. */
+  /** How many replicas respond at the operation's level, per datacenter. */
   readonly parts: readonly ReplicaCount[];
-  /** How many replicas answer the read that comes before a change, per datacenter. */
+  /** How many replicas respond to the read that comes before a change, per datacenter. */
   readonly firstParts: readonly ReplicaCount[];
 }
 
@@ -98,7 +98,7 @@ export interface Acknowledgement {
  * The replicas that know a value by a certain stamp; undefined: it has only one stamp.
  *
  * A change with an id may have been made twice, under two stamps, and the context of a read covers only the stamps
- * known at the replicas that answered. A replica that knows only the other stamp shows the value beside its
+ * known at the replicas that responded. A replica that knows only the other stamp shows the value beside its
  * replacement, until it learns that both stamps belong to one change.
  */
 export type Known = readonly ReplicaCount[] | undefined;
@@ -209,7 +209,7 @@ interface PendingChange {
  * (observed-remove sets: Shapiro and others 2011).
  *
  * The model cannot read from a context which values it covers. So it uses the response that the context came with: a
- * removal cannot have seen what began after that answer, and must have seen what that answer had to meet. A removal
+ * removal cannot have seen what began after that response, and must have seen what that response had to meet. A removal
  * without a context is preceded by a read.
  */
 export class ObservedRemoveModel {

@@ -73,7 +73,7 @@ export class Ownership {
   }
 
   /**
-   * How many replicas answer at a level, per datacenter, if a node of `datacenter` coordinates. Equal arguments give
+   * How many replicas respond at a level, per datacenter, if a node of `datacenter` coordinates. Equal arguments give
    * the same array within an era; counter-model.ts uses it as a key.
    */
   partsOf(key: number, level: Level, datacenter: string | undefined): readonly ReplicaCount[] {

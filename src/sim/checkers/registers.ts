@@ -32,7 +32,7 @@ interface Held extends ReplicaCount {
 }
 
 /** An acknowledged put: the tick and the true time of its response, and when its call began. */
-interface Answered {
+interface CompletedWrite {
   readonly tick: number;
   readonly atMs: number;
   readonly begunMs: number;
@@ -42,7 +42,7 @@ interface Answered {
 export interface OperationStart {
   readonly key: number;
   readonly name: string;
-  /** How many replicas answer at the operation's level, per datacenter. */
+  /** How many replicas respond at the operation's level, per datacenter. */
   readonly parts: readonly ReplicaCount[];
   /** The stamps that these replicas have in common with earlier operations, unless a fault excuses them. */
   readonly promised: readonly Held[];
@@ -81,10 +81,10 @@ interface KeyHistory {
   readonly values: Map<string, string>;
   /** For the stamps that are known only from deletes, the true time at which each was first seen. */
   readonly deletedMs: Map<string, number>;
-  /** The values whose clients were answered. */
-  readonly answered: Map<string, Answered>;
+  /** The values whose clients got a response. */
+  readonly completed: Map<string, CompletedWrite>;
   /** The retried puts that no read has followed since they were overwritten. */
-  readonly retried: Set<Answered>;
+  readonly retried: Set<CompletedWrite>;
   /** The acknowledged writes, with the tick at which each began. */
   readonly written: { readonly stamp: Stamp; readonly tick: number }[];
   /** For each value, the number of tries that were not refused. */
@@ -196,7 +196,7 @@ export class Checker {
     // A repeated write that found a newer one has no stamp of its own, only one right below that.
     if (stamp.actor !== CLIENT) {
       this.onValue(opStart, stamp, id, value ?? GONE);
-      // A repeated delete is answered with the stamp of whichever delete or expired value it finds.
+      // A repeated delete returns the stamp of whichever delete or expired value it finds.
       if (value !== undefined) {
         if (this.acknowledged.has(id)) this.violate(opStart, "two writes have one stamp", stamp);
         this.acknowledged.add(id);
@@ -205,10 +205,10 @@ export class Checker {
       if (!isBelow(lastStampOf(seen), stamp)) this.violate(opStart, "acknowledged below its own context", stamp);
     }
     if (isBelow(stamp, this.countedFloorOf(opStart))) this.violate(opStart, "acknowledged below what was there", stamp);
-    const { answered, retried, written } = this.historyOf(opStart.key);
+    const { completed, retried, written } = this.historyOf(opStart.key);
     if (value !== undefined) {
       const response = { tick: this.tick, atMs: this.time.nowMs(), begunMs: opStart.atMs };
-      answered.set(value, response);
+      completed.set(value, response);
       if (opStart.first !== undefined) retried.add(response);
     }
     written.push({ stamp, tick: opStart.tick });
@@ -227,12 +227,12 @@ export class Checker {
   }
 
   /**
-   * Checks a new stamp. A write that comes late must not be stamped above what was written after its client had been
-   * answered.
+   * Checks a new stamp. A write that comes late must not be stamped above what was written after its client had got its
+   * response.
    */
   private onNewStamp(opStart: OperationStart, stamp: Stamp, value: string): void {
-    const { answered, written } = this.historyOf(opStart.key);
-    const response = answered.get(value);
+    const { completed, written } = this.historyOf(opStart.key);
+    const response = completed.get(value);
     if (response === undefined || this.time.mayHideDelay(response.begunMs)) return;
     // An attempt that came in time wins too if its stamp was ahead, as any write with an unknown outcome may.
     if (stamp.timeUs <= this.time.latestStampMs(response.atMs) * 1000) return;
@@ -347,7 +347,7 @@ export class Checker {
 
   private onValue(opStart: OperationStart, stamp: Stamp, id: string, value: string): void {
     const { values, deletedMs, attempted, expiring } = this.historyOf(opStart.key);
-    // The stamp that a delete was answered with may turn out to be that of a value which had expired by then.
+    // The stamp that a delete has returned may turn out to be that of a value which had expired by then.
     const expiry = expiring.get(value);
     if (expiry !== undefined && deletedMs.has(id) && this.earliestMs(expiry) <= (deletedMs.get(id) as number)) {
       values.delete(id);
@@ -416,8 +416,8 @@ export class Checker {
     const history = {
       held: [],
       deletedMs: new Map<string, number>(),
-      answered: new Map<string, Answered>(),
-      retried: new Set<Answered>(),
+      completed: new Map<string, CompletedWrite>(),
+      retried: new Set<CompletedWrite>(),
       written: [],
       ...sets,
       vanishings: new Set<Vanishing>(),

@@ -1,5 +1,5 @@
 /**
- * The checker of sessions. It knows only the values that a session was answered, and no causal contexts.
+ * The checker of sessions. It knows only the values that a session was told, and no causal contexts.
  *
  * Registers and counters have a rank that never falls: the stamp, or the sum of increments that are all 1. Sets and
  * siblings have items, each of which is written once. A session must keep seeing an item until somebody has tried to

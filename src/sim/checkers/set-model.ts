@@ -20,7 +20,7 @@ const HERE = "";
 
 /**
  * Whether the element may be missing from the response: the add may have been made before, at an earlier try or by a
- * replica that never answered, and the element may have been removed since.
+ * replica that never responded, and the element may have been removed since.
  */
 function mayBeRemovedAgain(adding: AddedValue, model: ObservedRemoveModel): boolean {
   return adding.tries > 1 || (adding.isNamed && model.mayBeRemoved(adding));

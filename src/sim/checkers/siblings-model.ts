@@ -117,7 +117,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
           ? { kind: "delete" }
           : { kind: "put", contentType: "text/plain", value: utf8(value.text), expiresAtMs },
       context,
-      onAcknowledged: (answered) => {
+      onAcknowledged: (returned) => {
         model.blindDeletes.delete(replaces);
         const tick = this.ticks.next();
         const { parts } = asked;
@@ -130,7 +130,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
         for (const old of certain) old.replaced.push({ tick, parts });
         if (value !== undefined) value.held = heldByMore(value.held ?? [], parts);
         const own = value === undefined ? [] : [[value, { atMs, known: knownBy(value, parts) }] as const];
-        model.sessions.set(asked.client, { context: answered, seen: new Map([...seen, ...own]) });
+        model.sessions.set(asked.client, { context: returned, seen: new Map([...seen, ...own]) });
       },
       onRefused: () => {
         model.blindDeletes.delete(replaces);

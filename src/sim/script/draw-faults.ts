@@ -125,7 +125,7 @@ export const LOSING_KINDS: readonly string[] = [
 ];
 
 /**
- * Whether a kind of fault fits the cluster. Tombstone collection needs clocks that do not jump. Damaged rows need a
+ * Whether a kind of fault fits the cluster. Tombstone collection needs clocks that do not jump. Damaged records need a
  * second replica.
  */
 function isPossible(name: string, shape: Shape): boolean {
@@ -141,8 +141,8 @@ export function drawFaults(
   chance: number,
 ): { swarm: string[]; faults: ScriptStep[] } {
   const drawn = KINDS.filter(([name]) => happens(random, chance) && isPossible(name, shape));
-  // A store that lost rows and another with damaged rows may be the only replicas of a row, so a run has only one of
-  // the two.
+  // A store that lost records and another with damaged records may be the only replicas of a record, so a run has only
+  // one of the two.
   const excluded = happens(random, 0.5) ? ["damage"] : LOSING_KINDS.filter((name) => name !== "damage");
   const rots = drawn.some(([name]) => name === "damage");
   const enabled = drawn.filter(([name]) => !rots || !excluded.includes(name));
@@ -315,7 +315,7 @@ function failingReads(random: Random, shape: Shape, durationMs: number): FaultAt
   ])(random, shape, durationMs);
 }
 
-/** Damages rows of one node only, so the other replicas still have them. */
+/** Damages records of one node only, so the other replicas still have them. */
 function damage(random: Random, shape: Shape, durationMs: number): FaultAt[] {
   const node = below(random, shape.nodes);
   return repeatedly(SECOND_MS, (_random, _shape, atMs) => [

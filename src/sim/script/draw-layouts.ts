@@ -26,7 +26,7 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
     typeof shape.replication === "number"
       ? shape.datacenters === 1 && shape.replication !== 1 && happens(random, REPLICATION_CHANCE)
       : happens(random, DATACENTER_CHANCE);
-  // A row whose record or key is damaged may have had its only sound copy at the dead member.
+  // A record whose value or key is damaged may have had its only sound copy at the dead member.
   const hasDead =
     !script.swarm.includes("damage") && happens(random, DEAD_CHANCE) && !script.swarm.includes(ROTTEN_KEYS);
   const gapMs = pick(random, [1, 3, 8]) * SECOND_MS;
@@ -41,7 +41,7 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
       orders.push({ atMs: atMs + between(random, 0, SECOND_MS), deed: { layout: { kind: "cancel" } } });
   }
   const spares = shape.nodes - enoughOf(random, nodesOf(shape.nodes), shape).length;
-  // A former replica cannot delete a row whose key it cannot read: a known problem.
+  // A former replica cannot delete a record whose key it cannot read: a known problem.
   const steps = script.steps.filter(({ deed }) => !("fault" in deed && deed.fault.kind === "unreadable"));
   const requests = changesReplication ? steps.map(withoutCount) : steps;
   const log = { lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) };

@@ -1,8 +1,8 @@
 /**
  * Draws damage that only the scrubber finds: flipped bits in stored keys.
  *
- * After the flip, the row is missing under its own key, and no client reads the changed key (core/repair/scrub.ts). So the
- * scrubber runs every second here, and not once a week. Some runs with other damage have it too.
+ * After the flip, the record is missing under its own key, and no client reads the changed key (core/repair/scrub.ts).
+ * So the scrubber runs every second here, and not once a week. Some runs with other damage have it too.
  */
 import { below, happens, type Random } from "../../util/seeded-random.js";
 import { LOSING_KINDS, ROTTEN_KEYS, repeatedly, SECOND_MS, stepsOf } from "./draw-faults.js";

@@ -1,6 +1,6 @@
 /**
- * Draws limits under which a handful of rows is already a crowded block, so that the few cells of a run are compared by
- * segments and fetched, as a million are in production (core/repair/crowded-block.ts).
+ * Draws limits under which a handful of records is already a crowded block, so that the few cells of a run are compared
+ * by segments and fetched, as a million are in production (core/repair/crowded-block.ts).
  */
 import { happens, pick, type Random } from "../../util/seeded-random.js";
 import type { Script } from "./script.js";

@@ -264,7 +264,7 @@ const DISTANCES_MS = [1, 5, 40, 100];
 const TIGHT_DISTANCE_MS_MAX = 5;
 const REPLICAS_MAX = 3;
 
-/** Spreads some of the larger clusters over two or three datacenters. Nodes are dealt to them in turn. */
+/** Spreads some of the larger clusters over two or three datacenters. Nodes are dealt to them round robin. */
 function withDatacenters(random: Random, shape: Shape): Shape {
   if (shape.nodes < SPREAD_NODES_MIN || !happens(random, SPREAD_CHANCE)) return shape;
   const datacenters = pick(random, [2, 2, 3]);

@@ -112,7 +112,7 @@ export type Fault =
   | { readonly kind: "reads"; readonly node: number; readonly failRate: number }
   /** Each process needs `msPerFrame` for each frame. */
   | { readonly kind: "busy"; readonly msPerFrame: number }
-  /** Damages one stored row, chosen by a number: it cannot be read, or a bit of its value or key is flipped. */
+  /** Damages one stored record, chosen by a number: it cannot be read, or a bit of its value or key is flipped. */
   | { readonly kind: "unreadable" | "flip" | "flip-key"; readonly node: number; readonly pick: number };
 
 /** What an operator does to the layout. Nodes are numbered from 0. */

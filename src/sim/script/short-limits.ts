@@ -17,7 +17,7 @@ import type { Shape } from "./script.js";
 const CLOCK_SKEW_MS = 200;
 /** The times for which ids are kept: enough for one or two retries. A later retry counts again. */
 const ID_KEPT_MS: readonly number[] = [3000, 6000];
-/** The time for both votes and the deletion of one slice of rows, on a network without faults. */
+/** The time for both votes and the deletion of one slice of records, on a network without faults. */
 const EXCHANGES_MS = 10;
 
 /** Returns the cluster with short limits. */
@@ -55,26 +55,27 @@ export function collectsWithinSeconds({ limits }: Shape): boolean {
 }
 
 /**
- * How long after convergence all dead rows are collected.
+ * How long after convergence all dead records are collected.
  *
- * First every node's clock must have passed the time of the delete. A pass over the rows finds the row for the first
- * vote. Then all entries on their way must be too old, and another pass finds it for the second vote.
+ * First every node's clock must have passed the time of the delete. A pass over the records finds the record for the
+ * first vote. Then all entries on their way must be too old, and another pass finds it for the second vote.
  */
 export function forgetMsMax(limits: Limits, { commitMs, distanceMs }: Shape, rowsMax: number): number {
-  // One more slice finds no row, which ends the pass. A vote takes a tick longer; a deletion takes two commits, at
+  // One more slice finds no record, which ends the pass. A vote takes a tick longer; a deletion takes two commits, at
   // the other replicas and then here.
   const slices = Math.ceil(rowsMax / limits.scanRowsMax) + 1;
   const passMs =
     slices * (limits.reapIntervalMs * (1 + COLLECT_INTERVAL_SPREAD) + 2 * commitMs + EXCHANGES_MS + 4 * distanceMs);
   const votedMs = skewMsMax(limits) + entriesGoneAfterMs(limits) + 2 * passMs;
-  // A row that is kept only for its ids is dead when they are forgotten.
+  // A record that is kept only for its ids is dead when they are forgotten.
   return forgetsIds(limits) ? limits.idKeptMs + 2 * votedMs : votedMs;
 }
 
 /**
- * The first stored row that has only a tombstone or an expired value, as text for people; undefined if there is none.
+ * The first stored record that has only a tombstone or an expired value, as text for people; undefined if there is
+ * none.
  */
-export function deadRow(
+export function deadRecord(
   node: NodeId,
   stored: readonly Row[],
   latticeOf: (bucket: string) => AnyLattice,

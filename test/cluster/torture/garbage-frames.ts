@@ -151,15 +151,20 @@ function harmless(message: Message, index: number): Message {
     case "read-reply":
       return {
         ...message,
-        answers: message.answers.map((answer) =>
+        responses: message.responses.map((answer) =>
           answer.state === undefined ? answer : { ...answer, state: Buffer.concat([NO_STATE, answer.state]) },
         ),
       };
     case "read":
-      return index % 2 === 0 ? message : { ...message, rows: message.rows.map((_, at) => realRow(index + at)) };
+      return index % 2 === 0
+        ? message
+        : { ...message, storageKeys: message.storageKeys.map((_, at) => realRow(index + at)) };
     case "merge":
       if (index % 2 === 0) return message;
-      return { ...message, entries: message.entries.map((entry, at) => ({ ...entry, row: realRow(index + at) })) };
+      return {
+        ...message,
+        entries: message.entries.map((entry, at) => ({ ...entry, storageKey: realRow(index + at) })),
+      };
     default:
       return message;
   }

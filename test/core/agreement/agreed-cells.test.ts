@@ -1,4 +1,4 @@
-/** Requests for one cell that are decided together, with owners whose answers the tests give. */
+/** Requests for one cell that are decided together, with owners whose responses the tests give. */
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { AgreedCells } from "../../../src/core/agreement/agreed-cells.js";
@@ -16,7 +16,7 @@ import { utf8 } from "../../../src/util/bytes.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 
 const OWNERS = ["n1", "n2", "n3"];
-const ROW = utf8("a row of one cell");
+const STORAGE_KEY = utf8("a row of one cell");
 const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 const timeOf = (state: Uint8Array) => (agreed.decode(state) as Agreed).version.timeUs;
 const OK: AgreementResponse = { status: "ok", above: undefined, state: undefined, isDecided: false };
@@ -29,7 +29,7 @@ let lastUs: number;
 let topology: { step: number; aboveUs: number };
 /** The owners and versions of each message with decided states. */
 let merged: [string, number[]][];
-/** What was sent and not yet answered. */
+/** What was sent and still without a reply. */
 let asked: { readonly request: Request; readonly onReply: (reply: Reply) => void }[];
 
 beforeEach(() => {
@@ -90,12 +90,12 @@ function passUntil(timeMs: number): void {
   for (const { fn } of due) fn();
 }
 
-/** The owners answer all that was sent, each the same. Returns what they were asked. */
-function answer(reply: Partial<AgreementResponse>): Request {
+/** The owners respond to all that was sent, each the same. Returns what they were asked. */
+function respond(reply: Partial<AgreementResponse>): Request {
   settled();
   const open = asked.splice(0);
   assert.equal(open.length, OWNERS.length);
-  for (const { onReply } of open) onReply({ kind: "agreement-reply", answers: [{ ...OK, ...reply }] });
+  for (const { onReply } of open) onReply({ kind: "agreement-reply", responses: [{ ...OK, ...reply }] });
   settled();
   return (open[0] as { request: Request }).request;
 }
@@ -113,7 +113,14 @@ function put(value: string, timeUs: number, more: Partial<Propose> = {}): Asked 
   const asks: Asked = {};
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
   const open = { upTo: undefined, fence: undefined, id: undefined, isRepeated: false, timeoutMs: 500 };
-  const request = { ...open, op, condition: { kind: "always" } as const, row: ROW, version: at(timeUs), ...more };
+  const request = {
+    ...open,
+    op,
+    condition: { kind: "always" } as const,
+    storageKey: STORAGE_KEY,
+    version: at(timeUs),
+    ...more,
+  };
   cells.propose(request, (reply) => {
     asks.reply = reply;
   });
@@ -131,11 +138,11 @@ test("requests that wait for the same cell are decided in one step, each with it
   const stale = put("d", 20, { fence: 6 });
   const last = put("e", 40, { id: idOf(2), condition: { kind: "versions", versions: [at(10)] } });
   const same = put("f", 50, { condition: { kind: "versions", versions: [at(10)] } });
-  assert.equal(answer({}).kind, "prepare");
-  answer({});
+  assert.equal(respond({}).kind, "prepare");
+  respond({});
   assert.deepEqual(endOf(first), ["done", 1]);
   assert.equal(last.reply, undefined);
-  const { value, version, fence, known } = acceptedIn(answer({}));
+  const { value, version, fence, known } = acceptedIn(respond({}));
   assert.deepEqual([Buffer.from(value).toString(), version, fence], ["e", at(40), 7]);
   assert.deepEqual(
     [...known].map(({ id, version }) => [id[0], version.timeUs]),
@@ -157,7 +164,7 @@ test("a state that a majority has accepted gets into the rows, though its propos
   const content = { tombstone: false, contentType: "", value: utf8("a"), fence: 0, known: NO_CHANGES };
   const state = agreed.encode({ ...content, stamp: at(5), version: at(4) });
   const read = put("", 0, { op: undefined });
-  assert.equal(answer({ state }).kind, "prepare");
+  assert.equal(respond({ state }).kind, "prepare");
   assert.deepEqual(endOf(read), ["done", 4]);
   passUntil(100);
   settled();
@@ -171,16 +178,16 @@ test("a state from before the last move may only have been copied to a majority,
   topology.aboveUs = 5;
   const content = { tombstone: false, contentType: "", value: utf8("a"), fence: 0, known: NO_CHANGES };
   const read = put("", 0, { op: undefined });
-  answer({ state: agreed.encode({ ...content, stamp: at(5), version: at(4) }) });
+  respond({ state: agreed.encode({ ...content, stamp: at(5), version: at(4) }) });
   assert.equal(read.reply, undefined);
-  assert.equal(answer({}).kind, "accept");
+  assert.equal(respond({}).kind, "accept");
   assert.deepEqual(endOf(read), ["done", 4]);
 });
 
 test("two versions never have the same time, which is their fencing token", () => {
   const asks = [put("a", 10, { version: at(10, 1n) }), put("b", 10, { version: at(10, 2n) })];
   settled();
-  while (asks.some(({ reply }) => reply === undefined)) answer({});
+  while (asks.some(({ reply }) => reply === undefined)) respond({});
   assert.deepEqual(asks.map(endOf), [
     ["done", 10],
     ["overtaken", 10],
@@ -191,8 +198,8 @@ test("requests whose deadlines all passed while the process stood still have the
   const first = put("a", 1);
   settled();
   const asks = [first, put("b", 2, { timeoutMs: 510 }), put("c", 3, { timeoutMs: 520 })];
-  answer({});
-  answer({});
+  respond({});
+  respond({});
   settled();
   passUntil(600);
   passUntil(600);
@@ -205,18 +212,18 @@ test("requests whose deadlines all passed while the process stood still have the
 
 function beginTwo(): { asks: readonly Asked[]; sent: Agreed } {
   const asks = [put("a", 10), put("b", 20, { condition: { kind: "present" } }), put("c", 30, { id: idOf(3) })];
-  answer({});
+  respond({});
   settled();
   const sent = acceptedIn((asked.splice(0)[0] as { request: Request }).request);
-  // Nobody answers, and the next try begins.
+  // Nobody responds, and the next try begins.
   passUntil(DEFAULT_LIMITS.mintRepeatAfterMs);
   return { asks, sent };
 }
 
 test("a second attempt that finds the state of the first confirms it, and gives all of its answers", () => {
   const { asks, sent } = beginTwo();
-  answer({ state: agreed.encode(sent) });
-  const confirmed = acceptedIn(answer({}));
+  respond({ state: agreed.encode(sent) });
+  const confirmed = acceptedIn(respond({}));
   assert.deepEqual({ ...confirmed, stamp: sent.stamp }, sent);
   assert.deepEqual(asks.map(endOf), [
     ["done", 10],
@@ -228,8 +235,8 @@ test("a second attempt that finds the state of the first confirms it, and gives 
 test("a second attempt that finds a later version knows only the changes with an id", () => {
   const { asks, sent } = beginTwo();
   const other = { ...sent, stamp: at(lastUs - 1, 2n), version: at(40, 2n) };
-  answer({ state: agreed.encode(other), isDecided: true });
-  answer({});
+  respond({ state: agreed.encode(other), isDecided: true });
+  respond({});
   assert.deepEqual(
     asks.map(({ reply }) => reply?.status),
     ["unknown", "unknown", "done"],
@@ -238,8 +245,8 @@ test("a second attempt that finds a later version knows only the changes with an
 
 test("a write that was sent with a new version may have been made", () => {
   put("a", 20);
-  answer({});
-  answer({});
+  respond({});
+  respond({});
   const overtaken = put("b", 10, { id: idOf(1) });
   settled();
   passUntil(500);
@@ -249,28 +256,28 @@ test("a write that was sent with a new version may have been made", () => {
 test("each request is answered at its own deadline, and the others go on", () => {
   const short = put("a", 10, { timeoutMs: 5 });
   const long = put("b", 20);
-  answer({});
+  respond({});
   settled();
   passUntil(5);
   assert.deepEqual([short.reply?.status, short.reply?.mayHaveApplied, long.reply], ["timeout", true, undefined]);
-  assert.equal(acceptedIn(answer({})).version.timeUs, 20);
+  assert.equal(acceptedIn(respond({})).version.timeUs, 20);
   assert.deepEqual(endOf(long), ["done", 20]);
 });
 
 test("the promises for large cells are not kept in memory", () => {
   const value = "x".repeat(2 ** 20);
   for (let cell = 0; cell < 17; cell++) {
-    put(value, 10, { row: utf8(`the row of cell ${cell}`) });
-    answer({});
-    answer({});
+    put(value, 10, { storageKey: utf8(`the row of cell ${cell}`) });
+    respond({});
+    respond({});
   }
   for (const [cell, first] of [
     [16, "accept"],
     [0, "prepare"],
   ] as const) {
-    put("a", 1000, { row: utf8(`the row of cell ${cell}`) });
-    assert.equal(answer({}).kind, first);
-    if (first === "prepare") answer({});
+    put("a", 1000, { storageKey: utf8(`the row of cell ${cell}`) });
+    assert.equal(respond({}).kind, first);
+    if (first === "prepare") respond({});
   }
 });
 
@@ -282,14 +289,14 @@ test("changes with large values do not wait without limit", () => {
 });
 
 test("decided states leave together a moment later, and of each cell only the last", () => {
-  for (const [version, row] of [
-    [10, ROW],
-    [20, ROW],
+  for (const [version, storageKey] of [
+    [10, STORAGE_KEY],
+    [20, STORAGE_KEY],
     [30, utf8("other")],
   ] as const) {
-    put("a", version, { row });
-    if (version !== 20) answer({});
-    answer({});
+    put("a", version, { storageKey });
+    if (version !== 20) respond({});
+    respond({});
   }
   assert.deepEqual(merged, []);
   passUntil(20);
@@ -303,11 +310,11 @@ test("decided states leave together a moment later, and of each cell only the la
 test("no condition is refused by the remembered state alone, because another proposer may have changed it", () => {
   for (const timeUs of [1, 2]) {
     const made = put("a", timeUs);
-    if (answer({}).kind === "prepare") answer({});
+    if (respond({}).kind === "prepare") respond({});
     assert.equal(made.reply?.status, "done");
   }
   const created = put("b", 3, { condition: { kind: "absent" } });
   settled();
   assert.equal(created.reply, undefined);
-  assert.equal(answer({}).kind, "prepare");
+  assert.equal(respond({}).kind, "prepare");
 });

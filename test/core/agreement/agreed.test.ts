@@ -314,8 +314,8 @@ test("a damaged row is fetched from the other owners when it is read", () => {
   const cluster = clusterOf({ seed: "damaged row" });
   assert.equal(kindOf(put(cluster, "n1", "a")), "ok");
   cluster.run(100);
-  const [row = new Uint8Array()] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
-  cluster.disk("n1").flip(row, 0);
+  const [storageKey = new Uint8Array()] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  cluster.disk("n1").flip(storageKey, 0);
   assert.equal(get(cluster, "n1").value, "a");
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") === 1, 10_000);
 });

@@ -30,14 +30,14 @@ test("a change without an id that is sent again as its value expires is known as
   const request = {
     ...READING,
     op: putUntil(100),
-    row: NO_BYTES,
+    storageKey: NO_BYTES,
     version: DUE.version,
     isRepeated: true,
     timeoutMs: 1,
   };
   const waiting = { request, reply() {}, untilMs: 0, isSent: true };
-  const { state, answers } = judgeAll(DUE, [waiting], MOMENT);
-  assert.deepEqual([answers.get(waiting)?.status, state?.tombstone], ["done", true]);
+  const { state, responses } = judgeAll(DUE, [waiting], MOMENT);
+  assert.deepEqual([responses.get(waiting)?.status, state?.tombstone], ["done", true]);
 });
 
 test("the writes of a transaction expire, and its checks and reads see that", () => {

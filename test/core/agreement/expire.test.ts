@@ -18,7 +18,7 @@ import { topologiesOfChange } from "../../sim/topologies.js";
 import { SLOW } from "../../slow.js";
 import { FeedCluster, Follower } from "../feed/feed-cluster.js";
 import { putOf } from "../indexed-cluster.js";
-import { LIMITS, rowsOfAll } from "../replica/tombstone-cluster.js";
+import { LIMITS, recordsOfAll } from "../replica/tombstone-cluster.js";
 import { ExpiringCluster, HOUR_MS, jsonIn, READ } from "./expiring-cluster.js";
 
 const ABSENT = { condition: { kind: "absent" } } as const;
@@ -66,7 +66,7 @@ for (const [observer, finds] of Object.entries(OBSERVERS)) {
 
 test("a range through many cells that are due can answer with a part, and skips no living cell", () => {
   for (const isReverse of [false, true]) {
-    // Under this limit a range answers after its first page, as it does when its time is mostly over.
+    // Under this limit a range responds after its first page, as it does when its time is mostly over.
     const limits = { reapIntervalMs: HOUR_MS, listRowsMax: 100 };
     const cluster = new ExpiringCluster({ limits }, { type: "row", cells: "register" });
     const sorts = Array.from({ length: 210 }, (_, n) => `${100 + n}`);
@@ -87,7 +87,7 @@ test("a range through many cells that are due can answer with a part, and skips 
 });
 
 test("a query through many keys that are due can answer with a part, and skips no living key", () => {
-  // Under this limit a query answers after its first round, as it does when its time is mostly over.
+  // Under this limit a query responds after its first round, as it does when its time is mostly over.
   const cluster = new ExpiringCluster({ limits: { reapIntervalMs: HOUR_MS, listRowsMax: 100 } }).build();
   const writes = Array.from({ length: 130 }, (_, n) => putOf(`k${n}`, { n }, n % 50 ? 1 : undefined));
   assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
@@ -161,7 +161,7 @@ test("the sweep frees the room of values that nobody reads, those of Redis' clie
   cluster.set(1, 500);
   cluster.set(2, HOUR_MS);
   cluster.run(100_000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   assert.equal(cluster.get(), 2);
 });
 
@@ -193,7 +193,7 @@ const WALKS = 6;
 
 /** Checks the reads of a walk. Each value is the time of its own expiry, and nobody deletes. */
 class ReadChecker {
-  /** The highest version that a read has answered. */
+  /** The highest version that a read has responded. */
   highestUs = 0;
   readonly expiries = new Set<number>();
   private readonly values = new Map<number, unknown>();

@@ -21,8 +21,8 @@ import { BUCKET, keyOf, kindOf, putOf, QUORUM } from "./transactions/transaction
 const QUIET = { pingIntervalMs: 2000, peerSilenceMsMax: 10_000 };
 
 class PagedCluster extends BusyCluster {
-  /** The first answer of each put. */
-  private readonly answers: unknown[] = [];
+  /** The first response of each put. */
+  private readonly responses: unknown[] = [];
 
   constructor(options: Partial<SimClusterOptions> = {}) {
     super({ ...options, limits: { pageIdsMin: 2, ...options.limits } });
@@ -34,17 +34,17 @@ class PagedCluster extends BusyCluster {
 
   putMore(count: number, at?: string): void {
     for (let left = count; left > 0; left--) {
-      const outcome = this.putNumber(this.answers.length, at);
+      const outcome = this.putNumber(this.responses.length, at);
       assert.ok(outcome.ok, kindOf(outcome));
-      this.answers.push(outcome.context);
+      this.responses.push(outcome.context);
     }
     this.run(30);
   }
 
   assertRemembered(at?: string, from = 0): void {
-    for (let serial = from; serial < this.answers.length; serial++) {
+    for (let serial = from; serial < this.responses.length; serial++) {
       const outcome = this.putNumber(serial, at);
-      assert.deepEqual(outcome.ok ? outcome.context : outcome.failure, this.answers[serial]);
+      assert.deepEqual(outcome.ok ? outcome.context : outcome.failure, this.responses[serial]);
     }
   }
 
@@ -59,7 +59,9 @@ class PagedCluster extends BusyCluster {
 
   /** Keeps new pages from all nodes but their proposer, until the returned function is called. */
   losePages(): () => void {
-    return this.lose((message) => message.kind === "merge" && message.entries.some(({ row }) => isPageRow(row)));
+    return this.lose(
+      (message) => message.kind === "merge" && message.entries.some(({ storageKey }) => isPageRow(storageKey)),
+    );
   }
 }
 
@@ -153,7 +155,7 @@ test("pages show in no feed, range or listing, and do not tell the type of their
     isDeclared: () => false,
     lacksClusterState: () => false,
   });
-  buckets.onRow(cluster.pagesAt("n1")[0] as Uint8Array);
+  buckets.onRecord(cluster.pagesAt("n1")[0] as Uint8Array);
   assert.deepEqual([...buckets.all.keys()], []);
 });
 
@@ -197,7 +199,7 @@ test("pages do not pile up while an owner is down", () => {
   cluster.run(180_000);
   cluster.putMore(20);
   assert.deepEqual(
-    old.filter((row) => cluster.disk(cluster.owners[1]).peek(row)),
+    old.filter((storageKey) => cluster.disk(cluster.owners[1]).peek(storageKey)),
     [],
   );
   cluster.assertRemembered(undefined, 20);

@@ -19,8 +19,8 @@ function proposerWith(limits = {}) {
       return () => {};
     },
   });
-  const merge = (to: string, row: string, state: string) => {
-    const entries = [{ row: utf8(row), state: utf8(state), createdAtUs: 0 }];
+  const merge = (to: string, storageKey: string, state: string) => {
+    const entries = [{ storageKey: utf8(storageKey), state: utf8(state), createdAtUs: 0 }];
     call(to, { kind: "merge", cause: "read-repair", entries }, 1000, () => {});
   };
   const accept = (to: string) => call(to, { kind: "accept", proposals: [] }, 1000, () => {});

@@ -21,7 +21,7 @@ const version = { timeUs: 1, actor: 1n };
 const changes = Array.from({ length: 200 }, (_, serial) => ({ ...idOf(serial), version, untilMs: limits.idKeptMs }));
 const BUSY: Agreed = { ...UNTOUCHED, known: KnownChanges.from(changes) };
 const CUT = cutOf(BUSY, 0, limits);
-const rowOf = (key: number) =>
+const storageKeyOf = (key: number) =>
   encodeRow({ placement: 0, token: 0n, bucket: "b", key: Uint8Array.of(key), sort: NO_BYTES });
 
 test("the pages in memory are bounded, and go when their time is over", () => {
@@ -30,25 +30,25 @@ test("the pages in memory are bounded, and go when their time is over", () => {
   const call = (_to: string, { kind }: Request, _timeoutMs: number, onReply: (reply: Reply) => void) =>
     onReply(
       kind === "read"
-        ? { kind: "read-reply", answers: [{ status: "found", isReady: true, state: agreed.encode(CUT.page) }] }
+        ? { kind: "read-reply", responses: [{ status: "found", isReady: true, state: agreed.encode(CUT.page) }] }
         : { kind: "merge-reply", results: [{ status: "ok", isReady: true, stamp: undefined }] },
     );
   const node = { self: "n1", ring: ringOf(["n1"]), meter: new SimMeter(), can: () => true, mayCut: () => true };
   const pages = new IdPages({ ...node, limits, call, clock, hybridClock: clock, entryAges: clock } as never, 500);
-  for (let key = 0; key < 10; key++) pages.onDecided(rowOf(key), BUSY);
+  for (let key = 0; key < 10; key++) pages.onDecided(storageKeyOf(key), BUSY);
   assert.deepEqual(
-    [0, 9].map((key) => pages.shrunk(rowOf(key), BUSY).known.count),
+    [0, 9].map((key) => pages.shrunk(storageKeyOf(key), BUSY).known.count),
     [100, 200],
   );
-  for (let key = 10; key < 20; key++) pages.load(rowOf(key), CUT.name, 1, assert.ok);
+  for (let key = 10; key < 20; key++) pages.load(storageKeyOf(key), CUT.name, 1, assert.ok);
   assert.ok(pages.weight <= 500);
   assert.deepEqual(
-    [0, 19].map((key) => pages.hasAll(rowOf(key), CUT.name)),
+    [0, 19].map((key) => pages.hasAll(storageKeyOf(key), CUT.name)),
     [false, true],
   );
   nowMs = 31_000;
-  pages.onDecided(rowOf(0), UNTOUCHED);
-  assert.deepEqual([pages.weight, pages.indexOf(rowOf(19))], [0, undefined]);
+  pages.onDecided(storageKeyOf(0), UNTOUCHED);
+  assert.deepEqual([pages.weight, pages.indexOf(storageKeyOf(19))], [0, undefined]);
 });
 
 test("a page is missed again when the clock is set back", () => {

@@ -64,7 +64,9 @@ test("large values do not share a reply", () => {
       cluster.values("n1", keys).map((value) => value?.[0]),
       keys,
     );
-  assert.ok(cluster.messagesOf(read).every((reply) => reply.kind !== "agreement-reply" || reply.answers.length === 1));
+  assert.ok(
+    cluster.messagesOf(read).every((reply) => reply.kind !== "agreement-reply" || reply.responses.length === 1),
+  );
 });
 
 test("a round that waits for its message while the topology changes begins again", () => {

@@ -10,14 +10,16 @@ const WAIT_MS = 1000;
 function newQueue() {
   const clock = new SimClock();
   const queue = new TicketQueue({ self: "keeper", clock, later: (step) => step() });
-  const answers: string[] = [];
+  const responses: string[] = [];
   const take = (number: number, letters: string, more: Partial<TicketRequest> & { seenUs?: number } = {}) => {
     const keys = [...letters].map((key) => ({ name: key.toLowerCase(), isShared: key >= "a", seenUs: more.seenUs }));
     const usual = { number, keys, hasLost: false, caller: undefined, waitMs: WAIT_MS, holdMs: HOLD_MS };
-    queue.take("peer", { kind: "take-ticket", ...usual, ...more }, ({ status }) => answers.push(`${number} ${status}`));
+    queue.take("peer", { kind: "take-ticket", ...usual, ...more }, ({ status }) =>
+      responses.push(`${number} ${status}`),
+    );
   };
   const end = (number: number, madeUs?: number) => queue.end("peer", { kind: "end-ticket", number, madeUs, unmet: [] });
-  const expect = (...expected: string[]) => assert.deepEqual(answers.splice(0), expected);
+  const expect = (...expected: string[]) => assert.deepEqual(responses.splice(0), expected);
   return { clock, take, end, expect };
 }
 

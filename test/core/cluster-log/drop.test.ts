@@ -1,4 +1,6 @@
-/** The drop of a bucket in whole simulated clusters. test/sim/mutants/drop-mutants.ts removes each guard in turn. */
+/**
+ * The drop of a bucket in whole simulated clusters. test/sim/mutants/drop-mutants.ts removes one guard after another.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DISPOSED_MAX } from "../../../src/core/cluster-log/drop.js";
@@ -82,7 +84,7 @@ class Scene extends TransactionCluster {
     return this.disk(node).keys(Uint8Array.of(space, 0), Uint8Array.of(space + 1), 10_000);
   }
 
-  /** The rows and agreements of the first generation, on all disks. */
+  /** The records and agreements of the first generation, on all disks. */
   get oldRecords(): number {
     const all = this.ids.flatMap((node) => [...this.stored(node), ...this.stored(node, SPACE.agreements)]);
     return all.filter((key) => bucketOfRow(key) === TRIAL).length;
@@ -150,25 +152,25 @@ test("the purge reads only its own bucket, and goes on after a kill, through a w
   const scene = new Scene({ limits: { scanRowsMax: 16 }, buckets: { [TRIAL]: { type: "row", cells: "register" } } });
   scene.fill(60, { bucket: "other" });
   for (let index = 0; index < 80; index++) scene.set("wide", { sort: utf8(`c${index}`) });
-  const rowsOf = (bucket: string) => scene.stored("n1").filter((row) => bucketOfRow(row) === bucket);
-  scene.disk("n1").flip(rowsOf(TRIAL)[70] as Uint8Array, 3);
+  const recordsOf = (bucket: string) => scene.stored("n1").filter((storageKey) => bucketOfRow(storageKey) === bucket);
+  scene.disk("n1").flip(recordsOf(TRIAL)[70] as Uint8Array, 3);
   const storage = scene.storage("n3");
   const scan = storage.scan.bind(storage);
   let others = 0;
   storage.scan = (...bounds) => {
-    const rows = scan(...bounds);
-    if (bounds[2] <= 4) others += rows.filter(({ key }) => bucketOfRow(key) === "other").length;
-    return rows;
+    const records = scan(...bounds);
+    if (bounds[2] <= 4) others += records.filter(({ key }) => bucketOfRow(key) === "other").length;
+    return records;
   };
   propose(scene, "n1", scene.member("n1").dropCommand(TRIAL));
-  scene.runUntil(() => rowsOf(TRIAL).length < 80);
+  scene.runUntil(() => recordsOf(TRIAL).length < 80);
   scene.crash("n1");
   scene.start("n1");
   scene.run(500);
   assert.deepEqual([others, scene.stored("n3").length], [0, 60]);
   scene.runUntil(() => scene.oldRecords === 0);
   scene.run(10_000);
-  assert.deepEqual([rowsOf("other").length, whyDiverged(scene)], [60, undefined]);
+  assert.deepEqual([recordsOf("other").length, whyDiverged(scene)], [60, undefined]);
 });
 
 test("a coordinator that hears of the drop late acknowledges no write into the old generation", () => {
@@ -287,7 +289,8 @@ test("an unfinished commit in a closed bucket moves with its partition", () => {
 test("a proposer makes no commit after the drop, though it was asked before", () => {
   const scene = new Scene(WITH_COORDINATOR);
   const heal = scene.lose(
-    (message) => message.kind === "prepare" && message.rows.some(({ row }) => bucketOfRow(row) === TRIAL),
+    (message) =>
+      message.kind === "prepare" && message.records.some(({ storageKey }) => bucketOfRow(storageKey) === TRIAL),
   );
   scene.begin("n4", { writes: WRITES, timeoutMs: 10_000 });
   scene.run(100);
@@ -480,12 +483,12 @@ test("the scrubber removes a record whose damaged key spells a generation that l
   scene.create();
   scene.fill(1, { level: "ALL" });
   const storage = scene.storage("n1");
-  const row = scene.stored("n1")[0] as Uint8Array;
-  const flipped = Buffer.from(Buffer.from(row).toString("latin1").replace(TRIAL, "tqial"), "latin1");
+  const storageKey = scene.stored("n1")[0] as Uint8Array;
+  const flipped = Buffer.from(Buffer.from(storageKey).toString("latin1").replace(TRIAL, "tqial"), "latin1");
   storage.commit(
     [
-      { key: flipped, value: storage.durable(row) },
-      { key: row, value: undefined },
+      { key: flipped, value: storage.durable(storageKey) },
+      { key: storageKey, value: undefined },
     ],
     () => {},
   );
@@ -493,5 +496,5 @@ test("the scrubber removes a record whose damaged key spells a generation that l
   scene.run(100);
   scene.member("n1").repair({ isCheck: false, bucket: undefined });
   scene.run(10_000);
-  assert.deepEqual(scene.stored("n1").map(bucketOfRow), [bucketOfRow(row)]);
+  assert.deepEqual(scene.stored("n1").map(bucketOfRow), [bucketOfRow(storageKey)]);
 });

@@ -16,8 +16,8 @@ test("a read that reaches a new leader is answered without being sent again", ()
   cluster.start("n1");
   const log = () => cluster.member("n1").clusterLog;
   for (let ms = 0; ms < 10_000 && log()?.leader === undefined; ms++) cluster.run(1);
-  const answers: boolean[] = [];
-  log()?.read((state) => answers.push(state !== undefined));
+  const responses: boolean[] = [];
+  log()?.read((state) => responses.push(state !== undefined));
   cluster.run(1000);
-  assert.deepEqual(answers, [true]);
+  assert.deepEqual(responses, [true]);
 });

@@ -1,4 +1,4 @@
-/** A request about the layout waits for the answers of all nodes. */
+/** A request about the layout waits for the responses of all nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ask } from "../../../src/core/cluster-log/questions.js";

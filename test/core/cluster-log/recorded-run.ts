@@ -71,8 +71,8 @@ class RecordedRun {
     const rpc = {
       tell: (to: NodeId, told: MessageOf<"log-tell">) => this.send(told.body, () => this.at(to).onTell(told)),
       call: (to: NodeId, asked: MessageOf<"log-ask">, _timeoutMs: number, onReply: (reply: Reply) => void) => {
-        const answer = (reply: Reply) => this.send((reply as MessageOf<"log-answer">).body, () => onReply(reply));
-        this.send(asked.body, () => this.at(to).onAsk(asked, answer));
+        const respond = (reply: Reply) => this.send((reply as MessageOf<"log-answer">).body, () => onReply(reply));
+        this.send(asked.body, () => this.at(to).onAsk(asked, respond));
       },
     };
     const clusterLog = new ClusterLog({

@@ -51,10 +51,10 @@ for (const [released, { kind, isPreVote, isReply }] of Object.entries(MESSAGES))
 }
 
 test("a report of release 0.2.0 is understood, and encoded as it came", () => {
-  const answer = decodeResponse(releasedBytes("answer with a report"));
-  assert.ok(answer?.report !== undefined);
-  assert.match(answer.report.voterId, /^n\d\/[0-9a-f]{16}$/);
-  assert.deepEqual(sampleOf(encodeResponse(answer)), RELEASED["answer with a report"]);
+  const response = decodeResponse(releasedBytes("answer with a report"));
+  assert.ok(response?.report !== undefined);
+  assert.match(response.report.voterId, /^n\d\/[0-9a-f]{16}$/);
+  assert.deepEqual(sampleOf(encodeResponse(response)), RELEASED["answer with a report"]);
 });
 
 test("a voter record of release 0.2.0 is understood, and stored as it was", () => {

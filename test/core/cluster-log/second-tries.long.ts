@@ -187,9 +187,9 @@ test("a dead node is removed though another owner is killed, and misses a row be
   runUntilPhase(cluster, "copy");
   cluster.run(1000);
   cluster.crash("n2");
-  const [row] = cluster.disk("n2").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = cluster.disk("n2").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
   cluster.losePower("n2", 0);
-  cluster.disk("n2").flipKey(row as Uint8Array, 8 * 14);
+  cluster.disk("n2").flipKey(storageKey as Uint8Array, 8 * 14);
   cluster.network.partition([["n2"], ["n1"]]);
   cluster.start("n2");
   cluster.run(10_000);

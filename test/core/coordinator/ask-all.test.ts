@@ -1,7 +1,7 @@
 /** One question to all nodes, with nodes that are down, late, or at another step. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type AllReplies, type AskAllDeps, askAll, nodesWithRows } from "../../../src/core/coordinator/ask-all.js";
+import { type AllReplies, type AskAllDeps, askAll, nodesWithRecords } from "../../../src/core/coordinator/ask-all.js";
 import type { Reply } from "../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
@@ -32,46 +32,46 @@ function setUp(enough = Number.POSITIVE_INFINITY) {
     },
     (all) => outcomes.push(all),
   );
-  const answer = (node: string, reply: Reply = REPLY) => {
+  const respond = (node: string, reply: Reply = REPLY) => {
     const index = calls.findIndex((call) => call.node === node);
     assert.ok(index >= 0, `${node} was not asked`);
     calls.splice(index, 1)[0]?.onReply(reply);
   };
   const result = () => outcomes.map(({ replies, missing }) => [[...replies.keys()], Object.fromEntries(missing)]);
-  return { deps, ring, steps, answer, result, run: (ms: number) => clock.runUntil(clock.nowMs() + ms) };
+  return { deps, ring, steps, respond, result, run: (ms: number) => clock.runUntil(clock.nowMs() + ms) };
 }
 
 test("members and leaving nodes are asked, and the result says why a reply is missing", () => {
-  const { deps, answer, result, run } = setUp();
-  assert.deepEqual(nodesWithRows(deps.ring), ["n1", "n2", "n3", "n4"]);
-  answer("n1");
-  answer("n2", { kind: "refused", reason: "overloaded" });
+  const { deps, respond, result, run } = setUp();
+  assert.deepEqual(nodesWithRecords(deps.ring), ["n1", "n2", "n3", "n4"]);
+  respond("n1");
+  respond("n2", { kind: "refused", reason: "overloaded" });
   assert.deepEqual(result(), []);
   run(PATIENCE_MS + 1);
-  answer("n4");
+  respond("n4");
   assert.deepEqual(result(), [[["n1"], { n2: "has refused (overloaded)", n3: "is down", n4: "is late" }]]);
 });
 
 test("the question ends as soon as the replies are enough", () => {
-  const { answer, result, run } = setUp(2);
-  answer("n1");
-  answer("n4");
+  const { respond, result, run } = setUp(2);
+  respond("n1");
+  respond("n4");
   run(PATIENCE_MS + 1);
   assert.deepEqual(result(), [[["n1", "n4"], { n2: "is late", n3: "is down" }]]);
 });
 
 test("a node at another step is asked again, and a new step here drops the replies so far", () => {
-  const { ring, steps, answer, result, run } = setUp(2);
-  answer("n1");
+  const { ring, steps, respond, result, run } = setUp(2);
+  respond("n1");
   steps.set("n2", 2);
-  answer("n2");
+  respond("n2");
   assert.deepEqual(result(), []);
   ring.topologyVersion = 2;
   run(10);
-  answer("n2");
+  respond("n2");
   assert.deepEqual(result(), []);
-  answer("n2");
+  respond("n2");
   assert.deepEqual(result(), []);
-  answer("n1");
+  respond("n1");
   assert.deepEqual(result(), [[["n2", "n1"], { n3: "is down", n4: "is late" }]]);
 });

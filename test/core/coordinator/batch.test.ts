@@ -54,16 +54,16 @@ function framesOf(cluster: SimCluster, work: () => BatchOutcome): number {
   return cluster.network.statistics.sent - before;
 }
 
-/** Counts the rows that a node reads from now on. */
-function rowsReadAt(cluster: SimCluster, id: string): () => number {
+/** Counts the records that a node reads from now on. */
+function recordsReadAt(cluster: SimCluster, id: string): () => number {
   const storage = cluster.storage(id);
   const durable = storage.durable.bind(storage);
-  let rows = 0;
+  let records = 0;
   storage.durable = (key) => {
-    rows++;
+    records++;
     return durable(key);
   };
-  return () => rows;
+  return () => records;
 }
 
 test("every item has its own outcome, in the order of the request", () => {
@@ -88,7 +88,7 @@ test("a batch costs messages per node, not per key", () => {
   const keys = keysNamed(100);
   const write = () => cluster.batch("n1", { reads: [], writes: keys.map((key) => writing(key, "x")) });
   const read = () => cluster.batch("n1", { reads: keys.map((key) => reading(key)), writes: [] });
-  // Four peers, with one request and one answer each.
+  // Four peers, with one request and one response each.
   assert.deepEqual([framesOf(cluster, write), framesOf(cluster, read)], [8, 8]);
 });
 
@@ -163,9 +163,9 @@ test("values that do not fit into one message are asked for again; values that d
   assert.equal(outcomes.filter((outcome) => outcome === large).length, 17);
   assert.ok(outcomes.every((outcome) => outcome === large || outcome === "failed: too-large"));
   // And nothing more is fetched: only the calls that were already sent come to their end.
-  const rowsRead = ["n1", "n3"].map((id) => rowsReadAt(cluster, id));
+  const recordsRead = ["n1", "n3"].map((id) => recordsReadAt(cluster, id));
   cluster.run(100);
-  const counts = rowsRead.map((count) => count());
+  const counts = recordsRead.map((count) => count());
   assert.ok(Math.max(...counts) <= 4, `${counts.join(" and ")} rows`);
 });
 
@@ -176,10 +176,10 @@ test("a node does not fetch all its own values while other nodes are late", () =
   const keys = keysNamed(200);
   cluster.batch("n1", { reads: [], writes: keys.map((key) => writing(key, large, "ALL")) });
   cluster.network.partition([["n1"], ["n2", "n3"]]);
-  const rowsRead = rowsReadAt(cluster, "n1");
+  const recordsRead = recordsReadAt(cluster, "n1");
   const { reads } = cluster.batch("n1", { reads: keys.map((key) => reading(key)), writes: [] });
   assert.ok(reads.every((outcome) => found(outcome) === "failed: timeout"));
-  assert.ok(rowsRead() < 50, `${rowsRead()} values fetched`);
+  assert.ok(recordsRead() < 50, `${recordsRead()} values fetched`);
 });
 
 test("a large batch begins over several turns, with the same outcomes", () => {

@@ -97,7 +97,7 @@ describe("a breaker", () => {
 });
 
 describe("calls through a breaker", () => {
-  const REPLIES: Partial<Record<Request["kind"], Reply>> = { read: { kind: "read-reply", answers: [] } };
+  const REPLIES: Partial<Record<Request["kind"], Reply>> = { read: { kind: "read-reply", responses: [] } };
   const WRITES: readonly Request[] = [
     { kind: "merge", cause: "write", entries: [] },
     { kind: "update", changes: [] },
@@ -123,7 +123,7 @@ describe("calls through a breaker", () => {
       });
       for (let round = 0; round < 10; round++) {
         call("n2", write, DEFAULT_LIMITS.breakerPatienceMs, () => {});
-        call("n2", { kind: "read", rows: [] }, DEFAULT_LIMITS.breakerPatienceMs, () => {});
+        call("n2", { kind: "read", storageKeys: [] }, DEFAULT_LIMITS.breakerPatienceMs, () => {});
       }
       assert.ok(breaker.isOpen("n2", host.clock.nowMs()), write.kind);
       assert.equal(asked.length, 19, "the read after the last of them is not asked");
@@ -136,7 +136,7 @@ describe("calls through a breaker", () => {
       onReply({ kind: "refused", reason: "overloaded" });
       return () => {};
     });
-    for (let round = 0; round < 20; round++) call("n2", { kind: "read", rows: [] }, 1000, () => {});
+    for (let round = 0; round < 20; round++) call("n2", { kind: "read", storageKeys: [] }, 1000, () => {});
     assert.ok(!breaker.isOpen("n2", host.clock.nowMs()));
     for (let round = 0; round < 10; round++) call("n2", { kind: "update", changes: [] }, 1000, () => {});
     assert.ok(breaker.isOpen("n2", host.clock.nowMs()));

@@ -6,7 +6,7 @@ import type { Level } from "../../../src/core/config/limits.js";
 import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { markRowOf } from "../../../src/core/replica/marks.js";
+import { markKeyOf } from "../../../src/core/replica/marks.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_ROWS, sortOfRow } from "../../../src/core/replica/rows.js";
 import { storedBuckets } from "../../../src/core/replica/stored-buckets.js";
@@ -74,16 +74,16 @@ class Queue {
     return outcome.keys.length > 0;
   }
 
-  rows(node: string): Uint8Array[] {
+  storageKeys(node: string): Uint8Array[] {
     return this.cluster
       .disk(node)
       .scan(ALL_ROWS.from, ALL_ROWS.to, 10_000, Number.POSITIVE_INFINITY)
       .map(({ key }) => key);
   }
 
-  /** The sort keys of the rows on a node's disk. */
+  /** The sort keys of the records on a node's disk. */
   stored(node: string): string[] {
-    return this.rows(node).map((row) => textOf(sortOfRow(row)));
+    return this.storageKeys(node).map((storageKey) => textOf(sortOfRow(storageKey)));
   }
 
   /** Runs `act` while a node is down. */
@@ -319,7 +319,7 @@ test("a mark is collected, but only when every replica has purged", () => {
   const { cluster } = queue;
   queue.put("n1", "ab");
   // An unreadable cell that cannot be repaired holds up the purge.
-  const key = queue.rows("n1")[0] as Uint8Array;
+  const key = queue.storageKeys("n1")[0] as Uint8Array;
   const readable = new Map([[bytesToMapKey(key), { key, value: cluster.storage("n1").durable(key) }]]);
   for (const node of cluster.ids) cluster.disk(node).damage(key);
   queue.clear("n1", undefined, undefined, { level: "ALL" });
@@ -335,7 +335,7 @@ test("a mark fails the reads of its replica while it is damaged, and is repaired
   queue.clear("n1", "a", "b", { level: "ALL" });
   const { cluster } = queue;
   cluster.run(100);
-  cluster.disk("n1").damage(markRowOf(queue.rows("n1")[0] as Uint8Array));
+  cluster.disk("n1").damage(markKeyOf(queue.storageKeys("n1")[0] as Uint8Array));
   const damagedBefore = cluster.meter("n1").sum("murmur_repaired_rows_total");
   assert.deepEqual([queue.has("n1", "b", "ALL"), queue.has("n1", "a")], ["failed", false]);
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") > damagedBefore);

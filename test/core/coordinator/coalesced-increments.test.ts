@@ -19,13 +19,13 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   return cluster;
 }
 
-interface RowChange {
+interface KeyChange {
   readonly key?: string;
   readonly level?: Level;
   readonly timeoutMs?: number;
 }
 
-function adding(by: number, { key = "hits", level = "QUORUM", timeoutMs = DEADLINE_MS }: RowChange = {}): WriteRequest {
+function adding(by: number, { key = "hits", level = "QUORUM", timeoutMs = DEADLINE_MS }: KeyChange = {}): WriteRequest {
   return { bucket: "b", key: utf8(key), op: { kind: "add", by }, context: EMPTY_CONTEXT, level, timeoutMs };
 }
 
@@ -67,7 +67,7 @@ function updatesIn(cluster: SimCluster): number {
 
 const UPDATED = { status: "updated" };
 
-/** A cluster whose owners have a row of the counter, with the value 0. */
+/** A cluster whose owners have a record of the counter, with the value 0. */
 function begunClusterOf(): SimCluster {
   const cluster = clusterOf();
   assert.ok(cluster.write("n1", adding(0, { level: "ALL" })).ok);
@@ -109,7 +109,7 @@ describe("increments of one counter", () => {
     assert.ok(writes.every(({ ok }) => ok));
     assert.equal(heard.acknowledged, keys.length);
     assert.equal(updatesIn(cluster), keys.length);
-    // For each of two peers: an update and a merge, with one request and one answer each.
+    // For each of two peers: an update and a merge, with one request and one response each.
     assert.ok(cluster.network.statistics.sent - before <= 12, `${cluster.network.statistics.sent - before} frames`);
     for (const key of keys) assert.equal(totalOf(cluster, "n2", key), 3);
   });

@@ -1,4 +1,4 @@
-/** Identical reads share one request, and none gets the answer of a request that was sent before it came. */
+/** Identical reads share one request, and none gets the response of a request that was sent before it came. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -18,13 +18,13 @@ const QUORUM: ReadRequest = { ...BASE, level: "QUORUM" };
 const ONE: ReadRequest = { ...BASE, level: "ONE" };
 const FOUND: ReadOutcome = { ok: true, view: { contents: [], context: EMPTY_CONTEXT }, replicas: [], repaired: [] };
 
-/** Owners that answer only when the test says so. */
+/** Owners that respond only when the test says so. */
 class Fixture {
   readonly clock = new SimClock();
   readonly meter = new SimMeter();
-  readonly asked: { readonly request: ReadRequest; readonly answer: (outcome: ReadOutcome) => void }[] = [];
+  readonly asked: { readonly request: ReadRequest; readonly respond: (outcome: ReadOutcome) => void }[] = [];
   readonly reads: CoalescedReads;
-  answered = 0;
+  responded = 0;
 
   constructor(limits: { readonly hotKeyCacheMs?: number } = {}) {
     this.reads = new CoalescedReads({
@@ -32,16 +32,16 @@ class Fixture {
       meter: this.meter,
       limits: { coalesceWaitMs: 5, hotKeyCacheMs: 0, ...limits },
       hotKeys: new HotKeys(this.clock),
-      read: (request, done) => this.asked.push({ request, answer: done }),
+      read: (request, done) => this.asked.push({ request, respond: done }),
     });
   }
 
   read(request: ReadRequest, times = 1): void {
-    for (let time = 0; time < times; time++) this.reads.read(request, () => this.answered++);
+    for (let time = 0; time < times; time++) this.reads.read(request, () => this.responded++);
   }
 
-  answer(index: number): void {
-    this.asked[index]?.answer(FOUND);
+  respond(index: number): void {
+    this.asked[index]?.respond(FOUND);
   }
 }
 
@@ -65,10 +65,10 @@ describe("identical reads", () => {
     const fixture = new Fixture();
     fixture.read(QUORUM, 10);
     assert.equal(fixture.asked.length, 1);
-    fixture.answer(0);
-    assert.deepEqual([fixture.answered, fixture.asked.length], [1, 2], "no read joins a running one");
-    fixture.answer(1);
-    assert.deepEqual([fixture.answered, fixture.asked.length], [10, 2]);
+    fixture.respond(0);
+    assert.deepEqual([fixture.responded, fixture.asked.length], [1, 2], "no read joins a running one");
+    fixture.respond(1);
+    assert.deepEqual([fixture.responded, fixture.asked.length], [10, 2]);
     assert.equal(fixture.meter.sum("murmur_reads_coalesced_total"), 8);
     fixture.read(QUORUM);
     assert.equal(fixture.asked.length, 3, "nothing is left over");
@@ -82,10 +82,10 @@ describe("identical reads", () => {
     fixture.clock.runUntil(5);
     assert.equal(fixture.asked.length, 2);
     assert.equal(fixture.asked[1]?.request.timeoutMs, 995, "their time goes on while they wait");
-    fixture.answer(1);
-    assert.equal(fixture.answered, 2);
-    fixture.answer(0);
-    assert.equal(fixture.answered, 3);
+    fixture.respond(1);
+    assert.equal(fixture.responded, 2);
+    fixture.respond(0);
+    assert.equal(fixture.responded, 3);
   });
 
   test("have the same level, deadline, hedge policy and read repair", () => {
@@ -106,9 +106,9 @@ describe("identical reads", () => {
       fixture.read({ ...QUORUM, hedge: { ...DEFAULT_HEDGE, after: { kind: "after", ms: 10 } } });
     }
     assert.equal(fixture.asked.length, 1);
-    fixture.answer(0);
-    fixture.answer(1);
-    assert.deepEqual([fixture.answered, fixture.asked.length], [10, 2]);
+    fixture.respond(0);
+    fixture.respond(1);
+    assert.deepEqual([fixture.responded, fixture.asked.length], [10, 2]);
   });
 });
 
@@ -117,7 +117,7 @@ describe("the cache of hot keys", () => {
     const fixture = new Fixture({ hotKeyCacheMs });
     for (let read = 0; read < 500; read++) {
       fixture.read(ONE);
-      fixture.answer(fixture.asked.length - 1);
+      fixture.respond(fixture.asked.length - 1);
     }
     return fixture;
   }
@@ -131,7 +131,7 @@ describe("the cache of hot keys", () => {
     assert.equal(fixture.asked.length, 500, "until then it was not hot");
     fixture.clock.runUntil(20);
     fixture.read(ONE, 3);
-    assert.deepEqual([fixture.asked.length, fixture.answered], [500, 503]);
+    assert.deepEqual([fixture.asked.length, fixture.responded], [500, 503]);
     fixture.clock.runUntil(20.1);
     fixture.read(ONE);
     assert.equal(fixture.asked.length, 501);
@@ -143,20 +143,23 @@ describe("the cache of hot keys", () => {
     assert.equal(fixture.asked.length, 501);
     const cold = { ...ONE, key: utf8("bob") };
     fixture.read(cold);
-    fixture.answer(501);
+    fixture.respond(501);
     fixture.read(cold);
     assert.equal(fixture.asked.length, 503);
   });
 });
 
-/** One key, written by n2 and n3 in turn, read by n1 all the time. Counts reads that missed a write acknowledged before them. */
+/**
+ * One key, written by n2 and n3 alternately, read by n1 all the time. Counts reads that missed a write acknowledged
+ * before them.
+ */
 function staleReads(read: (cluster: SimCluster, done: (outcome: ReadOutcome) => void) => void): number {
   const cluster = new SimCluster({ seed: "shared" });
   cluster.startAll();
   cluster.network.slow("n3", 6);
   let acknowledged = 0;
   let stale = 0;
-  let answered = 0;
+  let responded = 0;
   const write = (number: number): void => {
     const value = utf8(String(number));
     const op = { kind: "put", contentType: "text/plain", value, expiresAtMs: undefined } as const;
@@ -174,13 +177,13 @@ function staleReads(read: (cluster: SimCluster, done: (outcome: ReadOutcome) => 
       read(cluster, (outcome) => {
         assert.ok(outcome.ok);
         const [content] = outcome.view.contents;
-        answered++;
+        responded++;
         if (Number(content === undefined ? 0 : Buffer.from(content.value).toString()) < floor) stale++;
       });
     });
   }
   cluster.run(1000);
-  assert.equal(answered, 5000);
+  assert.equal(responded, 5000);
   assert.ok(acknowledged > 50);
   return stale;
 }

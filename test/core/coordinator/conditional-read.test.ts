@@ -40,13 +40,13 @@ function sizeAt(cluster: SimCluster, node: string, request: Partial<ReadRequest>
   return (outcome.view.collection as SetOrMap | undefined)?.size() ?? 0;
 }
 
-function rowAt(cluster: SimCluster, node: string): Uint8Array {
+function recordAt(cluster: SimCluster, node: string): Uint8Array {
   return cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, 1)[0] as Uint8Array;
 }
 
-/** Counts the bytes that `work` sends, the rows that it reads from disks, and the entries that it looks at. */
+/** Counts the bytes that `work` sends, the records that it reads from disks, and the entries that it looks at. */
 function costOf(cluster: SimCluster, work: () => void) {
-  const cost = { sentBytes: 0, rows: 0, entries: 0 };
+  const cost = { sentBytes: 0, records: 0, entries: 0 };
   const depart = cluster.network.depart.bind(cluster.network);
   cluster.network.depart = (from, to, frames) => {
     for (const { length } of frames) cost.sentBytes += length;
@@ -55,7 +55,7 @@ function costOf(cluster: SimCluster, work: () => void) {
   for (const storage of cluster.ids.map((node) => cluster.storage(node))) {
     const durable = storage.durable.bind(storage);
     storage.durable = (key) => {
-      if (key[0] === SPACE.rows) cost.rows++;
+      if (key[0] === SPACE.rows) cost.records++;
       return durable(key);
     };
   }
@@ -78,7 +78,7 @@ function assertFlat(cluster: SimCluster, size: number, request: Partial<ReadRequ
     for (const node of cluster.ids) {
       const cost = costOf(cluster, () => assert.equal(sizeAt(cluster, node, { ...request, level }), size));
       assert.ok(
-        cost.rows === 0 && cost.sentBytes < 2000 && cost.entries < 50,
+        cost.records === 0 && cost.sentBytes < 2000 && cost.entries < 50,
         `${level} at ${node}: ${JSON.stringify(cost)}`,
       );
     }
@@ -128,8 +128,8 @@ test("the conditional reads of a batch share their messages", () => {
 test("a peer of an earlier release gets an ordinary read, whose response is not indexed again", () => {
   const cluster = clusterOf();
   cluster.network.lacking.set("n3", ["same-state"]);
-  const { rows, entries } = costOf(cluster, () => assert.equal(sizeAt(cluster, "n1"), NAMES.length));
-  assert.deepEqual({ rows, entries }, { rows: 1, entries: 0 });
+  const { records, entries } = costOf(cluster, () => assert.equal(sizeAt(cluster, "n1"), NAMES.length));
+  assert.deepEqual({ records, entries }, { records: 1, entries: 0 });
 });
 
 test("a coordinator that has missed a change of a cached set finds it, and repairs itself", () => {
@@ -144,10 +144,10 @@ test("a coordinator that has missed a change of a cached set finds it, and repai
 
 test("a cached set shows no change that is pending, or whose commit has failed", () => {
   const cluster = clusterOf({ nodes: 1 });
-  const [storage, row] = [cluster.storage("n1"), rowAt(cluster, "n1")];
+  const [storage, storageKey] = [cluster.storage("n1"), recordAt(cluster, "n1")];
   storage.commitMs = 100;
   cluster.member("n1").write({ ...WRITE, op: adding("new") }, () => {});
-  cluster.runUntil(() => storage.latest(row)?.length !== storage.durable(row)?.length);
+  cluster.runUntil(() => storage.latest(storageKey)?.length !== storage.durable(storageKey)?.length);
   assert.equal(sizeAt(cluster, "n1"), NAMES.length);
 
   cluster.disk("n1").fail(1, "full");
@@ -160,7 +160,7 @@ test("a collected tombstone leaves the cache", () => {
   const cluster = clusterOf({ limits, cacheBounds: { collectionBytesMin: 0, bytesMax: 1_000_000 } });
   assert.ok(cluster.write("n1", { ...WRITE, op: { kind: "delete" } }).ok);
   warm(cluster);
-  cluster.runUntil(() => cluster.ids.every((node) => rowAt(cluster, node) === undefined));
+  cluster.runUntil(() => cluster.ids.every((node) => recordAt(cluster, node) === undefined));
   const outcome = cluster.read("n1", READ);
   assert.deepEqual(outcome.ok && outcome.view.context, EMPTY_CONTEXT);
 });
@@ -178,12 +178,12 @@ const FINDERS: Record<string, (cluster: SimCluster) => unknown> = {
 for (const [name, find] of Object.entries(FINDERS)) {
   test(`the cache hides no damage from ${name}`, () => {
     const cluster = clusterOf();
-    const [disk, row] = [cluster.disk("n1"), rowAt(cluster, "n1")];
-    disk.flip(row, 1000);
+    const [disk, storageKey] = [cluster.disk("n1"), recordAt(cluster, "n1")];
+    disk.flip(storageKey, 1000);
     assert.equal(sizeAt(cluster, "n1"), NAMES.length);
     find(cluster);
     cluster.run(5000);
-    assert.ok(isSoundRecord(row, disk.peek(row) as Uint8Array));
+    assert.ok(isSoundRecord(storageKey, disk.peek(storageKey) as Uint8Array));
     assert.equal(cluster.meter("n1").sum("murmur_repaired_rows_total"), 1);
   });
 }
@@ -208,5 +208,5 @@ test("a full cache evicts the set that was used least recently", () => {
     warm(cluster, { key });
     assertFlat(cluster, NAMES.length);
   }
-  assert.equal(costOf(cluster, () => sizeAt(cluster, "n1", { key: utf8("a") })).rows, 1);
+  assert.equal(costOf(cluster, () => sizeAt(cluster, "n1", { key: utf8("a") })).records, 1);
 });

@@ -23,7 +23,7 @@ export function datacenters(count: number, seed: string, options: Partial<SimClu
   return cluster;
 }
 
-interface RowChange {
+interface KeyChange {
   readonly key?: string;
   readonly timeoutMs?: number;
 }
@@ -33,7 +33,7 @@ export function write(
   at: string,
   value: string,
   level: Level,
-  options: RowChange = {},
+  options: KeyChange = {},
 ): WriteOutcome {
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
   const { key, timeoutMs = 1000 } = options;
@@ -52,7 +52,7 @@ export function read(cluster: SimCluster, at: string, level: Level, readRepair =
 }
 
 /** "ok", or the failure's kind. */
-export function put(cluster: SimCluster, at: string, value: string, level: Level, options: RowChange = {}): string {
+export function put(cluster: SimCluster, at: string, value: string, level: Level, options: KeyChange = {}): string {
   const outcome = write(cluster, at, value, level, options);
   return outcome.ok ? "ok" : outcome.failure.kind;
 }
@@ -93,7 +93,7 @@ export function watchCrossings(cluster: SimCluster): Crossing[] {
   return crossings;
 }
 
-/** The content of a frame, and how much longer its sender waits for an answer. */
+/** The content of a frame, and how much longer its sender waits for a response. */
 export function messageIn({ frame }: Pick<Crossing, "frame">): { remainingMs: number; message: Message } {
   const reader = new Reader(frame);
   reader.raw(ID_BYTES);

@@ -20,8 +20,8 @@ function writeFour(ttlMs: number): { results: string[]; stored: string } {
     cluster.run(MINUTE_MS);
     return outcome.ok ? "ok" : outcome.failure.kind;
   });
-  const rows = cluster.storage("n2").scan(ALL_ROWS.from, ALL_ROWS.to, 10);
-  const texts = rows.flatMap(({ value }) => Buffer.from(value).toString("latin1").match(/<.>/g) ?? []);
+  const records = cluster.storage("n2").scan(ALL_ROWS.from, ALL_ROWS.to, 10);
+  const texts = records.flatMap(({ value }) => Buffer.from(value).toString("latin1").match(/<.>/g) ?? []);
   return { results, stored: texts.join("") };
 }
 

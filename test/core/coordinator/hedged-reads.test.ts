@@ -21,7 +21,7 @@ function requestOf(key: string, hedge: Hedge): ReadRequest {
   return { bucket: "b", key: utf8(key), level: "QUORUM", timeoutMs: DEADLINE_MS, hedge, readRepair: true };
 }
 
-/** Three nodes that answer in a millisecond or less. */
+/** Three nodes that respond in a millisecond or less. */
 function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   const cluster = new SimCluster({ seed: "hedge", ...options });
   cluster.network.weather = { ...cluster.network.weather, delayMsMin: 0.1, delayMsMax: 0.5 };
@@ -35,7 +35,10 @@ interface Load {
   readonly hedge: Hedge;
 }
 
-/** Reads at n1 on a fixed schedule, whether the last one was answered or not. Returns the latencies in milliseconds, sorted. */
+/**
+ * Reads at n1 on a fixed schedule, whether the last one has its response or not. Returns the latencies in milliseconds,
+ * sorted.
+ */
 function load(cluster: SimCluster, { reads, everyMs, hedge }: Load): number[] {
   const latenciesMs: number[] = [];
   for (let index = 0; index < reads; index++) {
@@ -221,7 +224,7 @@ test("hedging waits while the node's own event loop lags, because the answers ma
   cluster.network.pause("n1");
   cluster.nodeClock("n1").pause();
   cluster.run(150);
-  // Timers run before answers are read: the worse order.
+  // Timers run before replies are read: the worse order.
   cluster.nodeClock("n1").resume();
   cluster.network.resume("n1");
   cluster.runUntil(() => outcome !== undefined);

@@ -73,10 +73,10 @@ function insist(cluster: SimCluster, request: WriteRequest, from: number): numbe
 
 test("a change that is sent to every node counts once, and every node gives the first answer", () => {
   const cluster = clusterOf("counter", "every node");
-  const answers = cluster.ids.map((id) => cluster.write(id, withId(add(5), "a")));
-  for (const answer of answers) {
-    assert.ok(answer.ok);
-    assert.equal(Buffer.from(answer.view?.contents[0]?.value ?? []).toString(), '{"value":5}');
+  const responses = cluster.ids.map((id) => cluster.write(id, withId(add(5), "a")));
+  for (const response of responses) {
+    assert.ok(response.ok);
+    assert.equal(Buffer.from(response.view?.contents[0]?.value ?? []).toString(), '{"value":5}');
   }
   assert.ok(cluster.write("n1", withId(add(5), "b")).ok);
   for (const id of cluster.ids) assert.equal(countAt(cluster, id), 10);
@@ -118,7 +118,7 @@ test("if an owner is cut off, the next one makes the change, and if both have ma
     const owners = ownersOf(cluster);
     const [updater] = owners as [string];
     const op = type === "counter" ? add(1) : put("x");
-    // It gets the request, but its answer is lost.
+    // It gets the request, but its response is lost.
     for (const id of cluster.ids) if (id !== updater) cluster.network.cut(updater, id);
     const outcomes = cluster.ids.filter((id) => id !== updater).map((id) => cluster.write(id, withId(op, "a")));
     assert.ok(outcomes.every(({ ok }) => ok));
@@ -230,11 +230,11 @@ for (const { type, what, first, second, third, left } of [
   }
 }
 
-/** The number of disks on which the row still has ids. */
+/** The number of disks on which the record still has ids. */
 function disksWithIds(cluster: SimCluster): number {
   const bytes = (id: string) => {
-    const [row] = cluster.disk(id).scan(ALL_ROWS.from, ALL_ROWS.to, 10, Number.POSITIVE_INFINITY);
-    return row === undefined ? 0 : stateOfRecord(row.key, row.value).length;
+    const [record] = cluster.disk(id).scan(ALL_ROWS.from, ALL_ROWS.to, 10, Number.POSITIVE_INFINITY);
+    return record === undefined ? 0 : stateOfRecord(record.key, record.value).length;
   };
   return cluster.ids.filter((id) => bytes(id) > 300).length;
 }
@@ -264,12 +264,12 @@ test("an id is kept for its full time, however often its key is read", () => {
 
 test("a key whose ids were removed while all clocks were ahead can be changed when they are correct again", () => {
   const cluster = clusterOf("counter", "ahead", { limits: FORGETFUL });
-  const turnAll = (ms: number) => cluster.ids.forEach((id) => void cluster.nodeClock(id).jump(ms));
+  const jumpAll = (ms: number) => cluster.ids.forEach((id) => void cluster.nodeClock(id).jump(ms));
   for (let count = 0; count < 20; count++) assert.ok(cluster.write("n1", withId(add(2), `${count}`)).ok);
-  turnAll(60_000);
+  jumpAll(60_000);
   cluster.run(6000);
   assert.equal(disksWithIds(cluster), 0);
-  turnAll(-60_000);
+  jumpAll(-60_000);
   cluster.run(3000);
   assert.ok(cluster.write("n2", withId(add(2), "later")).ok);
   assert.equal(countAt(cluster, "n3"), 42);

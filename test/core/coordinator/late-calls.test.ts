@@ -76,10 +76,10 @@ test("each kind of request names the late replica, and no other", () => {
 
 test("calls at the same time count once, earlier ones only if they were answered, and few are kept", () => {
   const calls = new LateCalls(100);
-  const rows = [new Uint8Array(16)];
-  const sent = (to: string, sentMs: number) => ({ to, sentMs, request: { kind: "read", rows } as const });
+  const storageKeys = [new Uint8Array(16)];
+  const sent = (to: string, sentMs: number) => ({ to, sentMs, request: { kind: "read", storageKeys } as const });
   const waits = () =>
-    calls.waits({ rows, tickets: [], kinds: [], bucket: undefined }, [sent("n4", 0), sent("n5", 250)], 100, 300);
+    calls.waits({ storageKeys, tickets: [], kinds: [], bucket: undefined }, [sent("n4", 0), sent("n5", 250)], 100, 300);
   calls.onEnded(sent("n2", 50), 150, true);
   calls.onEnded(sent("n2", 120), 200, true);
   calls.onEnded(sent("n3", 50), 250, false);
@@ -102,13 +102,13 @@ test("the calls of a bucket that was dropped and made again are found under its 
 
 test("when the usual call is late, only samples are noted, but each call that is slow by itself", () => {
   const calls = new LateCalls(100);
-  const rows = [new Uint8Array(16)];
+  const storageKeys = [new Uint8Array(16)];
   const end = (to: string, sentMs: number, nowMs: number) =>
-    calls.onEnded({ to, sentMs, request: { kind: "read", rows } }, nowMs, true);
+    calls.onEnded({ to, sentMs, request: { kind: "read", storageKeys } }, nowMs, true);
   for (let index = 0; index < 3000; index++) end("n1", 270, 300);
   end("n2", 270, 300);
   end("n3", 200, 300);
   end("n4", 280, 310);
-  const waits = calls.waits({ rows, tickets: [], kinds: [], bucket: undefined }, [], 100, 310);
+  const waits = calls.waits({ storageKeys, tickets: [], kinds: [], bucket: undefined }, [], 100, 310);
   assert.deepEqual(waits.map(({ node }) => node).sort(), ["n1", "n3", "n4"]);
 });

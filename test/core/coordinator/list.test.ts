@@ -125,11 +125,11 @@ test("four keys in 1,024 partitions take few pages with 200 ms between the nodes
 });
 
 test("buckets with the same keys do not mix in a listing", () => {
-  // All rows of one token lie together, so a position must contain the bucket too.
+  // All records of one token lie together, so a position must contain the bucket too.
   const cluster = clusterOf({ partitions: 1, limits: { scanRowsMax: 16 } });
   const keys = keysNamed(30);
   for (const bucket of ["a", "b", "bb", "c"]) put(cluster, "n1", bucket === "bb" ? keys.slice(0, 3) : keys, bucket);
-  // A page of 4 ends after a key; one of 100 ends after 16 rows, even if the last one is of another bucket.
+  // A page of 4 ends after a key; one of 100 ends after 16 records, even if the last one is of another bucket.
   for (const keysMax of [4, 100]) {
     for (const bucket of ["a", "b", "c"]) {
       assert.deepEqual(listAll(cluster, "n2", { bucket, keysMax }), inTokenOrder(keys));
@@ -238,8 +238,8 @@ test("a damaged row is still listed, because the other owners can read it", () =
   const keys = keysNamed(10);
   put(cluster, "n1", keys);
   cluster.run(100);
-  const [row] = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 1);
-  cluster.disk("n1").damage((row as { key: Uint8Array }).key);
+  const [record] = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 1);
+  cluster.disk("n1").damage((record as { key: Uint8Array }).key);
   assert.deepEqual(listAll(cluster, "n1"), inTokenOrder(keys));
 });
 
@@ -301,10 +301,10 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
   put(cluster, "n1", keys);
   const storage = cluster.storage("n1");
   const scan = storage.scan.bind(storage);
-  let rows = 0;
+  let records = 0;
   storage.scan = (...bounds) => {
     const found = scan(...bounds);
-    if (bounds[0][0] === SPACE.rows) rows += found.length;
+    if (bounds[0][0] === SPACE.rows) records += found.length;
     return found;
   };
   let outcome: ListOutcome | undefined;
@@ -313,8 +313,8 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
     outcome = result;
   });
   for (let turns = 1; outcome === undefined; turns++) {
-    assert.ok(rows <= scanRowsMax, `${rows} rows in turn ${turns}`);
-    rows = 0;
+    assert.ok(records <= scanRowsMax, `${records} rows in turn ${turns}`);
+    records = 0;
     assert.ok(cluster.clock.step());
   }
   assert.ok(outcome.ok && outcome.keys.length === keys.length);
@@ -327,10 +327,10 @@ test("keys that exist the whole time are listed once each, while others are writ
       const cluster = clusterOf({ seed, partitions: 8, limits: { scanRowsMax: 16 } });
       const steady = keysNamed(50, "steady");
       put(cluster, "n1", steady);
-      let turn = 0;
+      let round = 0;
       const listed = listAll(cluster, "n2", { keysMax }, () => {
-        const index = changed[turn++ % Math.max(1, changed.length)] ?? 0;
-        change(cluster, "n3", [`passing ${index}`], "b", turn % 3 === 0 ? { kind: "delete" } : value);
+        const index = changed[round++ % Math.max(1, changed.length)] ?? 0;
+        change(cluster, "n3", [`passing ${index}`], "b", round % 3 === 0 ? { kind: "delete" } : value);
         // An overwrite does not move the key.
         change(cluster, "n1", [steady[index % 50] as string], "b", value);
       });
@@ -417,7 +417,7 @@ test("a prefix lists exactly its keys, whatever the size of the pages", () => {
 test("a listing of an agreed bucket has the acknowledged writes and deletes that are in no row yet", () => {
   const cluster = clusterOf({ bucket: { isAgreed: true }, partitions: 2, limits: { scanRowsMax: 16 } });
   const keys = Array.from({ length: 60 }, (_, index) => `k${index}`);
-  // The nodes crash before the decided states have reached their rows.
+  // The nodes crash before the decided states have reached their records.
   const restart = () => {
     for (const id of cluster.ids) cluster.crash(id);
     cluster.startAll();

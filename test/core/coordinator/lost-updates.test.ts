@@ -1,4 +1,4 @@
-/** Lost updates that are found after the client has its answer, or when a network partition ends. */
+/** Lost updates that are found after the client has its response, or when a network partition ends. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";

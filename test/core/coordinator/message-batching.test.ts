@@ -52,34 +52,37 @@ function endTurn(): void {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) next();
 }
 
-function ask(batcher: MessageBatcher, to: string, row: number, answers: unknown[], timeoutMs = 100): () => void {
-  return batcher.call(to, { kind: "read", rows: [Uint8Array.of(row)] }, timeoutMs, (reply) => {
-    answers.push([row, reply?.kind === "read-reply" ? reply.answers.map(({ state }) => state?.[0]) : reply?.kind]);
+function ask(batcher: MessageBatcher, to: string, record: number, responses: unknown[], timeoutMs = 100): () => void {
+  return batcher.call(to, { kind: "read", storageKeys: [Uint8Array.of(record)] }, timeoutMs, (reply) => {
+    responses.push([
+      record,
+      reply?.kind === "read-reply" ? reply.responses.map(({ state }) => state?.[0]) : reply?.kind,
+    ]);
   });
 }
 
-function rowsOf(message: Sent): number[] {
+function recordsOf(message: Sent): number[] {
   assert.ok(message.request.kind === "read");
-  return message.request.rows.map((row) => row[0] as number);
+  return message.request.storageKeys.map((storageKey) => storageKey[0] as number);
 }
 
-/** A reply for the first `count` rows of a message. The state of each row is its own number. */
+/** A reply for the first `count` records of a message. The state of each record is its own number. */
 function reply(message: Sent, count = 3): Reply {
-  const answers = rowsOf(message)
+  const responses = recordsOf(message)
     .slice(0, count)
-    .map((row) => ({ status: "found", isReady: true, state: Uint8Array.of(row) }) as const);
-  return { kind: "read-reply", answers };
+    .map((record) => ({ status: "found", isReady: true, state: Uint8Array.of(record) }) as const);
+  return { kind: "read-reply", responses };
 }
 
 test("calls of one turn to one node are one message, bounded in items", () => {
   const batcher = batcherOf();
-  const answers = [] as unknown[];
-  for (const row of [1, 2, 3, 4]) ask(batcher, "n1", row, answers);
-  ask(batcher, "n2", 5, answers);
+  const responses = [] as unknown[];
+  for (const record of [1, 2, 3, 4]) ask(batcher, "n1", record, responses);
+  ask(batcher, "n2", 5, responses);
   assert.equal(sent.length, 0);
   endTurn();
   assert.deepEqual(
-    sent.map((message) => [message.to, rowsOf(message)]),
+    sent.map((message) => [message.to, recordsOf(message)]),
     [
       ["n1", [1, 2, 3]],
       ["n1", [4]],
@@ -88,23 +91,25 @@ test("calls of one turn to one node are one message, bounded in items", () => {
   );
   for (const message of sent.toReversed()) message.onReply(reply(message));
   assert.deepEqual(
-    answers,
-    [5, 4, 1, 2, 3].map((row) => [row, [row]]),
+    responses,
+    [5, 4, 1, 2, 3].map((record) => [record, [record]]),
   );
 });
 
 test("messages are bounded in bytes, but one item always fits", () => {
   const batcher = batcherOf({ gatherItemsMax: 100, gatherBytesMax: 10 });
   const sizes = [4, 4, 4, 50, 1];
-  for (const size of sizes) batcher.call("n1", { kind: "read", rows: [new Uint8Array(size)] }, 100, () => {});
+  for (const size of sizes) batcher.call("n1", { kind: "read", storageKeys: [new Uint8Array(size)] }, 100, () => {});
   endTurn();
-  const shipped = sent.map(({ request }) => request.kind === "read" && request.rows.map((row) => row.length));
+  const shipped = sent.map(
+    ({ request }) => request.kind === "read" && request.storageKeys.map((storageKey) => storageKey.length),
+  );
   assert.deepEqual(shipped, [[4, 4], [4], [50], [1]]);
 });
 
 test("only requests of the same kind share a message, and requests with several items are sent as they are", () => {
   const batcher = batcherOf();
-  const entry = { row: Uint8Array.of(1), state: Uint8Array.of(1), createdAtUs: 0 };
+  const entry = { storageKey: Uint8Array.of(1), state: Uint8Array.of(1), createdAtUs: 0 };
   batcher.call("n1", { kind: "merge", cause: "write", entries: [entry] }, 100, () => {});
   batcher.call("n1", { kind: "merge", cause: "read-repair", entries: [entry] }, 100, () => {});
   batcher.call("n1", { kind: "merge", cause: "write", entries: [entry] }, 100, () => {});
@@ -112,7 +117,7 @@ test("only requests of the same kind share a message, and requests with several 
     batcher.call("n1", { kind: "scan", bucket: "b", keysMax, positions: [Uint8Array.of(1)] }, 100, () => {});
   }
   batcher.call("n1", { kind: "ping", actor: 1n, boundUs: 1, gossip: new Uint8Array(0) }, 100, () => {});
-  batcher.call("n1", { kind: "read", rows: [Uint8Array.of(1), Uint8Array.of(2)] }, 100, () => {});
+  batcher.call("n1", { kind: "read", storageKeys: [Uint8Array.of(1), Uint8Array.of(2)] }, 100, () => {});
   assert.deepEqual(
     sent.map(({ request }) => request.kind),
     ["ping", "read"],
@@ -127,17 +132,17 @@ test("only requests of the same kind share a message, and requests with several 
 
 test("items that a reply leaves out are asked for again, within the time that is left", () => {
   const batcher = batcherOf();
-  const answers = [] as unknown[];
-  for (const row of [1, 2, 3]) ask(batcher, "n1", row, answers);
+  const responses = [] as unknown[];
+  for (const record of [1, 2, 3]) ask(batcher, "n1", record, responses);
   endTurn();
   nowMs = 40;
   (sent[0] as Sent).onReply(reply(sent[0] as Sent, 1));
   endTurn();
-  assert.deepEqual(answers, [[1, [1]]]);
+  assert.deepEqual(responses, [[1, [1]]]);
   const again = sent[1] as Sent;
-  assert.deepEqual([rowsOf(again), again.timeoutMs], [[2, 3], 60]);
+  assert.deepEqual([recordsOf(again), again.timeoutMs], [[2, 3], 60]);
   again.onReply(reply(again));
-  assert.deepEqual(answers.slice(1), [
+  assert.deepEqual(responses.slice(1), [
     [2, [2]],
     [3, [3]],
   ]);
@@ -147,16 +152,16 @@ test("silence, a refusal and an empty reply reach every caller", () => {
   const replies: (Reply | undefined)[] = [
     undefined,
     { kind: "refused", reason: "wrong-layout" },
-    { kind: "read-reply", answers: [] },
+    { kind: "read-reply", responses: [] },
   ];
   for (const [index, each] of replies.entries()) {
     const batcher = batcherOf();
-    const answers = [] as unknown[];
-    for (const row of [1, 2]) ask(batcher, "n1", row, answers);
+    const responses = [] as unknown[];
+    for (const record of [1, 2]) ask(batcher, "n1", record, responses);
     endTurn();
     (sent[index] as Sent).onReply(each);
     const expected = each?.kind === "read-reply" ? [] : each?.kind;
-    assert.deepEqual(answers, [
+    assert.deepEqual(responses, [
       [1, expected],
       [2, expected],
     ]);
@@ -167,14 +172,14 @@ test("silence, a refusal and an empty reply reach every caller", () => {
 
 test("after `stop`, items that a reply leaves out are not asked for again", () => {
   const batcher = batcherOf();
-  const answers = [] as unknown[];
-  for (const row of [1, 2]) ask(batcher, "n1", row, answers);
+  const responses = [] as unknown[];
+  for (const record of [1, 2]) ask(batcher, "n1", record, responses);
   endTurn();
   batcher.stop();
   (sent[0] as Sent).onReply(reply(sent[0] as Sent, 1));
   endTurn();
   assert.equal(sent.length, 1);
-  assert.deepEqual(answers, [
+  assert.deepEqual(responses, [
     [1, [1]],
     [2, undefined],
   ]);
@@ -182,15 +187,15 @@ test("after `stop`, items that a reply leaves out are not asked for again", () =
 
 test("items that were cancelled, or have no time left, are not asked for again", () => {
   const batcher = batcherOf();
-  const answers = [] as unknown[];
-  const recalls = [1, 2, 3].map((row) => ask(batcher, "n1", row, answers, row === 3 ? 10 : 100));
+  const responses = [] as unknown[];
+  const recalls = [1, 2, 3].map((record) => ask(batcher, "n1", record, responses, record === 3 ? 10 : 100));
   endTurn();
   recalls[1]?.();
   nowMs = 10;
   (sent[0] as Sent).onReply(reply(sent[0] as Sent, 1));
   endTurn();
   assert.equal(sent.length, 1);
-  assert.deepEqual(answers, [
+  assert.deepEqual(responses, [
     [1, [1]],
     [2, undefined],
     [3, undefined],
@@ -200,25 +205,25 @@ test("items that were cancelled, or have no time left, are not asked for again",
 test("no more is read from one node than there is room for, and `onFull` comes when all calls have ended", () => {
   let fullCalls = 0;
   const batcher = batcherOf({ batchAnswerBytesMax: 1 }, () => void fullCalls++);
-  const answers = [] as unknown[];
-  for (const row of [1, 2, 3]) for (const to of ["n1", "n2"]) ask(batcher, to, row, answers);
+  const responses = [] as unknown[];
+  for (const record of [1, 2, 3]) for (const to of ["n1", "n2"]) ask(batcher, to, record, responses);
   endTurn();
   const [first, second] = sent as [Sent, Sent];
   first.onReply(reply(first, 2));
   endTurn();
   const last = sent[2] as Sent;
-  assert.deepEqual([last.to, rowsOf(last)], ["n1", [3]]);
-  second.onReply({ kind: "read-reply", answers: [{ status: "found", isReady: true, state: new Uint8Array(3) }] });
+  assert.deepEqual([last.to, recordsOf(last)], ["n1", [3]]);
+  second.onReply({ kind: "read-reply", responses: [{ status: "found", isReady: true, state: new Uint8Array(3) }] });
   endTurn();
   assert.deepEqual([sent.length, fullCalls], [3, 0]);
   last.onReply(reply(last));
-  assert.deepEqual([answers.length, fullCalls], [6, 1]);
+  assert.deepEqual([responses.length, fullCalls], [6, 1]);
 });
 
 test("a message is cancelled once, when none of its answers is wanted any more", () => {
   const batcher = batcherOf();
-  const answers = [] as unknown[];
-  const recalls = [1, 2, 3].map((row) => ask(batcher, "n1", row, answers));
+  const responses = [] as unknown[];
+  const recalls = [1, 2, 3].map((record) => ask(batcher, "n1", record, responses));
   endTurn();
   recalls[0]?.();
   recalls[0]?.();
@@ -238,8 +243,8 @@ test("every caller gets exactly one reply, whatever the replies leave out", () =
         sent = [];
         queue = [];
         const batcher = batcherOf();
-        const answers = [] as unknown[];
-        for (const [to, row] of asked) ask(batcher, to, row, answers);
+        const responses = [] as unknown[];
+        for (const [to, record] of asked) ask(batcher, to, record, responses);
         endTurn();
         for (let next = 0; next < sent.length; next++) {
           const message = sent[next] as Sent;
@@ -247,7 +252,7 @@ test("every caller gets exactly one reply, whatever the replies leave out", () =
           message.onReply(count === 0 ? undefined : reply(message, count));
           endTurn();
         }
-        assert.equal(answers.length, asked.length);
+        assert.equal(responses.length, asked.length);
       },
     ),
   );

@@ -23,7 +23,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   return cluster;
 }
 
-interface RowChange {
+interface KeyChange {
   readonly at?: string;
   readonly bucket?: string;
   readonly key?: Uint8Array;
@@ -34,7 +34,7 @@ interface RowChange {
 }
 
 /** Writes a value, or deletes it if that is undefined. Returns the new context. */
-function write(cluster: SimCluster, value: string | undefined, options: RowChange = {}): Context {
+function write(cluster: SimCluster, value: string | undefined, options: KeyChange = {}): Context {
   const { at = "n1", bucket = "b", key = KEY, context = EMPTY_CONTEXT, level = "QUORUM", ttlMs, stampUs } = options;
   const expiresAtMs = ttlMs === undefined ? undefined : cluster.clock.wallMs() + ttlMs;
   const op: Op =
@@ -53,7 +53,7 @@ function read(cluster: SimCluster, at = "n1", level: Level = "QUORUM"): Context 
   return outcome.view.context;
 }
 
-/** The lost updates that all nodes have counted, after all owners have answered. */
+/** The lost updates that all nodes have counted, after all owners have responded. */
 function counted(cluster: SimCluster): Partial<Record<LostUpdateKind, number>> {
   cluster.run(SETTLE_MS);
   const sum = (kind: LostUpdateKind) =>

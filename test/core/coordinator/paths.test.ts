@@ -50,15 +50,21 @@ function failureOf(outcome: ReadOutcome | WriteOutcome): Failure {
 }
 
 /** The storage key of KEY, and its owners in preference order. */
-function placeOf(cluster: SimCluster): { row: Uint8Array; owners: readonly string[] } {
+function placeOf(cluster: SimCluster): { storageKey: Uint8Array; owners: readonly string[] } {
   const { ring } = cluster.member(cluster.ids[0] as string);
   const token = tokenOf(KEY);
-  const row = encodeRow({ placement: 0, token: orderedToken(token), bucket: "b", key: KEY, sort: new Uint8Array(0) });
-  return { row, owners: ring.replicasOf(0, ring.partitionOf(token)) };
+  const storageKey = encodeRow({
+    placement: 0,
+    token: orderedToken(token),
+    bucket: "b",
+    key: KEY,
+    sort: new Uint8Array(0),
+  });
+  return { storageKey, owners: ring.replicasOf(0, ring.partitionOf(token)) };
 }
 
 function isStoredAt(cluster: SimCluster, node: string): boolean {
-  return cluster.storage(node).durable(placeOf(cluster).row) !== undefined;
+  return cluster.storage(node).durable(placeOf(cluster).storageKey) !== undefined;
 }
 
 for (const level of ["ONE", "TWO", "THREE", "QUORUM", "ALL", "LOCAL_ONE", "LOCAL_QUORUM", "EACH_QUORUM", 2] as const) {
@@ -372,7 +378,7 @@ test("with only the reserve of their disks free, owners refuse growth, and take 
   assert.equal(textOf(get(cluster, "n1", "ALL")), long);
   assert.ok(put(cluster, "n1", "short", "ALL").ok);
   const remove = { bucket: "b", op: { kind: "delete" }, context: EMPTY_CONTEXT, level: "ALL" } as const;
-  // Of a key that has no row, too: the tombstone is new.
+  // Of a key that has no record, too: the tombstone is new.
   for (const key of [KEY, utf8("never there")]) {
     assert.ok(cluster.write("n1", { ...remove, key, timeoutMs: DEADLINE_MS }).ok);
   }
@@ -385,7 +391,7 @@ test("with only the reserve of their disks free, owners refuse growth, and take 
 test("an unreadable row is never absent: a spare answers, and without one the read fails", () => {
   const cluster = clusterOf({ seed: "damage" });
   put(cluster, "n1", "x", "ALL");
-  cluster.disk("n1").damage(placeOf(cluster).row);
+  cluster.disk("n1").damage(placeOf(cluster).storageKey);
   assert.equal(textOf(get(cluster, "n1", "QUORUM")), "x");
   assert.equal(failureOf(get(cluster, "n1", "ALL")).kind, "failed");
 });
@@ -397,7 +403,7 @@ test("an owner answers a read at ONE by itself, unless its row is damaged", () =
   const alone = get(cluster, "n1", "ONE");
   assert.equal(textOf(alone), "x");
   assert.deepEqual(asked(alone), ["self same"]);
-  cluster.disk("n1").damage(placeOf(cluster).row);
+  cluster.disk("n1").damage(placeOf(cluster).storageKey);
   const helped = get(cluster, "n1", "ONE");
   assert.equal(textOf(helped), "x");
   assert.deepEqual(asked(helped), ["self failed", "hedge same"]);
@@ -406,8 +412,8 @@ test("an owner answers a read at ONE by itself, unless its row is damaged", () =
 test("a damaged row without another replica stays an error, and is never reported as absent", () => {
   const cluster = clusterOf({ replication: 1 });
   put(cluster, "n1", "x", "ONE");
-  const { row, owners } = placeOf(cluster);
-  cluster.disk(owners[0] as string).flip(row, 77);
+  const { storageKey, owners } = placeOf(cluster);
+  cluster.disk(owners[0] as string).flip(storageKey, 77);
   for (let round = 0; round < 3; round++) {
     assert.equal(failureOf(get(cluster, "n2", "ONE")).kind, "failed");
     cluster.run(10_000);
@@ -417,7 +423,7 @@ test("a damaged row without another replica stays an error, and is never reporte
 test("an owner does not write over a row that it cannot read, which may have a newer value", () => {
   const cluster = clusterOf();
   assert.ok(put(cluster, "n1", "x", "ALL").ok);
-  cluster.disk("n3").flip(placeOf(cluster).row, 0);
+  cluster.disk("n3").flip(placeOf(cluster).storageKey, 0);
   assert.equal(failureOf(put(cluster, "n1", "y", "ALL")).kind, "failed");
 });
 
@@ -426,9 +432,9 @@ test("two damaged rows of one partition are repaired one after the other", () =>
   const request = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", timeoutMs: DEADLINE_MS } as const;
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
   for (const key of ["k1", "k2"]) assert.ok(cluster.write("n1", { ...request, key: utf8(key), op }).ok);
-  const rows = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 10);
-  assert.equal(rows.length, 2);
-  for (const row of rows) cluster.disk("n1").damage(row);
+  const storageKeys = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 10);
+  assert.equal(storageKeys.length, 2);
+  for (const storageKey of storageKeys) cluster.disk("n1").damage(storageKey);
   const read = { bucket: "b", level: "ALL", timeoutMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true } as const;
   for (const key of ["k1", "k2"]) cluster.read("n1", { ...read, key: utf8(key) });
   cluster.run(1000);

@@ -41,7 +41,7 @@ test("an owner that is behind counts once it has acknowledged its repair", () =>
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
   tally.onAnswered("n1", written(5), true);
   tally.onAnswered("n2", written(7), true);
-  assert.ok(tally.isAnswered() && !tally.isEnough());
+  assert.ok(tally.hasResponse() && !tally.isEnough());
   assert.deepEqual(tally.behind(), ["n1"]);
   tally.onStored("n1", tally.merged, true);
   assert.ok(tally.isEnough());
@@ -68,7 +68,7 @@ test("the answer of a rebuilding owner is merged and repaired, but never counts"
 });
 
 test("an acknowledged repair is no answer, even if the owner has become ready since", () => {
-  // n1 became ready between its answer and its acknowledgement. By now it may have more than it answered.
+  // n1 became ready between its response and its acknowledgement. By now it may have more than it reported.
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
   tally.onAnswered("n1", undefined, false);
   tally.onAnswered("n2", written(5), true);
@@ -157,13 +157,13 @@ for (const [events, expected] of ANY_TABLE) {
 
 test("the tally agrees with a slow and simple count, after any sequence of answers", () => {
   const nodes = ["n1", "n2", "n3", "n4", "n5"];
-  const answer = fc.tuple(fc.constantFrom(...nodes), fc.nat({ max: 3 }), fc.boolean());
+  const response = fc.tuple(fc.constantFrom(...nodes), fc.nat({ max: 3 }), fc.boolean());
   fc.assert(
-    fc.property(fc.array(answer, { maxLength: 12 }), fc.integer({ min: 1, max: 5 }), (answers, needed) => {
+    fc.property(fc.array(response, { maxLength: 12 }), fc.integer({ min: 1, max: 5 }), (responses, needed) => {
       const tally = new ReadTally(lattice, [group(needed, nodes.join(" "))]);
       const newest = new Map<string, number>();
       const ready = new Map<string, boolean>();
-      for (const [node, timeUs, isReady] of answers) {
+      for (const [node, timeUs, isReady] of responses) {
         tally.onAnswered(node, written(timeUs), isReady);
         newest.set(node, Math.max(timeUs, newest.get(node) ?? 0));
         ready.set(node, isReady);

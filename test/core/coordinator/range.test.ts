@@ -13,7 +13,7 @@ import { type Register, register } from "../../../src/core/crdt/register.js";
 import {
   encodeRow,
   orderedToken,
-  rowBounds,
+  recordBounds,
   sortOfRow,
   stateOfRecord,
   TOKEN_MAX,
@@ -47,7 +47,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   return cluster;
 }
 
-interface RowChange {
+interface KeyChange {
   readonly key?: string;
   readonly bucket?: string;
   readonly from?: string | undefined;
@@ -57,7 +57,7 @@ interface RowChange {
   readonly level?: Level;
 }
 
-function requestOf(options: RowChange): RangeRequest {
+function requestOf(options: KeyChange): RangeRequest {
   const { key = "k", bucket = "b", from, to, isReverse, cellsMax = 100, level = "QUORUM" } = options;
   const bounds = {
     from: from === undefined ? undefined : utf8(from),
@@ -83,32 +83,32 @@ function cellsOf({ cells }: Page): string[] {
   return cells.map(({ sort, view }) => `${Buffer.from(sort)}=${Buffer.from(view.contents[0]?.value ?? [])}`);
 }
 
-function page(cluster: SimCluster, at: string, options: RowChange = {}): string[] {
+function page(cluster: SimCluster, at: string, options: KeyChange = {}): string[] {
   return cellsOf(pageOf(cluster.range(at, requestOf(options))));
 }
 
 /** Reads all pages. */
-function rangeAll(cluster: SimCluster, at: string, options: RowChange, between: () => void = () => {}): string[] {
+function rangeAll(cluster: SimCluster, at: string, options: KeyChange, between: () => void = () => {}): string[] {
   const cells: string[] = [];
   let rest = options;
   for (;;) {
-    const answer = pageOf(cluster.range(at, requestOf(rest)));
-    assert.ok(answer.cells.length <= (options.cellsMax ?? 100));
-    cells.push(...cellsOf(answer));
-    if (answer.next === undefined) return cells;
-    rest = { ...options, [options.isReverse ? "to" : "from"]: Buffer.from(answer.next).toString() };
+    const response = pageOf(cluster.range(at, requestOf(rest)));
+    assert.ok(response.cells.length <= (options.cellsMax ?? 100));
+    cells.push(...cellsOf(response));
+    if (response.next === undefined) return cells;
+    rest = { ...options, [options.isReverse ? "to" : "from"]: Buffer.from(response.next).toString() };
     between();
   }
 }
 
-function write(cluster: SimCluster, at: string, sort: string, op: Op, options: RowChange = {}): void {
+function write(cluster: SimCluster, at: string, sort: string, op: Op, options: KeyChange = {}): void {
   const { key = "k", bucket = "b", level = "QUORUM" } = options;
   const cell = { bucket, key: utf8(key), sort: utf8(sort) };
   const outcome = cluster.write(at, { ...cell, op, context: EMPTY_CONTEXT, level, timeoutMs: DEADLINE_MS });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
 }
 
-function put(cluster: SimCluster, at: string, sorts: readonly string[], options: RowChange = {}): void {
+function put(cluster: SimCluster, at: string, sorts: readonly string[], options: KeyChange = {}): void {
   for (const sort of sorts) write(cluster, at, sort, putOf(sort), options);
 }
 
@@ -162,8 +162,8 @@ test("a key without cells is one empty page with no next, and so is a range that
   const cluster = clusterOf();
   const empty = { ok: true, cells: [], next: undefined } as const;
   for (const options of [{}, { from: "b", to: "a" }, { from: "a", to: "a" }]) {
-    const { replicas: _, repaired, ...answer } = pageOf(cluster.range("n1", requestOf(options)));
-    assert.deepEqual([answer, repaired], [empty, []]);
+    const { replicas: _, repaired, ...response } = pageOf(cluster.range("n1", requestOf(options)));
+    assert.deepEqual([response, repaired], [empty, []]);
   }
 });
 
@@ -273,9 +273,9 @@ test("a damaged cell is returned from the owners that can read it, and never rep
   put(cluster, "n1", sorts);
   cluster.run(100);
   const damage = (node: string, index: number, kind: "flip" | "damage") => {
-    const row = rowOfCell(cluster, sorts[index] as string);
-    if (kind === "flip") cluster.disk(node).flip(row, 200);
-    else cluster.disk(node).damage(row);
+    const storageKey = rowOfCell(cluster, sorts[index] as string);
+    if (kind === "flip") cluster.disk(node).flip(storageKey, 200);
+    else cluster.disk(node).damage(storageKey);
   };
   damage("n1", 3, "flip");
   damage("n2", 0, "damage");
@@ -345,12 +345,12 @@ test("cells that exist the whole time are returned once each, whatever is writte
 /** The key's cells on all disks, merged one by one. */
 function slowModel(cluster: SimCluster): Map<string, Register> {
   const model = new Map<string, { sort: Uint8Array; state: Register }>();
-  const { from, to } = rowBounds(cluster.member("n1").ring.placementOf("b"), 0n, TOKEN_MAX);
+  const { from, to } = recordBounds(cluster.member("n1").ring.placementOf("b"), 0n, TOKEN_MAX);
   for (const id of cluster.ids) {
-    for (const { key: row, value } of cluster.storage(id).scan(from, to, 10_000)) {
-      const state = register.decode(stateOfRecord(row, value));
-      const name = bytesToMapKey(sortOfRow(row));
-      model.set(name, { sort: sortOfRow(row), state: register.merge(model.get(name)?.state, state) });
+    for (const { key: storageKey, value } of cluster.storage(id).scan(from, to, 10_000)) {
+      const state = register.decode(stateOfRecord(storageKey, value));
+      const name = bytesToMapKey(sortOfRow(storageKey));
+      model.set(name, { sort: sortOfRow(storageKey), state: register.merge(model.get(name)?.state, state) });
     }
   }
   const cells = [...model.values()].sort((a, b) => compareBytes(a.sort, b.sort));
@@ -413,8 +413,8 @@ test("a reverse page is cut at the highest end of its owners' pages: below it on
 test("a range of an agreed row has the acknowledged writes and deletes that are in no row yet", () => {
   const cluster = clusterOf({ bucket: { type: "row", isAgreed: true }, limits: { scanRowsMax: 16 } });
   const sorts = sortsNamed(40);
-  // The nodes crash before the decided states have reached their rows.
-  const afterCrash = (options: RowChange) => {
+  // The nodes crash before the decided states have reached their records.
+  const afterCrash = (options: KeyChange) => {
     for (const id of cluster.ids) cluster.crash(id);
     cluster.startAll();
     return rangeAll(cluster, "n2", options);

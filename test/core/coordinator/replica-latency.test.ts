@@ -14,8 +14,8 @@ function latenciesOf(): Latencies {
   return new Latencies(DEFAULT_LIMITS, (node) => node[0] as string);
 }
 
-/** Makes `count` calls, a millisecond apart, each answered after `durationMs`. Returns the time afterwards. */
-function answer(latencies: Latencies, node: string, durationMs: number, count = 200, startMs = 0): number {
+/** Makes `count` calls, a millisecond apart, each with a reply after `durationMs`. Returns the time afterwards. */
+function respond(latencies: Latencies, node: string, durationMs: number, count = 200, startMs = 0): number {
   for (let index = 0; index < count; index++) {
     const askedMs = startMs + index;
     latencies.onAnswered(latencies.onAsked(node, askedMs), askedMs + durationMs);
@@ -29,36 +29,36 @@ test("the usual time of an unmeasured replica is a fixed one", () => {
 
 test("the usual time of a measured replica is its own quantile, and a millisecond at least", () => {
   const latencies = latenciesOf();
-  const nowMs = answer(latencies, "a1", 6);
+  const nowMs = respond(latencies, "a1", 6);
   const usualMs = latencies.usualMs("a1", 0.95, nowMs);
   assert.ok(usualMs >= 6 && usualMs <= 6 * QUANTILE_ERROR);
-  answer(latencies, "a2", 0.1);
+  respond(latencies, "a2", 0.1);
   assert.equal(latencies.usualMs("a2", 0.95, nowMs), hedgeMsMin);
 });
 
 test("no replica usually takes longer than three times its neighbours' median, however often it stalls", () => {
   const latencies = latenciesOf();
-  answer(latencies, "a1", 2);
-  answer(latencies, "a2", 2);
-  const nowMs = answer(latencies, "a3", 150);
+  respond(latencies, "a1", 2);
+  respond(latencies, "a2", 2);
+  const nowMs = respond(latencies, "a3", 150);
   const usualMs = latencies.usualMs("a3", 0.95, nowMs);
   assert.ok(usualMs >= 6 && usualMs <= 6 * QUANTILE_ERROR);
 });
 
 test("replicas are compared within their datacenter, so a distant one is not late because of its distance", () => {
   const latencies = latenciesOf();
-  answer(latencies, "a1", 1);
-  answer(latencies, "a2", 1);
-  answer(latencies, "b1", 80);
-  const nowMs = answer(latencies, "b2", 80);
+  respond(latencies, "a1", 1);
+  respond(latencies, "a2", 1);
+  respond(latencies, "b1", 80);
+  const nowMs = respond(latencies, "b2", 80);
   assert.ok(latencies.usualMs("b2", 0.95, nowMs) >= 80);
   assert.equal(latencies.isAvoided("b2", nowMs, true), false);
 });
 
 test("a replica with a call older than usual is avoided until it answers", () => {
   const latencies = latenciesOf();
-  answer(latencies, "a1", 2);
-  const nowMs = answer(latencies, "a2", 2);
+  respond(latencies, "a1", 2);
+  const nowMs = respond(latencies, "a2", 2);
   const call = latencies.onAsked("a1", nowMs);
   assert.equal(latencies.isAvoided("a1", nowMs + 1, true), false);
   assert.equal(latencies.isAvoided("a1", nowMs + 10, true), true);
@@ -69,7 +69,7 @@ test("a replica with a call older than usual is avoided until it answers", () =>
 
 test("a replica whose last call got no answer is avoided until it answers, but still asked now and then", () => {
   const latencies = latenciesOf();
-  const nowMs = answer(latencies, "a1", 2);
+  const nowMs = respond(latencies, "a1", 2);
   const lost = latencies.onAsked("a1", nowMs);
   latencies.onLost(lost, nowMs + 2000);
   assert.equal(latencies.isAvoided("a1", nowMs + 2000, true), false, "a probe is due");
@@ -82,7 +82,7 @@ test("a replica whose last call got no answer is avoided until it answers, but s
 
 test("probes are rarer while the budget for hedges is spent", () => {
   const latencies = latenciesOf();
-  const nowMs = answer(latencies, "a1", 2);
+  const nowMs = respond(latencies, "a1", 2);
   latencies.onLost(latencies.onAsked("a1", nowMs), nowMs + 1);
   assert.equal(latencies.isAvoided("a1", nowMs + peerProbeIntervalMs, true), false);
   assert.equal(latencies.isAvoided("a1", nowMs + 10 * peerProbeIntervalMs, false), true);
@@ -100,9 +100,9 @@ test("a refusal shows that a replica is up, but not how long its answers take", 
 
 test("a replica that is much slower than its neighbours is avoided until it is fast again", () => {
   const latencies = latenciesOf();
-  answer(latencies, "a1", 2);
-  answer(latencies, "a2", 2);
-  const nowMs = answer(latencies, "a3", 30);
+  respond(latencies, "a1", 2);
+  respond(latencies, "a2", 2);
+  const nowMs = respond(latencies, "a3", 30);
   assert.equal(latencies.isAvoided("a3", nowMs, true), true);
   // Only probes reach it, so this takes some half-lives.
   let probeMs = nowMs;
@@ -114,13 +114,13 @@ test("a replica that is much slower than its neighbours is avoided until it is f
 });
 
 /**
- * A replica answers in 1 ms, except for `slowShare` of its answers, which take `slowMs`. A late call is hedged, and cancelled
- * if `recalls`. Returns the share of calls that were hedged.
+ * A replica responds in 1 ms, except for `slowShare` of its responses, which take `slowMs`. A late call is hedged, and
+ * cancelled if `recalls`. Returns the share of calls that were hedged.
  */
 function hedgedShare(seed: number, slowShare: number, slowMs: number, recalls: boolean): number {
   const latencies = latenciesOf();
   const random = new SplitMix32(seed);
-  answer(latencies, "a2", 1, 5000);
+  respond(latencies, "a2", 1, 5000);
   const warmUp = 1000;
   const asked = 5000;
   let hedged = 0;
@@ -166,7 +166,7 @@ test("long stalls do not make the estimates wait for them", () => {
 
 test("ended calls are forgotten, so memory does not grow with the number of calls", () => {
   const latencies = latenciesOf();
-  const nowMs = answer(latencies, "a1", 1, 10_000);
+  const nowMs = respond(latencies, "a1", 1, 10_000);
   assert.equal(latencies.describe("a1", nowMs).unanswered, 0);
 });
 
@@ -174,6 +174,6 @@ test("the usual time falls within seconds after a busy spell, however many calls
   const latencies = latenciesOf();
   for (let index = 0; index < 50_000; index++)
     latencies.onAnswered(latencies.onAsked("a1", index / 10), index / 10 + 15);
-  const nowMs = answer(latencies, "a1", 3, 4000, 5015);
+  const nowMs = respond(latencies, "a1", 3, 4000, 5015);
   assert.ok(latencies.usualMs("a1", 0.95, nowMs) <= 3 * QUANTILE_ERROR);
 });

@@ -5,25 +5,25 @@ import { joinPages } from "../../../src/core/coordinator/list.js";
 import type { ScanPage } from "../../../src/core/rpc/messages.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
-/** `a1 b2 c?`: three keys with their digests; `?` is a damaged row. `next`: where the page ends. */
+/** `a1 b2 c?`: three keys with their digests; `?` is a damaged record. `next`: where the page ends. */
 function page(keys: string, next?: string): ScanPage {
   const listed = keys.split(" ").filter((each) => each !== "");
   return {
     isReady: true,
-    keys: listed.map(([row, digest]) => ({
-      row: utf8(row as string),
+    keys: listed.map(([storageKey, digest]) => ({
+      storageKey: utf8(storageKey as string),
       digest: digest === "?" ? undefined : utf8(digest as string),
     })),
     next: next === undefined ? undefined : utf8(next),
-    rowsSeen: listed.length,
+    recordsSeen: listed.length,
   };
 }
 
 /** The keys of a joined page; those on which the owners differ are in brackets. */
 function joined(...pages: ScanPage[]): [keys: string, next: string | undefined] {
   const { candidates, next } = joinPages(pages);
-  const keys = candidates.map(({ row, isUnanimous }) => {
-    const name = Buffer.from(row).toString();
+  const keys = candidates.map(({ storageKey, isUnanimous }) => {
+    const name = Buffer.from(storageKey).toString();
     return isUnanimous ? name : `(${name})`;
   });
   return [keys.join(" "), next === undefined ? undefined : Buffer.from(next).toString()];

@@ -41,7 +41,7 @@ function change(op: Op, level: Level = "QUORUM", context: Context = EMPTY_CONTEX
 }
 
 const add = (by: number): Op => ({ kind: "add", by });
-/** Gives all owners a row of the key. */
+/** Gives all owners a record of the key. */
 const begun = (cluster: SimCluster) => okOf(cluster.write(placeOf(cluster).owners[0] as string, change(add(0), "ALL")));
 const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
 
@@ -190,7 +190,7 @@ test("an owner that crashes after its commit but before its answer: the outcome 
   const at = others[0] as string;
   const updater = updaterFor(cluster, at);
   begun(cluster);
-  // It gets requests, but its answers are lost.
+  // It gets requests, but its responses are lost.
   for (const id of cluster.ids) if (id !== updater) cluster.network.cut(updater, id);
   assert.equal(failureOf(cluster.write(at, change(add(10)))).kind, "timeout");
   cluster.crash(updater);
@@ -354,8 +354,8 @@ test("increments of a damaged row that are still in a hint are not lost when its
   cluster.run(2500);
   cluster.network.heal();
   cluster.runUntil(() => ["n2", "n3"].every((id) => cluster.member("n1").opinionOf(id).alive));
-  const [row] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
-  cluster.disk("n1").damage(row as Uint8Array);
+  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  cluster.disk("n1").damage(storageKey as Uint8Array);
   read(cluster, "n1", "ONE");
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") > 0);
   assert.ok(cluster.meter("n1").sum("murmur_hints_delivered_total") === 0, "the hints are still there");
@@ -492,10 +492,14 @@ for (const type of ["counter", "siblings"]) {
   });
 }
 
-/** Flips a bit in the key of every row on a node's disk: the node cannot find the rows any more, and gets no error. */
+/**
+ * Flips a bit in the key of every record on a node's disk: the node cannot find the records any more, and gets no
+ * error.
+ */
 function rotKeys(cluster: SimCluster, node: string): void {
   const disk = cluster.disk(node);
-  for (const row of disk.keys(ALL_ROWS.from, ALL_ROWS.to, 100)) disk.flipKey(row, 8 * (row.length - 1) + 6);
+  for (const storageKey of disk.keys(ALL_ROWS.from, ALL_ROWS.to, 100))
+    disk.flipKey(storageKey, 8 * (storageKey.length - 1) + 6);
 }
 
 const letters = ["a", "b", "c", "d", "e", "f"] as const;

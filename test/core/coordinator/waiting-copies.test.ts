@@ -46,7 +46,7 @@ class Writer {
     const { message } = messageIn({ frame });
     if (message.kind === "read") this.sent.push("read");
     if (message.kind !== "merge" && message.kind !== "relay") return;
-    this.sent.push(message.entries.map(({ row }) => textOf(keyOfRow(row))).join(" "));
+    this.sent.push(message.entries.map(({ storageKey }) => textOf(keyOfRow(storageKey))).join(" "));
     this.topologyVersions.push(wordAt(frame, 4));
   }
 
@@ -56,7 +56,7 @@ class Writer {
     this.cluster.run(0.01);
   }
 
-  /** Leaves the copy of "a" unanswered, and those of "b" and "c" waiting. */
+  /** Leaves the copy of "a" without a reply, and those of "b" and "c" waiting. */
   hold(): this {
     for (const key of ["a", "b", "c"]) this.begin(putOf(key));
     assert.deepEqual(this.sent, ["a"]);

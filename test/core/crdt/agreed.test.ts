@@ -41,15 +41,22 @@ const LOCK: Agreed = {
 };
 
 test("slots, bars and names of transactions are decoded as they were, and keep a tombstone", () => {
-  const row = Buffer.from("row");
-  const lock = { kind: "lock", attempt: at(8, 1n), first: row, since: at(6, 1n), patienceMs: 500, fence: 3 } as const;
-  const put = { kind: "put", contentType: "text/plain", value: row, expiresAtMs: undefined } as const;
+  const storageKey = Buffer.from("row");
+  const lock = {
+    kind: "lock",
+    attempt: at(8, 1n),
+    first: storageKey,
+    since: at(6, 1n),
+    patienceMs: 500,
+    fence: 3,
+  } as const;
+  const put = { kind: "put", contentType: "text/plain", value: storageKey, expiresAtMs: undefined } as const;
   const locks = [undefined, { kind: "delete" } as const, put, { ...put, expiresAtMs: 0 }].map((op) => ({
     ...lock,
     op,
   }));
   const calls = KnownChanges.of({ id: Buffer.alloc(16), body: Buffer.alloc(8), version: at(8, 1n), untilMs: 30_000 });
-  for (const slot of [...locks, { kind: "record", attempt: at(8, 1n), others: [row, row] } as const]) {
+  for (const slot of [...locks, { kind: "record", attempt: at(8, 1n), others: [storageKey, storageKey] } as const]) {
     const written = { ...LOCK, slot, barredUs: 4, calls };
     assert.deepEqual(agreed.decode(agreed.encode(written)), written);
     assert.ok(!agreed.isDead({ ...written, ...NOTHING }, 1e12));

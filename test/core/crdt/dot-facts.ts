@@ -44,7 +44,7 @@ export function without<Brought>(
 }
 
 /**
- * What a client has seen whose change was not answered with the state: everything, if nothing is left that it had not
+ * What a client has seen whose change did not return the state: everything, if nothing is left that it had not
  * seen.
  */
 export function seenUnshown<Brought>(after: Facts<Brought>, own: Facts<Brought>): Facts<Brought> {

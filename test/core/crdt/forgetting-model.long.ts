@@ -100,7 +100,7 @@ interface World {
   readonly made: number;
   readonly owners: readonly Twin[];
   readonly actors: readonly number[];
-  /** One earlier state, which is on its way. All are tried in turn. */
+  /** One earlier state, which is on its way. All are tried one after another. */
   readonly hint: Twin | undefined;
   /** The highest floor so far. */
   readonly floorUs: number;

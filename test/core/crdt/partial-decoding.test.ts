@@ -157,7 +157,7 @@ const SUBJECTS: readonly Subject[] = [
   ...(["hash", "set", "zset"] as const).map(redisSubject),
 ];
 
-/** A state that two owners have changed in turn. */
+/** A state that two owners have changed alternately. */
 function grown({ lattice, grow }: Subject): unknown {
   return grow.reduce<unknown>(
     (state, op, index) => lattice.mutate(state, changeOf(op, at(200 * (index + 1), BigInt(2 + (index % 2))))),

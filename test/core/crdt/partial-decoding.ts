@@ -40,7 +40,7 @@ export function checkChangeInBytes<State>(
   if (after === before) assert.equal(changed.after, encoded);
   assertSame(changed.after.bytes, lattice.encode(after));
   assert.deepEqual(changed.seen, lattice.seenBy(after, change));
-  assert.deepEqual(packed.responsesTo?.(encoded.state, own).answers, lattice.responsesTo?.(before, change).answers);
+  assert.deepEqual(packed.responsesTo?.(encoded.state, own).responses, lattice.responsesTo?.(before, change).responses);
   assert.equal(packed.responsesTo?.(encoded.state, own).hasLost, lattice.responsesTo?.(before, change).hasLost);
   checkReads(lattice, after, changed.after.state, change.stamp.timeUs / 1000);
 }

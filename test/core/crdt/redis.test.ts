@@ -125,10 +125,10 @@ test("GETEX answers the string that gets its expiry, and a large one only once",
   const getex: AnyEdit = { kind: "get-expire", atMs: 100, keepsExpiry: false };
   const old = edit(bottom, 1, 1, set("5"));
   const some = [getex, getex, incr(), getex, getex];
-  const answers = redis.responsesTo?.(old, changeAt(2, 1, some)).answers ?? [];
-  const texts = (all: typeof answers) => all.map(({ text }) => text);
-  assert.deepEqual(texts(answers), ["5", undefined, "6", "6", undefined]);
-  assert.deepEqual(texts(withRepeats(some, answers)), ["5", "5", "6", "6", "6"]);
+  const responses = redis.responsesTo?.(old, changeAt(2, 1, some)).responses ?? [];
+  const texts = (all: typeof responses) => all.map(({ text }) => text);
+  assert.deepEqual(texts(responses), ["5", undefined, "6", "6", undefined]);
+  assert.deepEqual(texts(withRepeats(some, responses)), ["5", "5", "6", "6", "6"]);
   assert.deepEqual(shown(5, edit(old, 3, 1, getex)), ["5", 100]);
   assert.deepEqual(shown(5, edit(old, 3, 1, getex), edit(old, 2, 2, set("new"))), ["new"]);
   assert.deepEqual(shown(5, edit(bottom, 1, 1, sadd("a"), getex)), [{ a: "" }]);
@@ -143,8 +143,8 @@ test("one edit after the other, at any owner, gives the value and the answers of
       const nowMs = index + 1;
       single.value = unlessExpired(single.value, nowMs);
       const change = changeAt(nowMs, owner, some);
-      const answers = some.map((each) => applyEdit(single, each, nowMs));
-      assert.deepEqual(redis.responsesTo?.(merged, change).answers, answers);
+      const responses = some.map((each) => applyEdit(single, each, nowMs));
+      assert.deepEqual(redis.responsesTo?.(merged, change).responses, responses);
       merged = redis.decode(redis.encode(merge(merged, mutate(merged, change))));
       assert.deepEqual(valueAt(merged, nowMs), single.value);
     }

@@ -102,9 +102,9 @@ test("a page carries many clears with their survivors, and each entry is read on
   const cluster = new FeedCluster({ types: [ROW.bucket] });
   const reader = new Follower(cluster, ROW);
   const all = { ...ROW, level: "ALL", timeoutMs: 2000 } as const;
-  for (let row = 0; row < 40; row++) {
-    assert.ok(cluster.clear("n1", { ...all, key: utf8(`k${row}`), from: undefined, to: undefined }).ok);
-    cluster.change(`k${row}/a`, put("1"), all);
+  for (let record = 0; record < 40; record++) {
+    assert.ok(cluster.clear("n1", { ...all, key: utf8(`k${record}`), from: undefined, to: undefined }).ok);
+    cluster.change(`k${record}/a`, put("1"), all);
   }
   assert.equal(reader.page({ limit: 1000 }).filter((change) => change.includes("cleared")).length, 40);
   assert.equal(reader.mirror.size, 40);

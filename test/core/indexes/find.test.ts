@@ -171,7 +171,7 @@ test("a key that one replica has missed is found, since every partition needs a 
 
 test("a page ends where the shortest answer ends", () => {
   const cluster = new IndexedCluster({ limits: { ...NO_REPAIRS, rangeBytesMax: 1 } }).build();
-  // Each answer has one entry. n2 alone has entries that no longer match, so it comes less far than n3.
+  // Each response has one entry. n2 alone has entries that no longer match, so it comes less far than n3.
   for (const n of [0, 1]) cluster.put(`old${n}`, { n }, { level: "ALL" });
   cluster.put("last", { n: 9 }, { level: "ALL" });
   cluster.without("n2", () => {

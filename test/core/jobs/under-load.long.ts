@@ -60,9 +60,9 @@ test("every job completes a pass on an overloaded node", () => {
     cluster.put(key, 1, { bucket: "row of register", sort: utf8("cell"), level: "ALL" });
   }
   const storage = cluster.storage("n1");
-  const rows = storage.scan(ALL_ROWS.from, ALL_ROWS.to, 100);
+  const records = storage.scan(ALL_ROWS.from, ALL_ROWS.to, 100);
   storage.commit(
-    rows.map(({ key, value }) => shelfWrite(key, "unknown", value)),
+    records.map(({ key, value }) => shelfWrite(key, "unknown", value)),
     () => {},
   );
   storage.release();
@@ -122,8 +122,8 @@ for (const [name, keys, cells] of [
       for (const key of names) node.clear({ ...range, key: utf8(key) }, ({ ok }) => assert.ok(ok));
       cluster.run(LAG_MS);
     }
-    const rows = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 2 * written, Number.POSITIVE_INFINITY);
-    const left = rows.filter(({ key }) => sortOfRow(key).length > 0).length;
+    const records = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 2 * written, Number.POSITIVE_INFINITY);
+    const left = records.filter(({ key }) => sortOfRow(key).length > 0).length;
     assert.ok(left <= 4 * keys * cells, `${left} of ${written} cells are left`);
   });
 }

@@ -1,4 +1,4 @@
-/** What a peer remembers of the incarnations of a store, and answers to an earlier one. */
+/** What a peer remembers of the incarnations of a store, and replies to an earlier one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeTable, NO_SUSPECTERS } from "../../../src/core/membership/member-table.js";

@@ -72,7 +72,7 @@ export class Flock {
         {
           refusal: () => undefined,
           onEnded() {},
-          onRequest: (from, request, reply) => answer(made, from, request, reply),
+          onRequest: (from, request, reply) => respond(made, from, request, reply),
           onAnswered: (from) => made.reach.onAnswered(from),
           onUnanswered: (to) => made.reach.onUnanswered(to),
           onLaterTopology() {},
@@ -187,7 +187,7 @@ export class Flock {
   }
 }
 
-function answer(peers: Peers, from: NodeId, request: Request, reply: (reply: Reply) => void): void {
+function respond(peers: Peers, from: NodeId, request: Request, reply: (reply: Reply) => void): void {
   if (request.kind === "ping") reply(peers.onPing(from, request));
   else if (request.kind === "ping-request") peers.onPingRequest(from, request, reply);
   else if (request.kind === "push-pull") reply(peers.onPushPull(request));

@@ -32,6 +32,6 @@ test("Lifeguard 4.1: a node that misses answers waits longer, up to a limit, and
   assert.deepEqual([awareness.score, awareness.scaleTimeout(500)], [3, 2000]);
   awareness.onMissed(99);
   assert.equal(awareness.scaleTimeout(500), 4500);
-  for (let answers = 0; answers < 8; answers++) awareness.onAcked();
+  for (let responses = 0; responses < 8; responses++) awareness.onAcked();
   assert.equal(awareness.score, 0);
 });

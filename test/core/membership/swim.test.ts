@@ -139,15 +139,15 @@ test("with a tenth of all packets lost, no node is taken for dead", SLOW, () => 
 test("the ready partitions that a peer reported count until the table of members contradicts them", () => {
   const flock = flockOf({ nodes: 3 });
   const { peers } = flock.of("n1");
-  assert.deepEqual(peers.readyPartitionsAnsweredBy("n2"), []);
+  assert.deepEqual(peers.readyPartitionsReportedBy("n2"), []);
   flock.network.partition([["n1"], ["n2"]]);
   flock.rebuilding.add("n2");
   assert.ok(flock.runUntil(() => peers.readyPartitionsOf("n2") === undefined, 2000) !== undefined);
   assert.ok(peers.isAlive("n2"), "n1 believes the silent n2 no more in any case");
-  assert.equal(peers.readyPartitionsAnsweredBy("n2"), undefined);
+  assert.equal(peers.readyPartitionsReportedBy("n2"), undefined);
   flock.network.heal();
   flock.run(2000);
-  assert.deepEqual(peers.readyPartitionsAnsweredBy("n2"), [Buffer.of(0)]);
+  assert.deepEqual(peers.readyPartitionsReportedBy("n2"), [Buffer.of(0)]);
 });
 
 test("what a node sends does not grow with the cluster", SLOW, () => {
@@ -176,7 +176,7 @@ test(
   SLOW,
   () => {
     for (let round = 0; round < 20; round += 3) {
-      // With these delays an answer is mostly on its way.
+      // With these delays a response is mostly on its way.
       const flock = flockOf({ nodes: 3, seed: `slept ${round}`, weather: { delayMsMin: 200, delayMsMax: 300 } });
       flock.run(50 * round);
       flock.pause("n1", true);

@@ -16,7 +16,7 @@ import { tokenOf } from "../../../src/util/hash.js";
 import { Deadline } from "../../eventually.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
 import { SLOW } from "../../slow.js";
-import { clusterOf, DELETE, putOf, readOf, rowsOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, recordCountOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
 const THREE = ["n1", "n2", "n3"];
@@ -81,7 +81,7 @@ class Changing {
     return this;
   }
 
-  /** Ends the change, and waits until nobody has rows of others. */
+  /** Ends the change, and waits until nobody has records of others. */
   finish(): this {
     if (this.coming.length > 0) this.goTo("stable");
     this.cluster.runUntil(() => this.reports().every(({ undropped }) => undropped === 0));
@@ -104,11 +104,11 @@ class Changing {
     return this.cluster.ids.reduce((sum, id) => sum + this.cluster.meter(id).sum(metric, labels), 0);
   }
 
-  /** Each node that runs has exactly the rows that it owns, and each key has its value. */
+  /** Each node that runs has exactly the records that it owns, and each key has its value. */
   assertComplete(keys = KEYS): void {
     for (const id of this.running) {
       const owned = keys.filter((key) => ownersOf(this.topology.old, key).includes(id));
-      assert.equal(rowsOf(this.cluster, id), owned.length, `the rows of ${id}`);
+      assert.equal(recordCountOf(this.cluster, id), owned.length, `the rows of ${id}`);
       assert.equal(this.cluster.member(id).treeFault(), undefined);
     }
     const level = this.cluster.config.defaults.isAgreed ? "QUORUM" : "ALL";
@@ -147,7 +147,7 @@ test("a cluster grows and shrinks, and each row moves once to each new owner", (
 test("a newcomer holds writes before it has copied, and no node is rebuilding for that", () => {
   const it = new Changing({}).plan(REPLACED).goTo("write-both");
   assert.ok(write(it.cluster, "n1", "new", putOf("new"), "ALL").ok);
-  assert.equal(rowsOf(it.cluster, "n4"), 1);
+  assert.equal(recordCountOf(it.cluster, "n4"), 1);
   assert.equal(it.cluster.member("n4").progress().unreadyNew, 8);
   assert.equal(it.cluster.member("n4").waitsFor(), undefined);
   it.finish().assertComplete([...KEYS, "new"]);
@@ -166,8 +166,8 @@ test("a damaged record does not hold up the replacement of a dead node", () => {
   const it = new Changing({});
   it.cluster.crash("n3");
   const disk = it.cluster.disk("n2");
-  const [row] = disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1);
-  disk.flip(row as Uint8Array, 9);
+  const [storageKey] = disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  disk.flip(storageKey as Uint8Array, 9);
   // While n3 may come back, it may have a write that n1 lacks.
   for (const key of KEYS) readOf(it.cluster, "n2", key, "ONE");
   it.cluster.run(30_000);
@@ -198,7 +198,7 @@ test("old owners that have not learnt of the phase are not copied from", () => {
 
 test("copying goes on after a restart, and fetches nothing twice", () => {
   const it = new Changing({ limits: { syncBatchRowsMax: 4 } }).plan(REPLACED).goTo("copy");
-  it.cluster.runUntil(() => rowsOf(it.cluster, "n4") >= KEYS.length / 2);
+  it.cluster.runUntil(() => recordCountOf(it.cluster, "n4") >= KEYS.length / 2);
   it.cluster.crash("n4");
   it.cluster.start("n4");
   it.awaitCopies();
@@ -243,7 +243,7 @@ test("a newcomer that has slept through a cancel begins empty, and copies again"
   assert.ok(write(it.cluster, "n1", "new", putOf("new"), "ALL").ok);
   it.plan(REPLACED).goTo("write-both").cluster.start("n4");
   it.cluster.runUntil(() => it.cluster.member("n4").progress().undropped === 0);
-  assert.equal(rowsOf(it.cluster, "n4"), 0);
+  assert.equal(recordCountOf(it.cluster, "n4"), 0);
   assert.equal(it.cluster.member("n4").progress().unreadyNew, 8);
   it.finish().assertComplete([...KEYS, "new"]);
 });
@@ -256,7 +256,7 @@ test("a write at ONE is copied before the new owners are asked, whichever old ow
     it.plan({ members: ["n4"], replication: 1 })
       .goTo("copy")
       .awaitCopies();
-    assert.equal(rowsOf(it.cluster, "n4"), 1);
+    assert.equal(recordCountOf(it.cluster, "n4"), 1);
   }
 });
 
@@ -271,7 +271,7 @@ test("an old owner whose first session broke off is met again, though the others
   cluster.runUntil(() => cluster.meter("n4").sum("murmur_syncs_total", { end: "broken" }) > 0);
   cluster.network.heal();
   it.awaitCopies();
-  assert.equal(rowsOf(cluster, "n4"), 1);
+  assert.equal(recordCountOf(cluster, "n4"), 1);
 });
 
 test("a row that no owner can read does not hold a change up for ever", () => {
@@ -295,7 +295,7 @@ test(
     it.plan(REPLACED).goTo("stable");
     it.enter({ ...it.topology, leaving: ["n3"] });
     it.cluster.run(10 * WAIT_MS);
-    assert.equal(rowsOf(it.cluster, "n1"), KEYS.length);
+    assert.equal(recordCountOf(it.cluster, "n1"), KEYS.length);
     it.cluster.start("n3");
     it.finish().cluster.run(120_000);
     assert.equal(readOf(it.cluster, "n1", gone), undefined);
@@ -310,13 +310,13 @@ for (const kind of ["files", "snapshot"] as const) {
     it.cluster.disk("n3").copy();
     it.plan(REPLACED).finish();
     assert.ok(write(it.cluster, "n1", gone, DELETE, "ALL").ok);
-    it.cluster.runUntil(() => REPLACED.members.every((id) => rowsOf(it.cluster, id) === kept.length));
+    it.cluster.runUntil(() => REPLACED.members.every((id) => recordCountOf(it.cluster, id) === kept.length));
     it.cluster.crash("n3");
     it.cluster.disk("n3").restore(kind);
     it.enter({ ...it.topology, leaving: ["n3"] });
     it.cluster.start("n3");
     it.finish().assertComplete(kept);
-    // The node cannot tell that row from the only copy of a write.
+    // The node cannot tell that record from the only copy of a write.
     assert.equal(it.cluster.member("n3").shelf.read(WHOLE_SHELF).length, 1);
   });
 }
@@ -328,7 +328,7 @@ test("a failed write that only the new owner got reaches the old one before read
   assert.ok(!write(cluster, "n2", "k", putOf("failed")).ok);
   cluster.run(WAIT_MS);
   cluster.network.heal();
-  assert.deepEqual([rowsOf(cluster, "n1"), rowsOf(cluster, "n2")], [0, 1]);
+  assert.deepEqual([recordCountOf(cluster, "n1"), recordCountOf(cluster, "n2")], [0, 1]);
   it.goTo("copy").awaitCopies();
   assert.equal(readOf(cluster, "n1", "k"), "failed");
 });
@@ -386,7 +386,7 @@ test("a state that a majority has accepted, and no row has, is found by wholly n
   for (const id of THREE) cluster.crash(id);
   cluster.startAll();
   assert.deepEqual(
-    THREE.map((id) => rowsOf(cluster, id)),
+    THREE.map((id) => recordCountOf(cluster, id)),
     [0, 0, 0],
   );
   it.plan({ members: ["n4", "n5", "n6"] }).goTo("write-both");
@@ -425,8 +425,8 @@ test("a placement that is added while nodes run gets trees, and becomes ready", 
 
 test("the bytes of partitions are estimated from their rows", () => {
   const { cluster } = new Changing({});
-  const rows = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, KEYS.length, Number.POSITIVE_INFINITY);
-  const stored = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  const records = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, KEYS.length, Number.POSITIVE_INFINITY);
+  const stored = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   const estimated = cluster
     .member("n1")
     .partitionBytes()
@@ -438,7 +438,7 @@ test("the bytes of partitions are estimated from their rows", () => {
 test("a new owner fetches its partitions whole, each row once, and none of other partitions", () => {
   const changing = new Changing({ limits: { ...PATIENT.limits, syncFetchRowsMin: 1 } });
   changing.plan({ members: FIVE }).goTo("copy").awaitCopies();
-  const gained = rowsOf(changing.cluster, "n4") + rowsOf(changing.cluster, "n5");
+  const gained = recordCountOf(changing.cluster, "n4") + recordCountOf(changing.cluster, "n5");
   assert.ok(gained > 0 && gained < 2 * KEYS.length);
   assert.equal(changing.sumOf("murmur_sync_rows_total", { direction: "pulled" }), gained);
   changing.finish().assertComplete();

@@ -41,9 +41,9 @@ function readsOfStart(cluster: SimCluster): { rows: number; others: number } {
   for (const disk of cluster.ids.map((id) => cluster.disk(id))) {
     const { scan, read } = disk;
     disk.scan = (...bounds) => {
-      const rows = scan.apply(disk, bounds);
-      for (const { key } of rows) count(key);
-      return rows;
+      const records = scan.apply(disk, bounds);
+      for (const { key } of records) count(key);
+      return records;
     };
     disk.read = (mapKey) => {
       count(Buffer.from(mapKey, "latin1"));

@@ -6,7 +6,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { clusterOf, DELETE, putOf, readOf, rowsOfAll, scheduleOf, write } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, recordsOfAll, scheduleOf, write } from "../replica/tombstone-cluster.js";
 
 const HOUR_MS = 3_600_000;
 const LARGE = "x".repeat(20_000);
@@ -56,7 +56,7 @@ test("deleted and expired keys of all types leave no row and no entry, with and 
   }
   change(cluster, "redis", "expired", largeHash(cluster, 5000));
   for (let second = 0; second < 600 && scheduled(cluster) > 0; second++) cluster.run(1000);
-  assert.deepEqual([...rowsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0]);
+  assert.deepEqual([...recordsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0]);
 });
 
 test("a delete is collected although its commit was pending when the row was looked at", () => {
@@ -68,7 +68,7 @@ test("a delete is collected although its commit was pending when the row was loo
     cluster.run(317);
   }
   cluster.run(10_000);
-  assert.deepEqual([...rowsOfAll(cluster), scheduled(cluster)], [0, 0]);
+  assert.deepEqual([...recordsOfAll(cluster), scheduled(cluster)], [0, 0]);
 });
 
 test("a large key that is renewed all the time piles up no entries", () => {

@@ -1,4 +1,4 @@
-/** The schedule of tombstone collection: it has every row that can die, and nothing else is read. */
+/** The schedule of tombstone collection: it has every record that can die, and nothing else is read. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Write } from "../../../src/core/ports.js";
@@ -13,8 +13,8 @@ import {
   LIMITS,
   putOf,
   restart,
-  rowsOf,
-  rowsOfAll,
+  recordCountOf,
+  recordsOfAll,
   scheduleOf,
   write,
   writeMany,
@@ -31,9 +31,9 @@ function readsDuring(t: TestContext, cluster: SimCluster, spaces: number[], act:
   const scans = t.mock.method(cluster.disk("n1"), "scan");
   const reads = t.mock.method(cluster.disk("n1"), "read");
   act();
-  const rows = [...scans.mock.calls, ...reads.mock.calls].flatMap(({ result }) => result ?? []);
+  const records = [...scans.mock.calls, ...reads.mock.calls].flatMap(({ result }) => result ?? []);
   t.mock.restoreAll();
-  return rows.filter(({ key }) => spaces.includes(key[0] as number)).length;
+  return records.filter(({ key }) => spaces.includes(key[0] as number)).length;
 }
 
 test("where nothing can be collected nothing is read, and a delete costs the same beside many values", (t) => {
@@ -47,7 +47,7 @@ test("where nothing can be collected nothing is read, and a delete costs the sam
   );
   writeMany(cluster, "lasting", 10, DELETE);
   assert.ok(readsDuring(t, cluster, [SPACE.rows], () => cluster.run(3000)) <= 100);
-  assert.deepEqual(rowsOfAll(cluster), [990, 990, 990]);
+  assert.deepEqual(recordsOfAll(cluster), [990, 990, 990]);
   restart(cluster, "n1", "kill");
   cluster.run(3000);
   assert.equal(cluster.meter("n1").sum("murmur_job_records_total", { name: "tombstone-search" }), 0);
@@ -63,7 +63,7 @@ test("a node that is down holds up only its own rows, which are counted and not 
   const left = cluster
     .disk("n1")
     .keys(ALL_ROWS.from, ALL_ROWS.to, 1000)
-    .map((row) => ring.replicasOf(0, (row[2] as number) >> 4));
+    .map((storageKey) => ring.replicasOf(0, (storageKey[2] as number) >> 4));
   assert.ok(left.length > 0 && left.every((owners) => owners.includes("n5")));
   assert.ok(cluster.meter("n1").sum("murmur_tombstones_collected_total") > 0);
   assert.equal(
@@ -96,7 +96,7 @@ test("tombstones that an earlier release has written are found", () => {
   disk.write(new Map(writes.map((each) => [bytesToMapKey(each.key), each])));
   cluster.start("n1");
   cluster.run(5000);
-  assert.deepEqual([rowsOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
+  assert.deepEqual([recordCountOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
 });
 
 test("nodes collect in the partitions that they have come to lead, and keep no entries of others", () => {
@@ -106,7 +106,7 @@ test("nodes collect in the partitions that they have come to lead, and keep no e
   settle(cluster);
   assert.equal(scheduled(cluster), 100);
   cluster.run(25_000);
-  assert.deepEqual([...rowsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0, 0]);
+  assert.deepEqual([...recordsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0, 0]);
 });
 
 for (const fault of ["unreadable", "flipped", "progress"]) {
@@ -120,7 +120,7 @@ for (const fault of ["unreadable", "flipped", "progress"]) {
     else cluster.disk("n1").flip(fault === "flipped" ? batch : ownKey("collection"), 150);
     cluster.start("n1");
     cluster.run(3000);
-    assert.equal(rowsOf(cluster, "n1"), 0);
+    assert.equal(recordCountOf(cluster, "n1"), 0);
   });
 }
 
@@ -130,7 +130,7 @@ test("tombstones are collected on a disk that has only its reserve, and after fa
   writeMany(cluster, "key", 50, DELETE);
   cluster.disk("n1").fail(5, "full");
   cluster.run(5000);
-  assert.deepEqual([...rowsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0]);
+  assert.deepEqual([...recordsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0]);
   assert.equal(cluster.meter("n1").value("murmur_tombstones_waiting"), 0);
 });
 
@@ -144,10 +144,10 @@ test("deletes do not fill the reserve with entries, and are collected when there
   assert.ok(log.length <= 1, "the change log of the trees has at most its head");
   restart(cluster, "n1", "kill");
   cluster.run(30_000);
-  assert.equal(rowsOf(cluster, "n1"), 200 - 64);
+  assert.equal(recordCountOf(cluster, "n1"), 200 - 64);
   cluster.disk("n1").hasReserveOnly = false;
   cluster.run(60_000);
-  assert.deepEqual([rowsOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
+  assert.deepEqual([recordCountOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
 });
 
 test("agreed keys expire into their feed at once beside many other keys, also while their last replica is down", () => {

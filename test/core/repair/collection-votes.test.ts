@@ -17,8 +17,8 @@ import {
   putOf,
   readOf,
   restart,
-  rowsOf,
-  rowsOfAll,
+  recordCountOf,
+  recordsOfAll,
   write,
   writeMany,
 } from "../replica/tombstone-cluster.js";
@@ -36,9 +36,9 @@ function halfWay(cluster: SimCluster): SimCluster {
 /** The tombstones outlast the rest of their first wait, and go after another. */
 function assertWaitsAnew(cluster: SimCluster): void {
   cluster.run(WAIT_MS * 0.75);
-  assert.equal(rowsOf(cluster, "n1"), 20);
+  assert.equal(recordCountOf(cluster, "n1"), 20);
   cluster.run(WAIT_MS * 2);
-  assert.equal(rowsOf(cluster, "n1"), 0);
+  assert.equal(recordCountOf(cluster, "n1"), 0);
 }
 
 for (const how of ["stop", "kill"] as const) {
@@ -48,7 +48,7 @@ for (const how of ["stop", "kill"] as const) {
       for (const node of cluster.ids) restart(cluster, node, how, 100);
       cluster.run(WAIT_MS / 3);
     }
-    assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+    assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
   });
 }
 
@@ -57,9 +57,9 @@ test("a first vote waits in running time, whatever the wall clocks say after a r
   for (const node of cluster.ids) cluster.crash(node);
   for (const node of cluster.ids) cluster.start(node, 3_600_000);
   cluster.run(WAIT_MS * 0.45);
-  assert.deepEqual(rowsOfAll(cluster), [20, 20, 20]);
+  assert.deepEqual(recordsOfAll(cluster), [20, 20, 20]);
   cluster.run(WAIT_MS * 0.3);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("if carrierAgeMaxMs is raised between the votes, the tombstones wait for longer", () => {
@@ -92,7 +92,7 @@ test("a first vote survives new buckets", () => {
     assert.equal(propose(cluster, "n1", { kind: "bucket", name, settings }).kind, "done");
   }
   cluster.run(WAIT_MS * 0.6);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("the layout counts as changed where the history cannot tell", () => {

@@ -5,44 +5,47 @@ import { test } from "node:test";
 import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { clusterOf, putOf, rowsOf, writeMany } from "../replica/tombstone-cluster.js";
+import { clusterOf, putOf, recordCountOf, writeMany } from "../replica/tombstone-cluster.js";
 
-const PAGE_ROWS = 8;
+const PAGE_RECORDS = 8;
 const ROUND_TRIP_MS = 10;
 
-/** A cluster whose n2 has just started with an empty disk, and the number of rows that it had. */
-function wiped(nodes: number): { cluster: SimCluster; rows: number } {
-  const limits = { syncBatchRowsMax: PAGE_ROWS, syncFetchRowsMin: 1, carrierAgeMaxMs: 60_000 };
+/** A cluster whose n2 has just started with an empty disk, and the number of records that it had. */
+function wiped(nodes: number): { cluster: SimCluster; records: number } {
+  const limits = { syncBatchRowsMax: PAGE_RECORDS, syncFetchRowsMin: 1, carrierAgeMaxMs: 60_000 };
   const cluster = clusterOf({ seed: 1, nodes, partitions: 16, limits });
   for (let batch = 0; batch < nodes; batch++) writeMany(cluster, `batch ${batch}`, 300, putOf("value"));
   cluster.run(500);
-  const rows = rowsOf(cluster, "n2");
+  const records = recordCountOf(cluster, "n2");
   cluster.network.distanceMs = () => ROUND_TRIP_MS / 2;
   cluster.crash("n2");
   cluster.wipe("n2");
   cluster.start("n2");
-  return { cluster, rows };
+  return { cluster, records };
 }
 
 function awaitReady(cluster: SimCluster): void {
   cluster.runUntil(() => cluster.member("n2").waitsFor() === undefined, 20_000);
 }
 
-function movedRows(cluster: SimCluster): number {
+function movedRecords(cluster: SimCluster): number {
   return cluster.ids.reduce((sum, id) => sum + cluster.meter(id).sum("murmur_sync_rows_total"), 0);
 }
 
 test("a disk is filled in less time than one peer after the other would need, and each row comes once", () => {
-  const { cluster, rows } = wiped(6);
+  const { cluster, records } = wiped(6);
   const beganMs = cluster.clock.nowMs();
   awaitReady(cluster);
   const roundTrips = (cluster.clock.nowMs() - beganMs) / ROUND_TRIP_MS;
-  assert.ok(roundTrips < (0.6 * rows) / PAGE_ROWS, `${roundTrips} round trips for ${rows / PAGE_ROWS} pages`);
-  assert.deepEqual([rowsOf(cluster, "n2"), movedRows(cluster)], [rows, rows]);
+  assert.ok(
+    roundTrips < (0.6 * records) / PAGE_RECORDS,
+    `${roundTrips} round trips for ${records / PAGE_RECORDS} pages`,
+  );
+  assert.deepEqual([recordCountOf(cluster, "n2"), movedRecords(cluster)], [records, records]);
 });
 
 test("while the node's throttle gives no turn, it takes the rows of only one peer", (context) => {
-  const { cluster, rows } = wiped(3);
+  const { cluster, records } = wiped(3);
   const held: (() => void)[] = [];
   const { throttle } = (cluster.member("n2") as unknown as { deps: NodeDeps }).deps.background.jobs;
   const mocked = context.mock.method(throttle, "soon", (step: () => void) => {
@@ -50,21 +53,24 @@ test("while the node's throttle gives no turn, it takes the rows of only one pee
     return () => {};
   });
   cluster.run(3000);
-  assert.ok(rowsOf(cluster, "n2") > 0 && rowsOf(cluster, "n2") < 0.6 * rows, `${rowsOf(cluster, "n2")} of ${rows}`);
+  assert.ok(
+    recordCountOf(cluster, "n2") > 0 && recordCountOf(cluster, "n2") < 0.6 * records,
+    `${recordCountOf(cluster, "n2")} of ${records}`,
+  );
   mocked.mock.restore();
   for (const step of held) throttle.soon(step);
   awaitReady(cluster);
-  assert.equal(rowsOf(cluster, "n2"), rows);
+  assert.equal(recordCountOf(cluster, "n2"), records);
 });
 
 test("the share of a source that dies is fetched from another, and a peer that cannot fetch takes none", () => {
-  const { cluster, rows } = wiped(6);
+  const { cluster, records } = wiped(6);
   cluster.network.lacking.set("n3", ["fetch"]);
-  cluster.runUntil(() => movedRows(cluster) > rows / 4);
+  cluster.runUntil(() => movedRecords(cluster) > records / 4);
   cluster.crash("n1");
   cluster.run(8000);
-  assert.equal(rowsOf(cluster, "n2"), rows);
-  assert.ok(movedRows(cluster) <= rows + PAGE_ROWS, `${movedRows(cluster)} for ${rows}`);
+  assert.equal(recordCountOf(cluster, "n2"), records);
+  assert.ok(movedRecords(cluster) <= records + PAGE_RECORDS, `${movedRecords(cluster)} for ${records}`);
   cluster.start("n1");
   awaitReady(cluster);
   cluster.run(1000);

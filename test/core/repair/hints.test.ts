@@ -1,4 +1,6 @@
-/** Hints from the write to their delivery, on virtual time. Syncs are rare here, so that only hints can bring a row. */
+/**
+ * Hints from the write to their delivery, on virtual time. Syncs are rare here, so that only hints can bring a record.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -21,7 +23,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   return cluster;
 }
 
-function rowOf(key: string): Uint8Array {
+function storageKeyOf(key: string): Uint8Array {
   const token = orderedToken(tokenOf(utf8(key)));
   return encodeRow({ placement: 0, token, bucket: "b", key: utf8(key), sort: new Uint8Array(0) });
 }
@@ -41,9 +43,9 @@ function put(cluster: SimCluster, at: string, key: string, value: string, level:
   return operate(cluster, at, key, { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined }, level);
 }
 
-/** The row as this node has stored it. */
+/** The record as this node has stored it. */
 function storedAt(cluster: SimCluster, node: string, key: string): string | undefined {
-  const record = cluster.storage(node).durable(rowOf(key));
+  const record = cluster.storage(node).durable(storageKeyOf(key));
   return record === undefined ? undefined : Buffer.from(record).toString("latin1");
 }
 
@@ -187,7 +189,7 @@ test("an unreadable hint does not hold up the others", () => {
   const [oldest] = cluster
     .disk("n1")
     .keys(ALL_HINTS.from, ALL_HINTS.to, 10)
-    .filter((key) => Buffer.from(partsOfHintKey(key).row).equals(rowOf("a")));
+    .filter((key) => Buffer.from(partsOfHintKey(key).row).equals(storageKeyOf("a")));
   cluster.disk("n1").damage(oldest as Uint8Array);
   returnOf(cluster, "n3");
   assert.match(storedAt(cluster, "n3", "b") ?? "", /b$/);

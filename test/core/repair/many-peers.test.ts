@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { Rotation } from "../../../src/core/repair/rotation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { clusterOf, DELETE, putOf, rowsOfAll, writeMany } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, recordsOfAll, writeMany } from "../replica/tombstone-cluster.js";
 
 const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, each) => sum + each, 0);
 
@@ -32,7 +32,7 @@ test("among 25 nodes, missed writes and deletes are repaired within ten seconds,
   const { settleMs } = DEFAULT_LIMITS;
   const limits = { hintRowsMax: 0, settleMs, carrierAgeMaxMs: 5000, reapIntervalMs: 500 };
   const cluster = clusterOf({ seed: 1, nodes: 25, partitions: 128, limits });
-  const rows = () => sumOf(rowsOfAll(cluster));
+  const records = () => sumOf(recordsOfAll(cluster));
   // The cut is too short for a node to count as down, so no peer that comes back starts a sync.
   const writeUnheardByOne = (op: typeof DELETE) => {
     cluster.network.cut("n1", "n2");
@@ -42,10 +42,10 @@ test("among 25 nodes, missed writes and deletes are repaired within ten seconds,
   };
   cluster.run(3000);
   writeUnheardByOne(putOf("value"));
-  assert.ok(rows() < 300);
+  assert.ok(records() < 300);
   cluster.run(10_000);
-  assert.equal(rows(), 300);
+  assert.equal(records(), 300);
   writeUnheardByOne(DELETE);
   cluster.run(20_000);
-  assert.equal(rows(), 0);
+  assert.equal(records(), 0);
 });

@@ -24,7 +24,7 @@ function write(cluster: SimCluster, at: string, bucket: string, from: number, to
   cluster.run(500);
 }
 
-/** Three nodes; n3 lacks rows of two buckets. They sync only on request. */
+/** Three nodes; n3 lacks records of two buckets. They sync only on request. */
 function apart(seed: string): SimCluster {
   const cluster = new SimCluster({ seed, limits: { syncIntervalMs: HOUR_MS, hintRowsMax: 0, settleMs: 0 } });
   cluster.startAll();
@@ -46,7 +46,7 @@ function repaired(cluster: SimCluster, node: string, order: { isCheck?: boolean;
   return member.repairStatus();
 }
 
-function rowsAt(cluster: SimCluster, node: string): number {
+function recordsAt(cluster: SimCluster, node: string): number {
   return cluster.storage(node).scan(...ALL).length;
 }
 
@@ -64,7 +64,7 @@ test("a repair syncs with every peer, checks every row, and reports both", () =>
   cluster.network.heal();
   const status = repaired(cluster, "n3");
   cluster.run(2000);
-  assert.equal(rowsAt(cluster, "n3"), 350);
+  assert.equal(recordsAt(cluster, "n3"), 350);
   assert.deepEqual(
     status.peers.map(({ node, state, partitions }) => [node, state, partitions]),
     [
@@ -83,8 +83,8 @@ test("a check counts differences and damage, and repairs nothing", () => {
   cluster.startAll();
   write(cluster, "n1", "b", 0, 300);
   cluster.run(10_000);
-  const [row] = cluster.storage("n2").scan(...ALL);
-  cluster.disk("n2").flip(row?.key as Uint8Array, 200);
+  const [record] = cluster.storage("n2").scan(...ALL);
+  cluster.disk("n2").flip(record?.key as Uint8Array, 200);
   const status = repaired(cluster, "n2", { isCheck: true });
   assert.equal(status.check, true);
   assert.deepEqual([status.found.row, status.damagedRows, status.healedRows], [1, 1, 0]);
@@ -99,8 +99,8 @@ test("a repair of one bucket checks and repairs only the rows of that bucket", (
   write(cluster, "n1", "b", 0, 300);
   write(cluster, "n1", "c", 0, 10);
   cluster.run(10_000);
-  const rows = cluster.storage("n2").scan(...ALL);
-  for (const { key } of rows) cluster.disk("n2").flip(key, 200);
+  const records = cluster.storage("n2").scan(...ALL);
+  for (const { key } of records) cluster.disk("n2").flip(key, 200);
   const status = repaired(cluster, "n2", { bucket: "c" });
   assert.deepEqual([status.found.row, status.healedRows, status.damagedRows], [10, 10, 0]);
 });

@@ -1,4 +1,7 @@
-/** Repair of damaged rows, on virtual time: with writes in the meantime, and with disks that fail to store the row. */
+/**
+ * Repair of damaged records, on virtual time: with writes in the meantime, and with disks that fail to store the
+ * record.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -30,14 +33,14 @@ function countAt(cluster: SimCluster, at: string, key: Uint8Array, level: Level 
   return Number(/-?\d+/.exec(Buffer.from(outcome.view.contents[0]?.value ?? []).toString())?.[0] ?? 0);
 }
 
-/** Reads of this row fail while `isFailing` of the returned object is true. */
-function flaky(cluster: SimCluster, node: string, row: Uint8Array): { isFailing: boolean } {
+/** Reads of this record fail while `isFailing` of the returned object is true. */
+function flaky(cluster: SimCluster, node: string, storageKey: Uint8Array): { isFailing: boolean } {
   const storage = cluster.storage(node);
   const fault = { isFailing: false };
   for (const view of ["latest", "durable"] as const) {
     const read = storage[view].bind(storage);
     storage[view] = (key) => {
-      if (fault.isFailing && equalBytes(key, row)) throw new StorageDamage("a read that failed");
+      if (fault.isFailing && equalBytes(key, storageKey)) throw new StorageDamage("a read that failed");
       return read(key);
     };
   }
@@ -60,7 +63,7 @@ test("a repair does not overwrite a write that was acknowledged while the other 
   cluster.run(1);
   fault.isFailing = false;
   cluster.runUntil(() => repairedAt(cluster, "n1") === 1);
-  // The read of the second row is on its way to n3, which replies late.
+  // The read of the second record is on its way to n3, which replies late.
   cluster.network.pause("n3");
   cluster.run(50);
   add(cluster, "n1", key, 1);
@@ -72,7 +75,7 @@ test("a repair does not overwrite a write that was acknowledged while the other 
   assert.equal(countAt(cluster, "n1", key), 6);
   add(cluster, "n1", key, 1);
   assert.equal(countAt(cluster, "n2", key, "ALL"), 7);
-  // Now the row is changed and damaged in the same incarnation.
+  // Now the record is changed and damaged in the same incarnation.
   cluster.disk("n1").damage(second);
   countAt(cluster, "n1", key);
   cluster.runUntil(() => repairedAt(cluster, "n1") === 2);
@@ -83,13 +86,13 @@ test("a repair does not overwrite a write that was acknowledged while the other 
 test("a row that the disk does not store renews the incarnation only once, however often it is tried again", () => {
   const cluster = counters("refused");
   add(cluster, "n1", utf8("ada"), 5, "ALL");
-  const [row] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1) as [Uint8Array];
-  cluster.disk("n1").damage(row);
+  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1) as [Uint8Array];
+  cluster.disk("n1").damage(storageKey);
   const storage = cluster.storage("n1");
   const commit = storage.commit.bind(storage);
   let refusals = 0;
   storage.commit = (batch, onDone) => {
-    const isRefused = refusals < 3 && batch.some(({ key }) => equalBytes(key, row));
+    const isRefused = refusals < 3 && batch.some(({ key }) => equalBytes(key, storageKey));
     if (isRefused) refusals++;
     commit(isRefused ? [] : batch, (error) => onDone(isRefused ? { kind: "io", detail: "a bad page" } : error));
   };
@@ -128,9 +131,9 @@ test("a page that can be read but not written makes the node rebuild its store, 
 test("the log names the first damaged row with its place, and sums up the others once a minute", () => {
   const cluster = counters("damage in the log");
   for (const key of ["ada", "bob", "eve"]) add(cluster, "n1", utf8(key), 5, "ALL");
-  const rows = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 3);
-  for (const row of rows) cluster.disk("n1").damage(row);
-  for (const row of rows) countAt(cluster, "n1", keyOfRow(row), "QUORUM");
+  const storageKeys = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 3);
+  for (const storageKey of storageKeys) cluster.disk("n1").damage(storageKey);
+  for (const storageKey of storageKeys) countAt(cluster, "n1", keyOfRow(storageKey), "QUORUM");
   cluster.runUntil(() => repairedAt(cluster, "n1") === 3);
   const lines = () => cluster.logLines.filter((line) => line.includes("damaged") && !line.includes("incarnation"));
   assert.deepEqual(lines().length, 1, lines().join("\n"));

@@ -32,8 +32,8 @@ function fill(cluster: SimCluster, level: "ALL" | "QUORUM", value: string): void
 }
 
 function dumpOf(cluster: SimCluster, node: string): string {
-  const rows = cluster.storage(node).scan(...ALL);
-  return rows.map(({ key, value }) => Buffer.concat([key, value]).toString("hex")).join("\n");
+  const records = cluster.storage(node).scan(...ALL);
+  return records.map(({ key, value }) => Buffer.concat([key, value]).toString("hex")).join("\n");
 }
 
 function isWhole(cluster: SimCluster): boolean {
@@ -43,7 +43,7 @@ function isWhole(cluster: SimCluster): boolean {
   );
 }
 
-function rowsOf(cluster: SimCluster, node: string): Uint8Array[] {
+function storageKeysOf(cluster: SimCluster, node: string): Uint8Array[] {
   return cluster
     .storage(node)
     .scan(...ALL)
@@ -55,18 +55,18 @@ function foundAt(cluster: SimCluster, node: string, kind: string): number {
 }
 
 /** Cuts the power of a node, changes its disk, and starts it again. */
-function restartWith(cluster: SimCluster, node: string, flip: (rows: Uint8Array[]) => void): void {
-  const rows = rowsOf(cluster, node);
+function restartWith(cluster: SimCluster, node: string, flip: (storageKeys: Uint8Array[]) => void): void {
+  const storageKeys = storageKeysOf(cluster, node);
   cluster.crash(node);
   cluster.losePower(node, 0);
-  flip(rows);
+  flip(storageKeys);
   cluster.start(node);
 }
 
 test("after a power cut all rows are checked at once, and rows with a flipped bit are repaired", () => {
   const cluster = filled("flips");
-  restartWith(cluster, "n2", (rows) => {
-    for (const index of [3, 77, 499]) cluster.disk("n2").flip(rows[index] as Uint8Array, 8 * 16 + index);
+  restartWith(cluster, "n2", (storageKeys) => {
+    for (const index of [3, 77, 499]) cluster.disk("n2").flip(storageKeys[index] as Uint8Array, 8 * 16 + index);
   });
   cluster.run(100);
   assert.equal(foundAt(cluster, "n2", "row"), 3);
@@ -77,9 +77,12 @@ test("after a power cut all rows are checked at once, and rows with a flipped bi
 
 test("a record that is shorter than its digest is repaired like any damaged one", () => {
   const cluster = filled("short");
-  restartWith(cluster, "n2", (rows) => {
-    const short = [0, 5, 15].map((length) => ({ key: rows[length] as Uint8Array, value: new Uint8Array(length) }));
-    cluster.disk("n2").write(new Map(short.map((row) => [bytesToMapKey(row.key), row])));
+  restartWith(cluster, "n2", (storageKeys) => {
+    const short = [0, 5, 15].map((length) => ({
+      key: storageKeys[length] as Uint8Array,
+      value: new Uint8Array(length),
+    }));
+    cluster.disk("n2").write(new Map(short.map((record) => [bytesToMapKey(record.key), record])));
   });
   cluster.run(5000);
   assert.ok(isWhole(cluster));
@@ -101,8 +104,8 @@ test("a row whose key has a flipped bit is deleted, and the original comes back 
   for (const byte of [2, 9, 10, 11, 14, 1]) {
     const cluster = filled(`stray ${byte}`);
     let stray: Uint8Array | undefined;
-    restartWith(cluster, "n2", (rows) => {
-      stray = cluster.disk("n2").flipKey(rows[200] as Uint8Array, 8 * byte + 2);
+    restartWith(cluster, "n2", (storageKeys) => {
+      stray = cluster.disk("n2").flipKey(storageKeys[200] as Uint8Array, 8 * byte + 2);
     });
     cluster.run(10_000);
     assert.equal(cluster.storage("n2").durable(stray as Uint8Array), undefined, `byte ${byte}`);
@@ -112,7 +115,13 @@ test("a row whose key has a flipped bit is deleted, and the original comes back 
 
 test("the slow walk finds a key that was damaged in a running node, and a row that has disappeared", () => {
   const cluster = filled("slow", { scrubIntervalMs: 20_000 });
-  const [first, , , , second] = rowsOf(cluster, "n3") as [Uint8Array, Uint8Array, Uint8Array, Uint8Array, Uint8Array];
+  const [first, , , , second] = storageKeysOf(cluster, "n3") as [
+    Uint8Array,
+    Uint8Array,
+    Uint8Array,
+    Uint8Array,
+    Uint8Array,
+  ];
   cluster.disk("n3").flipKey(first, 8 * 3 + 7);
   cluster.disk("n3").write(new Map([[bytesToMapKey(second), { key: second, value: undefined }]]));
   cluster.run(10_000);
@@ -123,7 +132,7 @@ test("the slow walk finds a key that was damaged in a running node, and a row th
 
 test("the slow walk reports a row that the disk cannot read, and it is repaired though no client asks for it", () => {
   const cluster = filled("gap", { scrubIntervalMs: 10_000 });
-  cluster.disk("n2").damage(rowsOf(cluster, "n2")[250] as Uint8Array);
+  cluster.disk("n2").damage(storageKeysOf(cluster, "n2")[250] as Uint8Array);
   cluster.run(30_000);
   assert.ok(foundAt(cluster, "n2", "gap") > 0);
   assert.equal(cluster.disk("n2").unreadable.size, 0);
@@ -132,8 +141,8 @@ test("the slow walk reports a row that the disk cannot read, and it is repaired 
 
 test("a row that has disappeared comes back, even if its leaf takes several turns to check", () => {
   const cluster = filled("long leaves", { treeLeavesMax: 1, scanRowsMax: 16, scrubIntervalMs: 1000 });
-  const row = rowsOf(cluster, "n2")[250] as Uint8Array;
-  cluster.disk("n2").write(new Map([[bytesToMapKey(row), { key: row, value: undefined }]]));
+  const storageKey = storageKeysOf(cluster, "n2")[250] as Uint8Array;
+  cluster.disk("n2").write(new Map([[bytesToMapKey(storageKey), { key: storageKey, value: undefined }]]));
   cluster.run(10_000);
   assert.ok(foundAt(cluster, "n2", "leaf") > 0);
   assert.ok(isWhole(cluster));
@@ -141,7 +150,7 @@ test("a row that has disappeared comes back, even if its leaf takes several turn
 
 test("a key with damaged length fields stops neither tombstone collection nor a listing", () => {
   const cluster = filled("lengths", { reapIntervalMs: 20 });
-  const [first, second] = rowsOf(cluster, "n1") as [Uint8Array, Uint8Array];
+  const [first, second] = storageKeysOf(cluster, "n1") as [Uint8Array, Uint8Array];
   // The length of the bucket's name: the name would end behind the key.
   cluster.disk("n1").flipKey(first, 8 * 10 + 7);
   // The length of the key itself.
@@ -160,8 +169,8 @@ test("many damaged counters renew the incarnation once, not once for each", () =
   for (let index = 0; index < 20; index++) {
     assert.ok(cluster.write("n1", { ...asked, key: utf8(`key ${index}`), op }).ok);
   }
-  restartWith(cluster, "n1", (rows) => {
-    for (const row of rows) cluster.disk("n1").flip(row, 9999);
+  restartWith(cluster, "n1", (storageKeys) => {
+    for (const storageKey of storageKeys) cluster.disk("n1").flip(storageKey, 9999);
   });
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") === 20);
   assert.equal(cluster.meter("n1").sum("murmur_incarnations_total"), 1);
@@ -169,8 +178,8 @@ test("many damaged counters renew the incarnation once, not once for each", () =
 
 test("damaged keys all over a store renew the incarnation once in the walk after a power cut, not once in each turn", () => {
   const cluster = filled("all over", { scanRowsMax: 16 });
-  restartWith(cluster, "n2", (rows) => {
-    for (const index of [10, 150, 290, 430]) cluster.disk("n2").flipKey(rows[index] as Uint8Array, 8 * 14 + 2);
+  restartWith(cluster, "n2", (storageKeys) => {
+    for (const index of [10, 150, 290, 430]) cluster.disk("n2").flipKey(storageKeys[index] as Uint8Array, 8 * 14 + 2);
   });
   cluster.runUntil(() => isWhole(cluster), 10_000);
   assert.equal(foundAt(cluster, "n2", "stray"), 4);
@@ -201,18 +210,18 @@ test("the slow walk checks every row once in its interval, however often the nod
 
 test("a row that the disk does not store is tried again at ever longer intervals", () => {
   const cluster = filled("refused", { healRetryMs: 1000 });
-  const [row] = rowsOf(cluster, "n2") as [Uint8Array];
+  const [storageKey] = storageKeysOf(cluster, "n2") as [Uint8Array];
   const attempts: number[] = [];
   const storage = cluster.storage("n2");
   const commit = storage.commit.bind(storage);
   storage.commit = (batch, onDone) => {
-    const isRow = batch.some(({ key }) => Buffer.compare(key, row) === 0);
-    if (isRow) attempts.push(cluster.clock.nowMs());
-    commit(isRow ? [] : batch, (error) => onDone(isRow ? { kind: "io", detail: "a bad page" } : error));
+    const isStorageKey = batch.some(({ key }) => Buffer.compare(key, storageKey) === 0);
+    if (isStorageKey) attempts.push(cluster.clock.nowMs());
+    commit(isStorageKey ? [] : batch, (error) => onDone(isStorageKey ? { kind: "io", detail: "a bad page" } : error));
   };
-  cluster.disk("n2").damage(row);
+  cluster.disk("n2").damage(storageKey);
   const read = { bucket: "b", level: "ALL", timeoutMs: 100, hedge: DEFAULT_HEDGE, readRepair: true } as const;
-  const key = keyOfRow(row);
+  const key = keyOfRow(storageKey);
   for (let second = 0; second < 40; second++) {
     cluster.read("n1", { ...read, key });
     cluster.run(1000);
@@ -242,7 +251,7 @@ const INTERRUPTIONS: Readonly<Record<string, (cluster: SimCluster) => void>> = {
 for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
   test(`all rows are checked soon after a power cut, though ${name} interrupts the walk`, () => {
     const cluster = filled(`given up for ${name}`, { scanRowsMax: 16 });
-    restartWith(cluster, "n2", (rows) => cluster.disk("n2").flip(rows[400] as Uint8Array, 9999));
+    restartWith(cluster, "n2", (storageKeys) => cluster.disk("n2").flip(storageKeys[400] as Uint8Array, 9999));
     cluster.runUntil(() => cluster.meter("n2").sum("murmur_scrubbed_rows_total") > 0);
     assert.equal(foundAt(cluster, "n2", "row"), 0);
     interrupt(cluster);
@@ -270,9 +279,9 @@ for (const [walk, begin] of Object.entries(WALKS)) {
     const storage = cluster.storage("n2");
     const scan = storage.scan.bind(storage);
     storage.scan = (...asked) => {
-      const rows = scan(...asked);
-      if (rows.length > 1) throw new StorageDamage("keys out of order", true);
-      return rows;
+      const records = scan(...asked);
+      if (records.length > 1) throw new StorageDamage("keys out of order", true);
+      return records;
     };
     begin(cluster);
     cluster.runUntil(() => cluster.meter("n2").sum("murmur_store_rebuilds_total", { end: "complete" }) === 1, 20_000);
@@ -283,13 +292,14 @@ for (const [walk, begin] of Object.entries(WALKS)) {
   });
 }
 
-/** A search in the store of n2 does not find a row, a walk notices it, and there is no space for a new file. */
+/** A search in the store of n2 does not find a record, a walk notices it, and there is no space for a new file. */
 function withFailedRebuild(seed: string): SimCluster {
   const cluster = filled(seed, { salvageIntervalMs: 60_000 });
   const storage = cluster.storage("n2");
   const { durable, rebuild } = storage;
-  const [missed] = rowsOf(cluster, "n2") as [Uint8Array];
-  storage.durable = (row) => (Buffer.compare(row, missed) === 0 ? undefined : durable.call(storage, row));
+  const [missed] = storageKeysOf(cluster, "n2") as [Uint8Array];
+  storage.durable = (storageKey) =>
+    Buffer.compare(storageKey, missed) === 0 ? undefined : durable.call(storage, storageKey);
   storage.rebuild = (onDone) => {
     Object.assign(storage, { durable, rebuild });
     storage.commit([], () => onDone(undefined));
@@ -334,7 +344,7 @@ function count(cluster: SimCluster, at: string, by: number, level: "QUORUM" | "A
 }
 
 /** Two nodes have a change that the third lacks, and one of the two loses it. */
-function lost(seed: string, lose: (cluster: SimCluster, row: Uint8Array) => void): SimCluster {
+function lost(seed: string, lose: (cluster: SimCluster, storageKey: Uint8Array) => void): SimCluster {
   const limits = { scrubIntervalMs: 10_000, hintRowsMax: 0 };
   const cluster = new SimCluster({ seed, bucket: { type: "counter" }, limits });
   cluster.startAll();
@@ -342,15 +352,17 @@ function lost(seed: string, lose: (cluster: SimCluster, row: Uint8Array) => void
   cluster.network.partition([["n1", "n2"], ["n3"]]);
   count(cluster, "n1", 2);
   cluster.crash("n2");
-  lose(cluster, rowsOf(cluster, "n1")[0] as Uint8Array);
+  lose(cluster, storageKeysOf(cluster, "n1")[0] as Uint8Array);
   cluster.run(20_000);
   return cluster;
 }
 
-const stray = (cluster: SimCluster, row: Uint8Array) => cluster.disk("n1").flipKey(row, 8 * (row.length - 1) + 6);
-const LOSSES: Readonly<Record<string, (cluster: SimCluster, row: Uint8Array) => void>> = {
+const stray = (cluster: SimCluster, storageKey: Uint8Array) =>
+  cluster.disk("n1").flipKey(storageKey, 8 * (storageKey.length - 1) + 6);
+const LOSSES: Readonly<Record<string, (cluster: SimCluster, storageKey: Uint8Array) => void>> = {
   stray,
-  leaf: (cluster, row) => cluster.disk("n1").write(new Map([[bytesToMapKey(row), { key: row, value: undefined }]])),
+  leaf: (cluster, storageKey) =>
+    cluster.disk("n1").write(new Map([[bytesToMapKey(storageKey), { key: storageKey, value: undefined }]])),
 };
 
 for (const [kind, lose] of Object.entries(LOSSES)) {
@@ -368,9 +380,9 @@ for (const [kind, lose] of Object.entries(LOSSES)) {
 }
 
 test("a stray that cannot be deleted renews the incarnation only once, however often it is found", () => {
-  const cluster = lost("stuck", (cluster, row) => {
+  const cluster = lost("stuck", (cluster, storageKey) => {
     const storage = cluster.storage("n1");
-    const flipped = stray(cluster, row);
+    const flipped = stray(cluster, storageKey);
     const commit = storage.commit.bind(storage);
     storage.commit = (batch, onDone) => {
       const isStray = batch.some(({ key }) => Buffer.compare(key, flipped) === 0);
@@ -384,13 +396,13 @@ test("a stray that cannot be deleted renews the incarnation only once, however o
 
 test("the scrubber corrects a leaf that was summed while a bit of a digest was flipped, after that has flipped back", () => {
   const cluster = filled("flipped back", { treeLeavesMax: 32, scrubIntervalMs: 60_000 });
-  const rows = rowsOf(cluster, "n2");
+  const storageKeys = storageKeysOf(cluster, "n2");
   const isInOneLeaf = (a: Uint8Array, b: Uint8Array | undefined) => a[2] === b?.[2];
-  const index = rows.findIndex((row, at) => isInOneLeaf(row, rows[at + 1]));
-  const [flickering, damaged] = rows.slice(index, index + 2) as [Uint8Array, Uint8Array];
+  const index = storageKeys.findIndex((storageKey, at) => isInOneLeaf(storageKey, storageKeys[at + 1]));
+  const [flickering, damaged] = storageKeys.slice(index, index + 2) as [Uint8Array, Uint8Array];
   const digestBit = 8 * 12;
   cluster.disk("n2").flip(flickering, digestBit);
-  // The repair of the other row makes the node sum their leaf again.
+  // The repair of the other record makes the node sum their leaf again.
   cluster.disk("n2").flip(damaged, 0);
   const request = { bucket: "b", key: keyOfRow(damaged), timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
   cluster.read("n2", { ...request, level: "ALL" });

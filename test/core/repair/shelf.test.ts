@@ -47,8 +47,8 @@ class Scene extends SimCluster {
     for (let index = 0; index < 30; index++) assert.ok(this.put(`k${index}`, level));
   }
 
-  /** The numbers of rows and of shelved records, once the jobs have had their time. */
-  records(id: string): [rows: number, shelved: number] {
+  /** The numbers of records and of shelved records, once the jobs have had their time. */
+  records(id: string): [records: number, shelved: number] {
     this.run(10_000);
     return [this.member(id).describe().rows, this.member(id).shelf.counts().get(BUCKET) ?? 0];
   }

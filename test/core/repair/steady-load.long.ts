@@ -9,7 +9,7 @@ import { SPACE } from "../../../src/core/replica/rows.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf as putOfJson } from "../indexed-cluster.js";
-import { clusterOf, DELETE, putOf, readOf, restart, rowsOf, writeMany } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, restart, recordCountOf, writeMany } from "../replica/tombstone-cluster.js";
 
 const DAY_SECONDS = 16;
 const DAY_MS = DAY_SECONDS * 1000;
@@ -31,10 +31,10 @@ function assertLevel(samples: number[], what: string): void {
 }
 
 function bytesIn(cluster: SimCluster, space: number): number {
-  const rows = cluster.ids.flatMap((id) =>
+  const records = cluster.ids.flatMap((id) =>
     cluster.disk(id).scan(Uint8Array.of(space), Uint8Array.of(space + 1), 1e6, 1e9),
   );
-  return rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  return records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
 }
 
 /** Sessions with a feed and an index, a queue, a time series, a counter and leases. */
@@ -74,7 +74,7 @@ test("through eighteen days with a restart on each, every storage space levels o
   for (const id of cluster.ids) assert.equal(cluster.member(id).deadRecordGrowth(), undefined);
   cluster.run(120_000);
   // What is left are the lasting values, the last five jobs and the counter.
-  assert.equal(rowsOf(cluster, "n2"), 106);
+  assert.equal(recordCountOf(cluster, "n2"), 106);
   assert.equal(bytesIn(cluster, SPACE.schedule), 0);
   assert.equal(readOf(cluster, "n3", "hits", "ALL", "counter"), JSON.stringify({ value: seconds }));
 });
@@ -89,12 +89,12 @@ test("with owners far apart, collection holds more votes at a time until it keep
     limits: { ...limits, clockSkewMsMax: 500, scanRowsMax: 16 },
   });
   cluster.run(5000);
-  const rows = Array.from({ length: 30 }, (_, second) => {
+  const records = Array.from({ length: 30 }, (_, second) => {
     writeMany(cluster, `${second}`, 100, DELETE);
     cluster.run(800);
-    return rowsOf(cluster, "n1");
+    return recordCountOf(cluster, "n1");
   });
-  assertLevel(rows, "the rows");
+  assertLevel(records, "the rows");
 });
 
 test("a node says when dead records have grown for a day, and why, also after its restart", () => {

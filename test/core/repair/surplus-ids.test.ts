@@ -49,7 +49,7 @@ class BusyKey {
     };
   }
 
-  /** Writes about seven times a second, through these nodes in turn. */
+  /** Writes about seven times a second, through these nodes in rotation. */
   write(count: number, nodes = this.cluster.members.filter((id) => this.cluster.runs(id))): void {
     for (let left = count; left > 0; left--) {
       const outcome = this.cluster.write(nodes[left % nodes.length] as string, this.request());
@@ -59,8 +59,8 @@ class BusyKey {
   }
 
   idsAt(node: string): number {
-    const [row] = this.cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY);
-    return row === undefined ? 0 : countIds(stateOfRecord(row.key, row.value));
+    const [record] = this.cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY);
+    return record === undefined ? 0 : countIds(stateOfRecord(record.key, record.value));
   }
 
   assertLevel(nodes: readonly string[] = this.owners): void {

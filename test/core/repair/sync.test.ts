@@ -13,13 +13,13 @@ import { utf8 } from "../../../src/util/bytes.js";
 import { below } from "../../../src/util/seeded-random.js";
 import { SLOW } from "../../slow.js";
 
-/** All rows of a node, as one text. */
+/** All records of a node, as one text. */
 function dumpOf(cluster: SimCluster, node: string): string {
-  const rows = cluster.storage(node).scan(Uint8Array.of(1), Uint8Array.of(2), 1_000_000);
-  return Buffer.concat(rows.flatMap(({ key, value }) => [key, value])).toString("latin1");
+  const records = cluster.storage(node).scan(Uint8Array.of(1), Uint8Array.of(2), 1_000_000);
+  return Buffer.concat(records.flatMap(({ key, value }) => [key, value])).toString("latin1");
 }
 
-/** All nodes have the same rows, and every hash tree is the sum of them. */
+/** All nodes have the same records, and every hash tree is the sum of them. */
 function areEqual(cluster: SimCluster): boolean {
   const dumps = cluster.ids.map((id) => dumpOf(cluster, id));
   if (!dumps.every((dump) => dump === dumps[0])) return false;
@@ -121,26 +121,26 @@ test(
   () => {
     const cluster = filled(2000, "fetched");
     cluster.run(5000);
-    const searchedRows = (work: () => void) => {
-      let rows = 0;
+    const searchedRecords = (work: () => void) => {
+      let records = 0;
       for (const disk of [cluster.disk("n1"), cluster.disk("n3")]) {
         disk.read = (key) => {
-          rows += key.startsWith("\u0001") ? 1 : 0;
+          records += key.startsWith("\u0001") ? 1 : 0;
           return SimDisk.prototype.read.call(disk, key);
         };
       }
       work();
-      return rows;
+      return records;
     };
     assert.equal(
-      searchedRows(() => refill(cluster)),
+      searchedRecords(() => refill(cluster)),
       0,
       "no row is searched for by its key",
     );
-    assert.equal(movedRows(cluster), 2000);
+    assert.equal(movedRecords(cluster), 2000);
     assert.ok(areEqual(cluster));
     for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
-    assert.ok(searchedRows(() => refill(cluster)) >= 2000);
+    assert.ok(searchedRecords(() => refill(cluster)) >= 2000);
     assert.ok(areEqual(cluster));
   },
 );
@@ -150,10 +150,10 @@ test(
   SLOW,
   () => {
     const cluster = filled(2000, "disturbed");
-    const rows = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
+    const records = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
     for (const [index, node] of ["n1", "n3"].entries()) {
-      cluster.disk(node).flip(rows[100 + 200 * index]?.key as Uint8Array, 8 * 37);
-      cluster.disk(node).damage(rows[700 + 300 * index]?.key as Uint8Array);
+      cluster.disk(node).flip(records[100 + 200 * index]?.key as Uint8Array, 8 * 37);
+      cluster.disk(node).damage(records[700 + 300 * index]?.key as Uint8Array);
     }
     let count = 0;
     let isCut = false;
@@ -183,7 +183,7 @@ test("a ready node that lacks most rows gets them once, also if its peers notice
   cluster.start("n3");
   cluster.runUntil(() => cluster.member("n3").describe().rows === 1500, 15_000);
   assert.equal(cluster.meter("n3").value("murmur_sync_rows_total", { direction: "pulled" }), 1500);
-  assert.equal(movedRows(cluster), 1500);
+  assert.equal(movedRecords(cluster), 1500);
 });
 
 /** The cells of one key, and the size of the bulk lane: a list of all cells would never fit into it. */
@@ -228,11 +228,11 @@ test("differing cells of such a key are found wherever they are, and no others a
   for (const index of [0, 700, CELLS - 1]) putCell(cluster, "wide", `cell ${index}`, "second");
   putCell(cluster, "wide", "cell 700 and a half", "new");
   cluster.run(10_000);
-  const before = movedRows(cluster);
+  const before = movedRecords(cluster);
   cluster.network.heal();
   runUntilEqual(cluster, 20_000);
   cluster.run(5000);
-  assert.ok(movedRows(cluster) - before <= 16, `${movedRows(cluster) - before} rows moved`);
+  assert.ok(movedRecords(cluster) - before <= 16, `${movedRecords(cluster) - before} rows moved`);
 });
 
 test("a rebuilding node syncs at ever longer intervals while too few peers are up, and at once when there are enough", () => {
@@ -255,7 +255,7 @@ test("a rebuilding node syncs at ever longer intervals while too few peers are u
 });
 
 /** How often n3 finds its peer busy in 20 s after a crash of n1. That is never, unless n1 led an exchange with n2. */
-function busyAnswersAfterCrash(seed: number): number {
+function busyRepliesAfterCrash(seed: number): number {
   const limits = { syncIntervalMs: 500, syncLeaseMs: 60_000, syncBlocksMax: 1, syncBlockRowsMax: 1, hintRowsMax: 0 };
   const cluster = new SimCluster({ seed, partitions: 16, limits });
   cluster.startAll();
@@ -275,7 +275,7 @@ function busyAnswersAfterCrash(seed: number): number {
 
 test("a peer that stays busy is tried again at a constant rate", () => {
   let asked = 0;
-  for (let seed = 1; seed <= 40 && asked === 0; seed++) asked = busyAnswersAfterCrash(seed);
+  for (let seed = 1; seed <= 40 && asked === 0; seed++) asked = busyRepliesAfterCrash(seed);
   const expected = 20_000 / DEFAULT_LIMITS.syncRetryMs + 20_000 / 500;
   assert.ok(asked > 0 && asked <= 1.2 * expected, `${asked} times in 20 s`);
 });
@@ -317,7 +317,7 @@ test("few differences among many rows cost few messages", SLOW, () => {
     ["pulled", "pushed"].map((direction) => cluster.meter(id).value("murmur_sync_rows_total", { direction })),
   );
   // Either node of each pair may begin, or both at once.
-  assert.ok(moved.flat().reduce((sum, rows) => sum + rows, 0) <= 24, JSON.stringify(moved));
+  assert.ok(moved.flat().reduce((sum, records) => sum + records, 0) <= 24, JSON.stringify(moved));
 });
 
 test("a damaged row does not stop the sync of the others, and is repaired", () => {
@@ -332,18 +332,18 @@ test("a damaged row does not stop the sync of the others, and is repaired", () =
   cluster.run(20_000);
   assert.equal(dumpOf(cluster, "n1"), dumpOf(cluster, "n3"));
   cluster.crash("n2");
-  // Without its saved tree, the start reads the row.
+  // Without its saved tree, the start reads the record.
   cluster.disk("n2").damage(treeKey(0, 0));
   cluster.start("n2");
   cluster.run(100);
   assert.ok(cluster.logLines.some((sentence) => sentence.includes("some records of the store cannot be read")));
-  // Its hash tree differs from all others, so the next sync meets the row, and it is repaired.
+  // Its hash tree differs from all others, so the next sync meets the record, and it is repaired.
   cluster.runUntil(() => cluster.meter("n2").sum("murmur_repaired_rows_total") === 1, 10_000);
   cluster.run(5000);
   assert.ok(areEqual(cluster));
 });
 
-function movedRows(cluster: SimCluster): number {
+function movedRecords(cluster: SimCluster): number {
   return cluster.ids.reduce((sum, id) => sum + cluster.meter(id).sum("murmur_sync_rows_total"), 0);
 }
 
@@ -370,11 +370,11 @@ test("a node that was down gets each row once, not from every peer", () => {
     if (index % 20 === 0) cluster.run(20);
   }
   cluster.run(10_000);
-  const before = movedRows(cluster);
+  const before = movedRecords(cluster);
   cluster.start("n3");
   runUntilEqual(cluster, 15_000);
   cluster.run(10_000);
-  assert.equal(movedRows(cluster) - before, 200);
+  assert.equal(movedRecords(cluster) - before, 200);
 });
 
 test("a sync finds all differences with few leaves in the hash trees as well as with many", SLOW, () => {
@@ -387,12 +387,12 @@ test("a sync finds all differences with few leaves in the hash trees as well as 
     for (let index = 0; index < 20; index++) put(cluster, "n1", `key ${index * 20}`, "second");
     put(cluster, "n3", "key 7", "third");
     cluster.run(10_000);
-    const before = movedRows(cluster);
+    const before = movedRecords(cluster);
     cluster.network.heal();
     runUntilEqual(cluster, 15_000);
     cluster.run(5000);
-    const moved = movedRows(cluster) - before;
-    // The leader pulls a row that both nodes have, before it knows which one is newer.
+    const moved = movedRecords(cluster) - before;
+    // The leader pulls a record that both nodes have, before it knows which one is newer.
     assert.ok(moved >= 21 && moved <= 43, `${moved} rows moved`);
   }
 });

@@ -9,7 +9,7 @@ import type { Row } from "../../../src/core/ports.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
-import { clusterOf, DELETE, putOf, readOf, rowsOf, write } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, recordCountOf, write } from "../replica/tombstone-cluster.js";
 
 test(
   "when more rows expire than regular slices could collect, slices come sooner, and the store does not grow",
@@ -17,20 +17,20 @@ test(
   () => {
     const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
     const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
-    // In regular slices each owner would check 16 rows a second, and 40 come.
+    // In regular slices each owner would check 16 records a second, and 40 come.
     for (let count = 0; count < 1200; count++) {
       assert.ok(write(cluster, "n1", `key ${count}`, putOf("brief", cluster.clock.wallMs() + 100)).ok);
       cluster.run(25);
     }
-    const rows = rowsOf(cluster, "n2");
-    assert.ok(rows < 400, `${rows} rows`);
+    const records = recordCountOf(cluster, "n2");
+    assert.ok(records < 400, `${records} rows`);
   },
 );
 
 test("tombstones behind an unreadable row are collected", () => {
   const cluster = clusterOf({ seed: "unreadable", nodes: 3, partitions: 1 });
   const [leader, ...others] = cluster.member("n1").ring.replicasOf(0, 0) as [string, ...string[]];
-  // No other owner has this row, so it cannot be repaired.
+  // No other owner has this record, so it cannot be repaired.
   cluster.network.partition([[leader], others]);
   assert.ok(write(cluster, leader, "lone", putOf("x"), "ONE").ok);
   const [lone] = cluster.disk(leader).keys(ALL_ROWS.from, ALL_ROWS.to, 1);
@@ -39,7 +39,7 @@ test("tombstones behind an unreadable row are collected", () => {
   cluster.run(3000);
   for (let count = 0; count < 40; count++) assert.ok(write(cluster, "n1", `key ${count}`, DELETE, "ALL").ok);
   cluster.run(10_000);
-  for (const other of others) assert.equal(rowsOf(cluster, other), 0);
+  for (const other of others) assert.equal(recordCountOf(cluster, other), 0);
 });
 
 test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", SLOW, () => {
@@ -50,14 +50,14 @@ test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends
     assert.ok(cluster.write("n1", { ...request, op: DELETE, id: changeIdOf("once", DELETE) }).ok);
     cluster.run(100);
     const disk = cluster.disk(cluster.member("n1").ring.replicasOf(0, 0)[0] as string);
-    const [row] = disk.scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY) as [Row];
-    return { cluster, disk, row };
+    const [record] = disk.scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY) as [Row];
+    return { cluster, disk, record };
   };
-  const recordBytes = deleted().row.value.length;
+  const recordBytes = deleted().record.value.length;
   assert.ok(recordBytes > KNOWN_CHANGE_BYTES);
   for (let byte = 0; byte < recordBytes; byte++) {
-    const { cluster, disk, row } = deleted();
-    disk.flip(row.key, byte * 8 + 7);
+    const { cluster, disk, record } = deleted();
+    disk.flip(record.key, byte * 8 + 7);
     cluster.run(300);
     assert.equal(readOf(cluster, "n2", "k", "QUORUM"), undefined, `byte ${byte}`);
   }

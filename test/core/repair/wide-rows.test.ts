@@ -34,10 +34,10 @@ function sortOf(index: number): string {
 
 function recordOf(index: number, wallMs: number): Row {
   const address = { placement: 0, token: orderedToken(tokenOf(KEY)), bucket: "b", key: KEY };
-  const row = encodeRow({ ...address, sort: utf8(sortOf(index)) });
+  const storageKey = encodeRow({ ...address, sort: utf8(sortOf(index)) });
   const stamp = { timeUs: (wallMs - 60_000) * 1000, actor: 1n };
   const state = { stamp, tombstone: false, contentType: "", value: utf8(VALUE), expiresAtMs: undefined };
-  return { key: row, value: encodeRecord(row, register.encode(state)) };
+  return { key: storageKey, value: encodeRecord(storageKey, register.encode(state)) };
 }
 
 /** A running cluster in which n1, n2 and n3 have one wide row. It counts the bytes that its nodes send. */
@@ -87,7 +87,7 @@ class WideRow {
     this.cluster.start(id);
   }
 
-  rowsAt(id: NodeId): number {
+  recordsAt(id: NodeId): number {
     return this.cluster.member(id).describe().rows;
   }
 
@@ -95,7 +95,7 @@ class WideRow {
   interruptUntil(id: NodeId, isDone: () => boolean, interrupt: () => void): void {
     const pulled = () => this.cluster.meter(id).sum("murmur_sync_rows_total", { direction: "pulled" });
     for (let interruptions = 0; !isDone(); interruptions++) {
-      assert.ok(interruptions < 30, `${id} has pulled ${pulled()} cells, and stores ${this.rowsAt(id)} of ${CELLS}`);
+      assert.ok(interruptions < 30, `${id} has pulled ${pulled()} cells, and stores ${this.recordsAt(id)} of ${CELLS}`);
       const next = pulled() + CELLS / 10;
       this.cluster.runUntil(() => isDone() || pulled() >= next);
       if (!isDone()) interrupt();
@@ -167,7 +167,7 @@ for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
     const cost = row.costOf(() => {
       row.replaceDisk("n3");
       row.interruptUntil("n3", isReady, () => interrupt(row.cluster));
-      assert.equal(row.rowsAt("n3"), CELLS);
+      assert.equal(row.recordsAt("n3"), CELLS);
       row.awaitEqual();
     });
     assertBelow(cost, 1.5);
@@ -191,15 +191,15 @@ test("once a row has segments, its repair reads few of its cells, also while cli
     row.missAtN3([sort]);
     row.awaitEqual();
   }
-  let readRows = 0;
+  let readRecords = 0;
   for (const id of REPLICAS) {
     const storage = row.cluster.storage(id);
     const scan = storage.scan.bind(storage);
     storage.scan = (from, to, ...rest) => {
-      const rows = scan(from, to, ...rest);
+      const records = scan(from, to, ...rest);
       // Tombstone collection and the scrubber read up to the end of a partition or of the store.
-      if (to.length > 10) readRows += rows.length;
-      return rows;
+      if (to.length > 10) readRecords += records.length;
+      return records;
     };
   }
   row.missAtN3([sortOf(1234)]);
@@ -208,7 +208,7 @@ test("once a row has segments, its repair reads few of its cells, also while cli
     row.cluster.run(30);
   }
   row.cluster.run(5000);
-  assert.ok(readRows > 0 && readRows < CELLS / 2, `${readRows} cells were read`);
+  assert.ok(readRecords > 0 && readRecords < CELLS / 2, `${readRecords} cells were read`);
   row.awaitEqual();
 });
 
@@ -218,7 +218,7 @@ test("beside nodes of an earlier release all cells are listed, and a broken refi
   row.missAtN3([sortOf(77)]);
   assert.ok(row.costOf(() => row.awaitEqual()) > 0.25);
   row.replaceDisk("n3");
-  row.cluster.runUntil(() => row.rowsAt("n3") > CELLS / 3);
+  row.cluster.runUntil(() => row.recordsAt("n3") > CELLS / 3);
   INTERRUPTIONS["the node is killed"]?.(row.cluster);
   row.awaitEqual();
 });
@@ -245,10 +245,10 @@ test("a new owner's copy goes on where it was, and the hand-over sends only what
     cluster.run(6000);
   }
   cluster.network.heal();
-  const cost = row.costOf(() => cluster.runUntil(() => row.rowsAt("n3") === 0));
+  const cost = row.costOf(() => cluster.runUntil(() => row.recordsAt("n3") === 0));
   assertBelow(cost, FAR_LESS_THAN_A_LISTING);
   row.awaitEqual(["n1", "n2", "n4"]);
-  assert.equal(row.rowsAt("n4"), CELLS + 1);
+  assert.equal(row.recordsAt("n4"), CELLS + 1);
 });
 
 test("a node that has missed a clear loses the cleared cells, and gets the one that was put after it", () => {
@@ -262,7 +262,7 @@ test("a node that has missed a clear loses the cleared cells, and gets the one t
   row.missAtN3([sortOf(5)]);
   row.awaitEqual();
   const cellsAndMark = 100 + 1 + 1;
-  assert.equal(row.rowsAt("n3"), cellsAndMark);
+  assert.equal(row.recordsAt("n3"), cellsAndMark);
 });
 
 test("the cleared cells of a node that has missed the clear are not sent, however slowly it purges them", () => {
@@ -280,10 +280,10 @@ test("the cleared cells of a node that has missed the clear are not sent, howeve
   cluster.network.heal();
   const cellAndMark = 2;
   const cost = row.costOf(() =>
-    cluster.runUntil(() => row.rowsAt("n1") === cellAndMark && row.rowsAt("n2") === cellAndMark),
+    cluster.runUntil(() => row.recordsAt("n1") === cellAndMark && row.recordsAt("n2") === cellAndMark),
   );
   assertBelow(cost, 0.25);
-  assert.equal(row.rowsAt("n3"), CELLS + cellAndMark);
+  assert.equal(row.recordsAt("n3"), CELLS + cellAndMark);
   storage.scan = scan;
   cluster.crash("n3");
   cluster.start("n3");
@@ -313,7 +313,7 @@ test("a new disk does not get ready from peers that cannot read all cells", () =
   }
   row.replaceDisk("n3");
   cluster.startAll(5000);
-  assert.equal(row.rowsAt("n3"), 1000);
+  assert.equal(row.recordsAt("n3"), 1000);
   assert.ok(cluster.member("n3").describe().rebuilding > 0);
 });
 

@@ -16,7 +16,7 @@ import { SimMeter } from "../../../src/sim/meter.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
-const ROW = encodeRow({ placement: 0, token: 1n, bucket: "b", key: utf8("k"), sort: new Uint8Array(0) });
+const STORAGE_KEY = encodeRow({ placement: 0, token: 1n, bucket: "b", key: utf8("k"), sort: new Uint8Array(0) });
 const SANE_US = 1000;
 const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 
@@ -69,18 +69,18 @@ function flush(): void {
   for (let write = written.shift(); write !== undefined; write = written.shift()) write();
 }
 
-function answerOf(ask: (onDone: (answers: AgreementResponse[]) => void) => void): AgreementResponse {
-  let answer: AgreementResponse | undefined;
+function responseOf(ask: (onDone: (responses: AgreementResponse[]) => void) => void): AgreementResponse {
+  let response: AgreementResponse | undefined;
   ask(([first]) => {
-    answer = first;
+    response = first;
   });
   flush();
-  assert.ok(answer !== undefined);
-  return answer;
+  assert.ok(response !== undefined);
+  return response;
 }
 
 const prepare = (ballot: Stamp | undefined) =>
-  answerOf((onDone) => acceptor.prepare({ kind: "prepare", rows: [{ row: ROW, ballot }] }, onDone));
+  responseOf((onDone) => acceptor.prepare({ kind: "prepare", records: [{ storageKey: STORAGE_KEY, ballot }] }, onDone));
 
 function stateOf(stamp: Stamp): Uint8Array {
   const content = { tombstone: false, contentType: "", value: utf8(`${stamp.timeUs}`), fence: 0, known: NO_CHANGES };
@@ -88,12 +88,12 @@ function stateOf(stamp: Stamp): Uint8Array {
 }
 
 const accept = (stamp: Stamp, next?: Stamp) =>
-  answerOf((onDone) =>
-    acceptor.accept({ kind: "accept", proposals: [{ row: ROW, state: stateOf(stamp), next }] }, onDone),
+  responseOf((onDone) =>
+    acceptor.accept({ kind: "accept", proposals: [{ storageKey: STORAGE_KEY, state: stateOf(stamp), next }] }, onDone),
   ).status;
 
 function decide(stamp: Stamp): void {
-  storage.commit([{ key: ROW, value: encodeRecord(ROW, stateOf(stamp)) }], () => {});
+  storage.commit([{ key: STORAGE_KEY, value: encodeRecord(STORAGE_KEY, stateOf(stamp)) }], () => {});
   flush();
 }
 
@@ -107,8 +107,8 @@ test("nothing is accepted below a promise, also not below the one that came with
 
 test("an answer leaves when its promise is durable, and a store that has lost something meanwhile says so", () => {
   const statuses: string[] = [];
-  const request = { kind: "prepare", rows: [{ row: ROW, ballot: at(10) }] } as const;
-  acceptor.prepare(request, (answers) => statuses.push(...answers.map(({ status }) => status)));
+  const request = { kind: "prepare", records: [{ storageKey: STORAGE_KEY, ballot: at(10) }] } as const;
+  acceptor.prepare(request, (responses) => statuses.push(...responses.map(({ status }) => status)));
   assert.deepEqual(statuses, []);
   isAdmitted = false;
   flush();
@@ -142,10 +142,10 @@ test("after all clocks were ahead and have been set back, a cell can still be ch
 
 test("a store that is not admitted takes over a record though its own one is damaged", () => {
   accept(at(10));
-  const [{ key } = { key: ROW }] = storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 1);
+  const [{ key } = { key: STORAGE_KEY }] = storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 1);
   disk.flip(key, 0);
   assert.equal(prepare(at(11)).status, "damaged");
-  acceptor.takeOver([{ row: ROW, promised: at(20), accepted: undefined }], () => {});
+  acceptor.takeOver([{ storageKey: STORAGE_KEY, promised: at(20), accepted: undefined }], () => {});
   flush();
   assert.deepEqual(prepare(at(15)).above, at(20));
 });
@@ -157,16 +157,19 @@ test("a record is deleted below the floor, once the row has its state; an undeci
   acceptor.raiseFloor(20, () => {});
   flush();
   assert.deepEqual(acceptor.prune(keys()).length, 1);
-  assert.equal(acceptor.mayForget(ROW, at(10)), false);
+  assert.equal(acceptor.mayForget(STORAGE_KEY, at(10)), false);
   decide(at(10));
   assert.deepEqual(acceptor.prune(keys()), []);
   flush();
-  assert.deepEqual([keys().length, acceptor.mayForget(ROW, at(10)), acceptor.mayForget(ROW, at(21))], [0, true, false]);
+  assert.deepEqual(
+    [keys().length, acceptor.mayForget(STORAGE_KEY, at(10)), acceptor.mayForget(STORAGE_KEY, at(21))],
+    [0, true, false],
+  );
 });
 
 test("a state that was copied is told to proposers, but is no vote for a ballot below the promise", () => {
   prepare(at(20));
-  acceptor.copy([{ row: ROW, promised: at(10), accepted: stateOf(at(10)) }], () => {});
+  acceptor.copy([{ storageKey: STORAGE_KEY, promised: at(10), accepted: stateOf(at(10)) }], () => {});
   flush();
   assert.deepEqual(prepare(undefined).state, stateOf(at(10)));
   assert.equal(accept(at(10)), "behind");
@@ -188,14 +191,17 @@ test("the ballots that an owner with a new disk may have promised are refused on
 /** Whether a promise is given before the disk has written anything more. */
 function promisesAtOnce(ballot: Stamp): boolean {
   let isPromised = false;
-  acceptor.prepare({ kind: "prepare", rows: [{ row: ROW, ballot }] }, ([answer]) => {
-    isPromised = answer?.status === "ok";
+  acceptor.prepare({ kind: "prepare", records: [{ storageKey: STORAGE_KEY, ballot }] }, ([response]) => {
+    isPromised = response?.status === "ok";
   });
   return isPromised;
 }
 
 const beginAccept = (stamp: Stamp): void =>
-  acceptor.accept({ kind: "accept", proposals: [{ row: ROW, state: stateOf(stamp), next: undefined }] }, () => {});
+  acceptor.accept(
+    { kind: "accept", proposals: [{ storageKey: STORAGE_KEY, state: stateOf(stamp), next: undefined }] },
+    () => {},
+  );
 
 test("a promise in memory needs a durable floor above it", () => {
   disk.fail(1, "full");

@@ -24,8 +24,8 @@ function cut(cluster: SimCluster, ...groups: NodeId[][]): void {
   cluster.network.partition(groups);
 }
 
-/** A cluster with a row that n3 does not have. */
-function withRowOfTwo(seed: string): SimCluster {
+/** A cluster with a record that n3 does not have. */
+function withRecordOfTwo(seed: string): SimCluster {
   const cluster = clusterOf(seed);
   cluster.startAll();
   put(cluster, "grace", "ALL");
@@ -36,7 +36,7 @@ function withRowOfTwo(seed: string): SimCluster {
   return cluster;
 }
 
-/** Without n1 it is unknown whether there was a row: n2 and n3 must not answer "not found". */
+/** Without n1 it is unknown whether there was a record: n2 and n3 must not report "not found". */
 function assertNotDenied(cluster: SimCluster): void {
   for (let step = 0; step < 40; step++) {
     for (const at of ["n2", "n3"]) {
@@ -62,7 +62,7 @@ test("in a new cluster a node serves alone, also after a restart", () => {
 });
 
 test("a node with a replaced disk is not ready, though it is started with --new-cluster", () => {
-  const cluster = withRowOfTwo("replaced");
+  const cluster = withRecordOfTwo("replaced");
   cluster.crash("n2");
   cluster.wipe("n2");
   cut(cluster, ["n1"], ["n2", "n3"]);
@@ -71,7 +71,7 @@ test("a node with a replaced disk is not ready, though it is started with --new-
 });
 
 test("nor is a node that lost its last writes in a power failure, even if no peer remembers it", () => {
-  const cluster = withRowOfTwo("power");
+  const cluster = withRecordOfTwo("power");
   for (const id of cluster.ids) cluster.crash(id, "kept");
   assert.ok(cluster.losePower("n2", 64) > 0);
   cut(cluster, ["n1"], ["n2", "n3"]);

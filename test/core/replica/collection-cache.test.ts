@@ -28,9 +28,9 @@ function sortedSet(score: string, actor = 1) {
 function cacheAfterReads(bytes: Uint8Array, keys: number): CollectionCache {
   const cache = new CollectionCache({ nowMs: () => 0 }, () => LATTICE, BOUNDS);
   for (let key = 0; key < keys; key++) {
-    const row = encodeRow({ placement: 0, token: 0n, bucket: "ranks", key: utf8(`${key}`), sort: NO_BYTES });
-    cache.onRead(row, bytes);
-    assert.ok(LATTICE.viewInParts?.(cache.stateOf(row, LATTICE, bytes).state, 0).collection);
+    const storageKey = encodeRow({ placement: 0, token: 0n, bucket: "ranks", key: utf8(`${key}`), sort: NO_BYTES });
+    cache.onRead(storageKey, bytes);
+    assert.ok(LATTICE.viewInParts?.(cache.stateOf(storageKey, LATTICE, bytes).state, 0).collection);
     assert.ok(cache.usedBytes <= BOUNDS.bytesMax);
   }
   return cache;
@@ -58,6 +58,6 @@ test("the cache counts the entries that it keeps decoded, and evicts for them", 
   assert.ok(grown < 1.25 * BOUNDS.bytesMax, `the heap has grown by ${grown} bytes`);
   assert.ok(cache.durableStates().length > 1);
 
-  for (const [row] of cache.durableStates()) cache.forget(row);
+  for (const [storageKey] of cache.durableStates()) cache.forget(storageKey);
   assert.equal(cache.usedBytes, 0);
 });

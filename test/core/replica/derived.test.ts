@@ -1,4 +1,4 @@
-/** The hook by which records that follow from rows are committed with them. */
+/** The hook by which entries that follow from records are committed with them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { writeStamp } from "../../../src/core/crdt/stamp.js";
@@ -13,14 +13,14 @@ import { SimStorage } from "../../../src/sim/storage.js";
 import { NO_BYTES, textOf, utf8, Writer } from "../../../src/util/bytes.js";
 
 const DERIVED_KEY = ownKey("derived");
-const rowIn = (bucket: string) => encodeRow({ placement: 0, token: 1n, bucket, key: utf8("k"), sort: NO_BYTES });
-const ROW = rowIn("watched");
+const storageKeyIn = (bucket: string) => encodeRow({ placement: 0, token: 1n, bucket, key: utf8("k"), sort: NO_BYTES });
+const STORAGE_KEY = storageKeyIn("watched");
 const put = (key: Uint8Array, state: string): Write => ownRecord(key, utf8(state));
 
 function agreement(ballotUs: number, state: string): Write {
   const writer = new Writer().u8(1);
   writeStamp(writer, { timeUs: ballotUs, actor: 1n });
-  return ownRecord(agreementKeyOf(ROW), writer.raw(utf8(state)).finish());
+  return ownRecord(agreementKeyOf(STORAGE_KEY), writer.raw(utf8(state)).finish());
 }
 
 function setUp() {
@@ -33,7 +33,7 @@ function setUp() {
   derived.add({
     concerns: (bucket) => bucket === "watched",
     derive(change: RecordChange, batch: Write[]) {
-      assert.deepEqual([...change.row], [...ROW]);
+      assert.deepEqual([...change.storageKey], [...STORAGE_KEY]);
       seen.push(`${change.isAccepted ? "accepted" : "row"}: ${shown(change.before())} to ${shown(change.after)}`);
       batch.push({ key: DERIVED_KEY, value: change.after });
     },
@@ -49,17 +49,17 @@ function setUp() {
 
 test("a deriver sees the old and the new state of its buckets' rows, and its writes are committed with them", () => {
   const { storage, commit } = setUp();
-  assert.deepEqual(commit(put(rowIn("other"), "a"), put(ownKey("own"), "a")), ["answered"]);
-  assert.deepEqual(commit(put(ROW, "a")), ["row: nothing to a", "committed", "answered"]);
-  assert.deepEqual(commit(put(ROW, "b")), ["row: a to b", "committed", "answered"]);
+  assert.deepEqual(commit(put(storageKeyIn("other"), "a"), put(ownKey("own"), "a")), ["answered"]);
+  assert.deepEqual(commit(put(STORAGE_KEY, "a")), ["row: nothing to a", "committed", "answered"]);
+  assert.deepEqual(commit(put(STORAGE_KEY, "b")), ["row: a to b", "committed", "answered"]);
   assert.equal(textOf(storage.durable(DERIVED_KEY) as Uint8Array), "b");
-  assert.deepEqual(commit({ key: ROW, value: undefined }), ["row: b to nothing", "committed", "answered"]);
+  assert.deepEqual(commit({ key: STORAGE_KEY, value: undefined }), ["row: b to nothing", "committed", "answered"]);
 });
 
 test("a damaged record counts as no state", () => {
   const { commit } = setUp();
-  commit({ key: ROW, value: encodeRecord(rowIn("other"), utf8("a")) });
-  assert.equal(commit(put(ROW, "b"))[0], "row: nothing to b");
+  commit({ key: STORAGE_KEY, value: encodeRecord(storageKeyIn("other"), utf8("a")) });
+  assert.equal(commit(put(STORAGE_KEY, "b"))[0], "row: nothing to b");
 });
 
 test("a deriver sees accepted states, but no promises", () => {

@@ -56,16 +56,16 @@ class Store extends SimCluster {
     return keys.sort();
   }
 
-  /** Once the node is at rest, a listing has these keys, and reads no row of another bucket. */
+  /** Once the node is at rest, a listing has these keys, and reads no record of another bucket. */
   assertCheap(bucket: string, keys: readonly string[]): void {
     this.run(3000);
     const storage = this.storage("n1");
     const { scan } = storage;
     let foreign = 0;
     storage.scan = (...bounds) => {
-      const rows = scan.apply(storage, bounds);
-      foreign += rows.filter(({ key }) => key[0] === SPACE.rows && bucketOfRow(key) !== bucket).length;
-      return rows;
+      const records = scan.apply(storage, bounds);
+      foreign += records.filter(({ key }) => key[0] === SPACE.rows && bucketOfRow(key) !== bucket).length;
+      return records;
     };
     assert.deepEqual([this.keys(bucket), foreign], [keys, 0]);
     storage.scan = scan;
@@ -76,15 +76,16 @@ class Store extends SimCluster {
     return this.disk("n1").keys(from, to, 10_000);
   }
 
-  rows(bucket: string): Uint8Array[] {
+  storageKeys(bucket: string): Uint8Array[] {
     const all = this.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 100_000);
-    return all.filter((row) => bucketOfRow(row) === bucket);
+    return all.filter((storageKey) => bucketOfRow(storageKey) === bucket);
   }
 
-  /** Begins to remove rows, as collection, purge and hand-over do. */
-  remove(rows: readonly Uint8Array[]): void {
+  /** Begins to remove records, as collection, purge and hand-over do. */
+  remove(storageKeys: readonly Uint8Array[]): void {
     const { merkle } = (this.member("n1") as unknown as { deps: NodeDeps }).deps.local;
-    for (const row of rows) merkle.commit(row, this.storage("n1").latest(row), undefined, () => {});
+    for (const storageKey of storageKeys)
+      merkle.commit(storageKey, this.storage("n1").latest(storageKey), undefined, () => {});
     this.storage("n1").release();
   }
 
@@ -101,7 +102,9 @@ class Store extends SimCluster {
     this.runUntil(() => !this.runs("n1"));
   }
 
-  /** Leaves the store as if release 0.3.0 had written the rows of `small`, and the fields of the clock that it knows. */
+  /**
+   * Leaves the store as if release 0.3.0 had written the records of `small`, and the fields of the clock that it knows.
+   */
   downgrade(): void {
     this.stopInOrder();
     this.lose(this.entries("small"));
@@ -150,10 +153,10 @@ test("a key has one entry, which stays until the last of its rows is gone", () =
   const store = crowded();
   store.put("row", ["wide"], named(300));
   assert.equal(store.entries("row").length, 1);
-  store.remove(store.rows("row").slice(1));
+  store.remove(store.storageKeys("row").slice(1));
   store.assertCheap("row", ["wide"]);
   for (let delayMs = 0; delayMs < 4; delayMs += 0.5) {
-    store.remove(store.rows("row"));
+    store.remove(store.storageKeys("row"));
     store.run(delayMs);
     store.put("row", ["wide"], ["again"]);
     assert.deepEqual(store.keys("row"), ["wide"], `after ${delayMs} ms`);
@@ -163,8 +166,8 @@ test("a key has one entry, which stays until the last of its rows is gone", () =
 test("a listing goes past the entries that a kill has left behind, and deletes them", () => {
   const store = new Store();
   store.put("small", named(80));
-  store.remove(store.rows("small").slice(0, -1));
-  store.runUntil(() => store.rows("small").length === 1);
+  store.remove(store.storageKeys("small").slice(0, -1));
+  store.runUntil(() => store.storageKeys("small").length === 1);
   store.crash("n1");
   store.startAll();
   assert.deepEqual([store.entries("small").length, store.keys("small").length], [80, 1]);
@@ -228,8 +231,10 @@ test("no damaged key leads a build past other rows", () => {
   const storage = store.storage("n1");
   const { scan } = storage;
   storage.scan = (...bounds) => {
-    const rows = scan.apply(storage, bounds);
-    return bounds[0] === ALL_ROWS.from ? [...rows, { key: Uint8Array.of(SPACE.rows, 9), value: utf8("x") }] : rows;
+    const records = scan.apply(storage, bounds);
+    return bounds[0] === ALL_ROWS.from
+      ? [...records, { key: Uint8Array.of(SPACE.rows, 9), value: utf8("x") }]
+      : records;
   };
   store.assertCheap("small", FEW);
 });
@@ -271,7 +276,7 @@ test("a large bucket that has shrunk is cheap again, with a row that is pending 
   store.put("shrunk", named(500));
   store.put("row", named(60), named(8));
   assert.deepEqual([store.keys("shrunk").length, store.coverage.large], [500, ["shrunk"]]);
-  store.remove(store.rows("shrunk"));
+  store.remove(store.storageKeys("shrunk"));
   store.run(100);
   // The first step of the build passes this key.
   const first = named(500).reduce((a, b) => (tokenOf(utf8(a)) < tokenOf(utf8(b)) ? a : b));
@@ -287,7 +292,7 @@ test("buckets that were large once do not pile up, although nobody lists them", 
   const store = new Store();
   for (const bucket of named(34, "day")) {
     store.put(bucket, named(300));
-    store.remove(store.rows(bucket));
+    store.remove(store.storageKeys(bucket));
   }
   assert.equal(store.coverage.large.length, 32);
 });
@@ -302,9 +307,9 @@ test("on a slow disk a listing waits for the rows of its own keys", () => {
   store.put("tiny", ["k"]);
   awaited.clear();
   assert.deepEqual(store.keys("tiny"), ["k"]);
-  const row = bytesToMapKey(store.rows("tiny")[0] as Uint8Array);
+  const storageKey = bytesToMapKey(store.storageKeys("tiny")[0] as Uint8Array);
   assert.deepEqual(
-    [...awaited].map((position) => row.startsWith(position)),
+    [...awaited].map((position) => storageKey.startsWith(position)),
     [true],
   );
 });

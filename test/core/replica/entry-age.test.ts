@@ -48,13 +48,13 @@ test("a state that only a rebuilding replica has is as old as its stamp, and ref
       context: EMPTY_CONTEXT,
       stamp: { timeUs: createdUs(ageMs), actor: 1n },
     });
-  const answerAges = new ResponseAges(entryAgesAt(0), register as AnyLattice);
-  assert.ok(answerAges.admits(stateAt(5000), true));
-  assert.equal(answerAges.oldestUs, createdUs(0));
-  assert.ok(!answerAges.admits(stateAt(5000), false));
-  assert.ok(answerAges.admits(stateAt(700), false));
-  assert.ok(answerAges.admits(stateAt(300), false));
-  assert.equal(answerAges.oldestUs, createdUs(700));
+  const replyAges = new ResponseAges(entryAgesAt(0), register as AnyLattice);
+  assert.ok(replyAges.admits(stateAt(5000), true));
+  assert.equal(replyAges.oldestUs, createdUs(0));
+  assert.ok(!replyAges.admits(stateAt(5000), false));
+  assert.ok(replyAges.admits(stateAt(700), false));
+  assert.ok(replyAges.admits(stateAt(300), false));
+  assert.equal(replyAges.oldestUs, createdUs(700));
 });
 
 function put(cluster: SimCluster, at: string, level: Level) {

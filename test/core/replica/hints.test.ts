@@ -147,12 +147,12 @@ class Desk {
 }
 
 function entryOf(key: string, value: string, createdAtUs: number): Entry {
-  const row = encodeRow({ placement: 0, token: 7n, bucket: "b", key: utf8(key), sort: new Uint8Array(0) });
+  const storageKey = encodeRow({ placement: 0, token: 7n, bucket: "b", key: utf8(key), sort: new Uint8Array(0) });
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
   const state = lattice.encode(
     lattice.mutate(undefined, { op, stamp: { timeUs: createdAtUs, actor: 1n }, context: EMPTY_CONTEXT }),
   );
-  return { row, state, createdAtUs };
+  return { storageKey, state, createdAtUs };
 }
 
 test("a hint counts as kept only once it is durable", () => {

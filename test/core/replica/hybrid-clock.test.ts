@@ -83,14 +83,14 @@ class ClockBench {
 
   /** Gets a stamp, and waits for the disk if necessary. */
   stamp(aboveUs = 0): Stamp | undefined {
-    let answer: { stamp: Stamp | undefined } | undefined;
+    let response: { stamp: Stamp | undefined } | undefined;
     this.turn.run(() =>
       this.hybridClock.tick(aboveUs, (stamp) => {
-        answer = { stamp };
+        response = { stamp };
       }),
     );
-    for (const deadline = new Deadline(); answer === undefined; deadline.check()) assert.ok(this.clock.step());
-    return answer.stamp;
+    for (const deadline = new Deadline(); response === undefined; deadline.check()) assert.ok(this.clock.step());
+    return response.stamp;
   }
 
   run(work: () => void): void {

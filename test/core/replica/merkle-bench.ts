@@ -32,7 +32,7 @@ export const OWNERS: Ownership = {
   datacenterOf: () => "dc1",
 };
 
-export function rowOf(key: number): Uint8Array {
+export function storageKeyOf(key: number): Uint8Array {
   const bytes = utf8(`key ${key}`);
   const token = orderedToken(tokenOf(bytes));
   return encodeRow({ placement: key % 2, token, bucket: "b", key: bytes, sort: new Uint8Array(0) });
@@ -89,23 +89,23 @@ export class Bench {
   }
 
   put(key: number, value: string): void {
-    const row = rowOf(key);
-    this.commit(key, encodeRecord(row, utf8(value)));
+    const storageKey = storageKeyOf(key);
+    this.commit(key, encodeRecord(storageKey, utf8(value)));
   }
 
   commit(key: number, record: Uint8Array | undefined): void {
-    const row = rowOf(key);
+    const storageKey = storageKeyOf(key);
     this.turn.run(() => {
-      // A damaged row is replaced, because its digest is unknown.
-      if (this.isDamaged(key)) this.merkle.replace(row, record, () => {});
-      else this.merkle.commit(row, this.storage.latest(row), record, () => {});
+      // A damaged record is replaced, because its digest is unknown.
+      if (this.isDamaged(key)) this.merkle.replace(storageKey, record, () => {});
+      else this.merkle.commit(storageKey, this.storage.latest(storageKey), record, () => {});
     });
   }
 
   /** Whether the latest record is damaged. A pending write hides the damage. */
   isDamaged(key: number): boolean {
     try {
-      this.storage.latest(rowOf(key));
+      this.storage.latest(storageKeyOf(key));
       return false;
     } catch {
       return true;
@@ -113,13 +113,13 @@ export class Bench {
   }
 
   damage(key: number): void {
-    if (!this.isDamaged(key) && this.disk.peek(rowOf(key)) !== undefined) this.disk.damage(rowOf(key));
+    if (!this.isDamaged(key) && this.disk.peek(storageKeyOf(key)) !== undefined) this.disk.damage(storageKeyOf(key));
   }
 
   /** Changes or removes a record on the disk without a commit. */
   onDisk(key: number, record: Uint8Array | undefined): void {
-    const row = rowOf(key);
-    this.disk.write(new Map([[bytesToMapKey(row), { key: row, value: record }]]));
+    const storageKey = storageKeyOf(key);
+    this.disk.write(new Map([[bytesToMapKey(storageKey), { key: storageKey, value: record }]]));
   }
 
   repair(): void {
@@ -127,11 +127,11 @@ export class Bench {
   }
 
   recheck(key: number): void {
-    const first = this.merkle.leaves.leafOfRow(rowOf(key));
+    const first = this.merkle.leaves.leafOfStorageKey(storageKeyOf(key));
     this.turn.run(() => this.merkle.recheck({ placement: key % 2, first, end: first + 1 }));
   }
 
-  /** Repairs all rows, waits, and checks the trees against them. */
+  /** Repairs all records, waits, and checks the trees against them. */
   assertTrue(): void {
     this.repair();
     this.pass(500);
@@ -155,23 +155,23 @@ export class Bench {
   }
 }
 
-/** The number of rows that a start reads. */
-export function rowsReadAtStart(bench: Bench): number {
+/** The number of records that a start reads. */
+export function recordsReadAtStart(bench: Bench): number {
   const { scan } = SimStorage.prototype;
-  let rows = 0;
+  let records = 0;
   SimStorage.prototype.scan = function (this: SimStorage, ...bounds) {
     const found = scan.apply(this, bounds);
-    if (bounds[0][0] === 1) rows += found.length;
+    if (bounds[0][0] === 1) records += found.length;
     return found;
   };
   bench.start();
   SimStorage.prototype.scan = scan;
-  return rows;
+  return records;
 }
 
-export function filled(rows = 60, limits = LIMITS): Bench {
+export function filled(records = 60, limits = LIMITS): Bench {
   const bench = new Bench(limits);
-  for (let each = 0; each < rows; each++) bench.put(each, "first");
+  for (let each = 0; each < records; each++) bench.put(each, "first");
   bench.pass(50);
   return bench;
 }

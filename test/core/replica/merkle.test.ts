@@ -1,5 +1,5 @@
 /**
- * Merkle trees against sums over all stored rows, after any sequence of writes, removals, failed commits, damage,
+ * Merkle trees against sums over all stored records, after any sequence of writes, removals, failed commits, damage,
  * repairs, snapshots and restarts.
  */
 
@@ -23,9 +23,9 @@ import { SimStorage } from "../../../src/sim/storage.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
 
-import { Bench, filled, KEY_MAX, LIMITS, OWNERS, rowOf, rowsReadAtStart } from "./merkle-bench.js";
+import { Bench, filled, KEY_MAX, LIMITS, OWNERS, storageKeyOf, recordsReadAtStart } from "./merkle-bench.js";
 
-/** Few keys, so that many events hit the same row. */
+/** Few keys, so that many events hit the same record. */
 const key = fc.oneof(fc.nat(KEY_MAX), fc.nat(2));
 const step = fc.oneof(
   { weight: 8, arbitrary: fc.record({ kind: fc.constant("put" as const), key, value: fc.string({ minLength: 1 }) }) },
@@ -94,12 +94,12 @@ test("after an orderly stop no row is read again, nor after a write and a kill",
   const bench = filled();
   bench.stop();
   assert.equal(bench.records(), 8);
-  assert.equal(rowsReadAtStart(bench), 0);
-  assert.equal(bench.merkle.rows, 60);
+  assert.equal(recordsReadAtStart(bench), 0);
+  assert.equal(bench.merkle.records, 60);
   bench.put(7, "second");
   bench.pass(50);
   bench.crash("lost");
-  assert.equal(rowsReadAtStart(bench), 0);
+  assert.equal(recordsReadAtStart(bench), 0);
   bench.assertTrue();
 });
 
@@ -109,17 +109,17 @@ test("a write that a crash took back leaves the stored record valid", () => {
   bench.start();
   bench.put(7, "never durable");
   bench.crash("lost");
-  assert.equal(rowsReadAtStart(bench), 0);
+  assert.equal(recordsReadAtStart(bench), 0);
   bench.assertTrue();
 });
 
 test("after a time without writes no row is read again, even after a crash", () => {
   const bench = filled();
   bench.crash("lost");
-  assert.equal(rowsReadAtStart(bench), 60);
+  assert.equal(recordsReadAtStart(bench), 60);
   bench.pass(LIMITS.treeNoteIntervalMs + 100);
   bench.crash("lost");
-  assert.equal(rowsReadAtStart(bench), 0);
+  assert.equal(recordsReadAtStart(bench), 0);
   bench.assertTrue();
 });
 
@@ -158,10 +158,10 @@ test("a rebuild reads only a few large values in a turn, so that the node answer
     return run.call(this, input);
   });
   mock.method(SimStorage.prototype, "scan", function (this: SimStorage, ...bounds: Parameters<typeof scan>) {
-    const rows = scan.apply(this, bounds);
-    for (const { value } of rows) bytes += value.length;
+    const records = scan.apply(this, bounds);
+    for (const { value } of records) bytes += value.length;
     mostBytes = Math.max(mostBytes, bytes);
-    return rows;
+    return records;
   });
   bench.start();
   assert.ok(mostBytes > 0 && mostBytes <= 2 * limits.scanBytesMax, `${mostBytes} bytes in one turn`);
@@ -174,12 +174,12 @@ test("records of other limits, and damaged ones, are not used, and are deleted w
   bench.stop();
   const [stored] = bench.disk.keys(ALL_TREES.from, ALL_TREES.to, 1);
   bench.disk.flip(stored as Uint8Array, 200);
-  const read = rowsReadAtStart(bench);
+  const read = recordsReadAtStart(bench);
   assert.ok(read > 0 && read < 30, `${read} rows`);
   bench.assertTrue();
   bench.stop();
   bench.disk.damage(stored as Uint8Array);
-  assert.equal(rowsReadAtStart(bench), read);
+  assert.equal(recordsReadAtStart(bench), read);
   bench.assertTrue();
 });
 
@@ -233,7 +233,7 @@ test("if a store is rebuilt before its trees are built, all callbacks come, and 
 test("rows that could not be read for a moment are counted once they can be", () => {
   const bench = filled();
   const before = Buffer.from(bench.merkle.digestWith("n2"));
-  const record = bench.storage.durable(rowOf(8));
+  const record = bench.storage.durable(storageKeyOf(8));
   bench.damage(8);
   bench.crash("lost");
   bench.start(0);
@@ -267,23 +267,23 @@ test("two replicas that cannot read the same row differ in its leaf, and in no o
     const sums = leafSums(ours);
     const others = leafSums(theirs);
     const differing = [...sums.keys()].filter((leaf) => !areSame(sums[leaf] as Sum, others[leaf] as Sum));
-    assert.deepEqual(differing, [ours.merkle.leaves.leafOfRow(rowOf(key))]);
+    assert.deepEqual(differing, [ours.merkle.leaves.leafOfStorageKey(storageKeyOf(key))]);
     assert.notDeepEqual(ours.merkle.digestWith("n2"), theirs.merkle.digestWith("n2"));
     // n3 owns no partition of the first placement.
     assert.deepEqual(ours.merkle.digestWith("n3"), theirs.merkle.digestWith("n3"));
   }
 });
 
-/** The first leaf that equals that of a peer which has only the first of its rows. */
+/** The first leaf that equals that of a peer which has only the first of its records. */
 function halfLeaf(bench: Bench): number | undefined {
   const looked = leafSums(bench);
   const sums = looked.map(newSum);
   const first = Uint8Array.of(SPACE.rows, 0);
-  for (const row of bench.disk.keys(first, Uint8Array.of(SPACE.rows, 1), 100)) {
-    const leaf = bench.merkle.leaves.leafOfRow(row);
+  for (const storageKey of bench.disk.keys(first, Uint8Array.of(SPACE.rows, 1), 100)) {
+    const leaf = bench.merkle.leaves.leafOfStorageKey(storageKey);
     const sum = sums[leaf] as Sum;
     if (areSame(sum, looked[leaf] as Sum)) return leaf;
-    addRecord(sum, bench.disk.read(bytesToMapKey(row))?.value as Uint8Array);
+    addRecord(sum, bench.disk.read(bytesToMapKey(storageKey))?.value as Uint8Array);
   }
   return undefined;
 }
@@ -322,9 +322,9 @@ test("while overlapping stretches are computed again, no leaf ever shows only ha
 test("once the last damaged row is repaired, no leaf is unknown any more", () => {
   const damaged = fc.uniqueArray(fc.nat(59), { minLength: 1, maxLength: 8 });
   fc.assert(
-    fc.property(damaged, fc.boolean(), stretches, fc.nat(8), stretches, (rows, isStart, all, events, later) => {
+    fc.property(damaged, fc.boolean(), stretches, fc.nat(8), stretches, (records, isStart, all, events, later) => {
       const bench = filled(60, { ...LIMITS, scanRowsMax: 3 });
-      for (const row of rows) bench.damage(row);
+      for (const record of records) bench.damage(record);
       if (isStart) {
         bench.crash("kept");
         bench.start(0);
@@ -332,8 +332,8 @@ test("once the last damaged row is repaired, no leaf is unknown any more", () =>
       for (let event = 0; event < events; event++) bench.clock.step();
       recheckAll(bench, later);
       bench.pass(50);
-      for (const row of rows) {
-        bench.put(row, "healed");
+      for (const record of records) {
+        bench.put(record, "healed");
         bench.pass(50);
       }
       assert.equal(bench.merkle.unreadableLeaves, 0);
@@ -358,27 +358,29 @@ test("a walk skips unreadable rows, and no readable ones except those between th
   fc.assert(
     fc.property(fc.uniqueArray(fc.nat(59), { maxLength: 12 }), fc.integer({ min: 1, max: 70 }), (damaged, rowsMax) => {
       const bench = filled();
-      const sound = bench.disk.keys(ALL_ROWS.from, ALL_ROWS.to, 100).map((row) => Buffer.from(row).toString("hex"));
+      const sound = bench.disk
+        .keys(ALL_ROWS.from, ALL_ROWS.to, 100)
+        .map((storageKey) => Buffer.from(storageKey).toString("hex"));
       for (const each of damaged) bench.damage(each);
       const seen: string[] = [];
       let gaps = 0;
       for (let from: Uint8Array | undefined = ALL_ROWS.from; from !== undefined; ) {
         const slice = readSlice(bench.storage, from, ALL_ROWS.to, { rowsMax, bytesMax: 500 });
-        seen.push(...slice.rows.map(({ key: row }) => Buffer.from(row).toString("hex")));
+        seen.push(...slice.rows.map(({ key: storageKey }) => Buffer.from(storageKey).toString("hex")));
         if (slice.gapFrom !== undefined) gaps++;
         from = slice.next;
       }
-      const lost = new Set(damaged.map((each) => Buffer.from(rowOf(each)).toString("hex")));
-      assert.ok(!seen.some((row) => lost.has(row)));
-      const places = [...lost].map((row) => sound.indexOf(row));
-      const isBetween = (row: string) =>
-        Math.min(...places) < sound.indexOf(row) && sound.indexOf(row) < Math.max(...places);
+      const lost = new Set(damaged.map((each) => Buffer.from(storageKeyOf(each)).toString("hex")));
+      assert.ok(!seen.some((storageKey) => lost.has(storageKey)));
+      const places = [...lost].map((storageKey) => sound.indexOf(storageKey));
+      const isBetween = (storageKey: string) =>
+        Math.min(...places) < sound.indexOf(storageKey) && sound.indexOf(storageKey) < Math.max(...places);
       const isSeen = new Set(seen);
-      const missed = sound.filter((row) => !lost.has(row) && !isSeen.has(row));
+      const missed = sound.filter((storageKey) => !lost.has(storageKey) && !isSeen.has(storageKey));
       assert.ok(missed.every(isBetween) && (lost.size > 2 || missed.length === 0), `${missed.length} rows were missed`);
       assert.deepEqual(
         seen,
-        sound.filter((row) => isSeen.has(row)),
+        sound.filter((storageKey) => isSeen.has(storageKey)),
       );
       assert.ok(gaps <= damaged.length && gaps > 0 === damaged.length > 0, `${gaps} gaps`);
     }),

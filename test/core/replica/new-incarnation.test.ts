@@ -30,11 +30,13 @@ function read(cluster: SimCluster, at: string, level: Level): string | undefined
 
 const incarnationOf = (cluster: SimCluster, node: string) => cluster.member(node).describe().incarnation;
 
-/** Lets the node find a damaged row that it has changed: it begins a new incarnation, and has not reported it yet. */
+/**
+ * Lets the node find a damaged record that it has changed: it begins a new incarnation, and has not reported it yet.
+ */
 function damage(cluster: SimCluster): void {
   const before = incarnationOf(cluster, "n1");
-  const [row] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
-  cluster.disk("n1").damage(row as Uint8Array);
+  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  cluster.disk("n1").damage(storageKey as Uint8Array);
   cluster.member("n1").read({ ...KEY, level: "ALL", hedge: DEFAULT_HEDGE, readRepair: true }, () => {});
   cluster.runUntil(() => incarnationOf(cluster, "n1") !== before);
 }

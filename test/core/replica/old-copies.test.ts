@@ -8,7 +8,7 @@ import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
 import { Deadline } from "../../eventually.js";
 import { SLOW } from "../../slow.js";
-import { clusterOf, DELETE, putOf, readOf, rowsOfAll, write } from "./tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, recordsOfAll, write } from "./tombstone-cluster.js";
 
 function untilAllReady(cluster: SimCluster): void {
   cluster.runUntil(() => cluster.ids.every((id) => cluster.member(id).describe().rebuilding === 0));
@@ -23,7 +23,7 @@ function restoreAfterCollection(cluster: SimCluster, withinMs: number): void {
   cluster.disk("n3").copy();
   assert.ok(write(cluster, "n1", "k", DELETE, "ALL").ok);
   cluster.run(withinMs);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
   cluster.crash("n3");
   cluster.disk("n3").restore("files");
 }
@@ -37,10 +37,10 @@ test("a restored disk does not bring back what all replicas have collected since
   const copy = cluster.disk("n3").scan(...everything, 1_000_000, Number.POSITIVE_INFINITY);
   assert.ok(write(cluster, "n1", "gone", DELETE, "ALL").ok);
   cluster.run(5000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   cluster.crash("n3");
   cluster.wipe("n3");
-  cluster.disk("n3").write(new Map(copy.map((row) => [bytesToMapKey(row.key), row])));
+  cluster.disk("n3").write(new Map(copy.map((record) => [bytesToMapKey(record.key), record])));
   cluster.start("n3");
   for (let step = 0; step < 100; step++) {
     cluster.run(100);
@@ -48,7 +48,7 @@ test("a restored disk does not bring back what all replicas have collected since
     assert.equal(readOf(cluster, "n3", "gone", "QUORUM"), undefined);
   }
   assert.equal(cluster.member("n3").describe().rebuilding, 0);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   assert.equal(readOf(cluster, "n3", "kept"), "kept");
 });
 
@@ -56,19 +56,19 @@ test("a restored disk does not bring back what was agreed on, and deleted since"
   const limits = { reapIntervalMs: 1000, pingIntervalMs: 1000, peerSilenceMsMax: 3000 };
   const cluster = clusterOf({ seed: "agreed", partitions: 1, bucket: { isAgreed: true }, limits });
   assert.ok(write(cluster, "n1", "gone", putOf("zombie")).ok);
-  // It is accepted, and not yet in the row.
+  // It is accepted, and not yet in the record.
   cluster.run(5);
   cluster.disk("n3").copy();
   assert.ok(write(cluster, "n1", "gone", DELETE).ok);
   cluster.run(100_000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
   cluster.crash("n3");
   cluster.disk("n3").restore("files");
   cluster.start("n3");
   cluster.run(30_000);
   assert.equal(cluster.member("n3").waitsFor(), undefined);
   assert.equal(readOf(cluster, "n1", "gone", "QUORUM"), undefined);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("a disk that was restored while the whole cluster was down is recognized by what the other nodes have stored of it", () => {
@@ -100,7 +100,7 @@ test("a disk that was restored while the whole cluster was down is recognized by
 });
 for (const how of ["wiped", "an old copy too"]) {
   test(`a restored disk does not bring back collected rows through another rebuilding replica, ${how}`, SLOW, () => {
-    // The rows of the restored disk may arrive before the other replica is ready, or after.
+    // The records of the restored disk may arrive before the other replica is ready, or after.
     for (let slowness = 10; slowness < 30; slowness++) {
       const cluster = clusterOf({ seed: `two rebuild ${slowness}`, nodes: 4, replication: 4, partitions: 1 });
       assert.ok(write(cluster, "n1", "gone", putOf("zombie"), "ALL").ok);
@@ -108,7 +108,7 @@ for (const how of ["wiped", "an old copy too"]) {
       for (const id of ["n3", "n4"]) cluster.disk(id).copy();
       assert.ok(write(cluster, "n1", "gone", DELETE, "ALL").ok);
       cluster.run(5000);
-      assert.deepEqual(rowsOfAll(cluster), [0, 0, 0, 0]);
+      assert.deepEqual(recordsOfAll(cluster), [0, 0, 0, 0]);
       for (const id of ["n3", "n4"]) {
         cluster.crash(id);
         cluster.disk(id).restore("files");
@@ -118,7 +118,7 @@ for (const how of ["wiped", "an old copy too"]) {
       for (const id of ["n4", "n3"]) cluster.start(id);
       untilAllReady(cluster);
       cluster.run(1000);
-      assert.deepEqual(rowsOfAll(cluster), [0, 0, 0, 0], `${slowness} times as slow`);
+      assert.deepEqual(recordsOfAll(cluster), [0, 0, 0, 0], `${slowness} times as slow`);
     }
   });
 }
@@ -133,7 +133,7 @@ test("a copy that lacks rows, because it was made while they were written, does 
   const copied = files.filter(({ key }) => key[0] !== ALL_ROWS.from[0]);
   assert.equal(copied.length, files.length - 1);
   cluster.wipe("n3");
-  cluster.disk("n3").write(new Map(copied.map((row) => [bytesToMapKey(row.key), row])));
+  cluster.disk("n3").write(new Map(copied.map((record) => [bytesToMapKey(record.key), record])));
   cluster.start("n3");
   untilAllReady(cluster);
   assert.equal(readOf(cluster, "n3", "k", "ONE"), "kept");
@@ -150,7 +150,7 @@ for (const [type, put, opOf] of [
     cluster.disk("n3").copy();
     assert.ok(write(cluster, "n1", "k", DELETE, "ALL").ok);
     cluster.run(5000);
-    assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+    assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
     cluster.crash("n3");
     cluster.disk("n3").restore("snapshot");
     cluster.run(1000);
@@ -259,7 +259,7 @@ test("an old row that only one replica has is not deleted while too few others a
   cluster.disk("n1").restore("files");
   cluster.wipe("n2");
   cluster.network.heal();
-  // It answers requests for the row before its own sync has fetched it.
+  // It serves requests for the record before its own sync has fetched it.
   cluster.network.slow("n2", 200);
   for (const id of ["n1", "n2"]) cluster.start(id);
   untilAllReady(cluster);
@@ -335,9 +335,9 @@ test("a store that misses rows before any peer has said what it remembers does n
   const cluster = clusterOf({ seed: "alone", partitions: 1, bucket: { type: "counter" } });
   for (const key of ["a", "b"]) assert.ok(write(cluster, "n1", key, { kind: "add", by: 1 }, "ALL").ok);
   cluster.crash("n1");
-  const [row] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
   cluster.losePower("n1", 0);
-  cluster.disk("n1").flipKey(row as Uint8Array, 8 * 14);
+  cluster.disk("n1").flipKey(storageKey as Uint8Array, 8 * 14);
   cluster.network.partition([["n1"], ["n2", "n3"]]);
   cluster.start("n1");
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_incarnations_total") === 1, 5000);
@@ -384,12 +384,12 @@ test("an old copy becomes ready although peers with lower ids keep fetching its 
   cluster.run(100);
   cluster.disk("n3").copy();
   cluster.run(10_000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
   cluster.crash("n3");
   cluster.disk("n3").restore("files");
   cluster.network.weather = { ...cluster.network.weather, delayMsMin: 40, delayMsMax: 40 };
   cluster.start("n3");
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 20]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 20]);
   untilAllReady(cluster);
-  cluster.runUntil(() => rowsOfAll(cluster).every((rows) => rows === 0));
+  cluster.runUntil(() => recordsOfAll(cluster).every((records) => records === 0));
 });

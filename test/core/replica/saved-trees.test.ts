@@ -6,7 +6,7 @@ import { HybridClock } from "../../../src/core/replica/hybrid-clock.js";
 import { ALL_TREES, treeKey } from "../../../src/core/replica/merkle/tree-record.js";
 import { ownRecord, partitionOfRow, SPACE } from "../../../src/core/replica/rows.js";
 import { bytesToMapKey, Writer } from "../../../src/util/bytes.js";
-import { type Bench, filled, LIMITS, OWNERS, rowOf, rowsReadAtStart } from "./merkle-bench.js";
+import { type Bench, filled, LIMITS, OWNERS, storageKeyOf, recordsReadAtStart } from "./merkle-bench.js";
 
 /** Only the number of writes begins a round here. */
 const UNTIMED = { ...LIMITS, treeNoteIntervalMs: 3_600_000 };
@@ -28,12 +28,12 @@ function savedAndChanged(): Bench {
   return bench;
 }
 
-/** Kills and starts the node, checks its trees, and returns how many rows it has read. */
-function rowsReadAfterKill(bench: Bench, tail: "lost" | "kept" | "torn" = "kept"): number {
+/** Kills and starts the node, checks its trees, and returns how many records it has read. */
+function recordsReadAfterKill(bench: Bench, tail: "lost" | "kept" | "torn" = "kept"): number {
   bench.crash(tail);
-  const rows = rowsReadAtStart(bench);
+  const records = recordsReadAtStart(bench);
   bench.assertTrue();
-  return rows;
+  return records;
 }
 
 test("a kill at any moment of a round costs no row, though all partitions have writes pending", () => {
@@ -44,7 +44,7 @@ test("a kill at any moment of a round costs no row, though all partitions have w
       if (ms < 17 || ms > 990) for (let each = 0; each < 7; each++) bench.put((7 * ms + each) % 90, `at ${ms}`);
       bench.pass(1);
     }
-    assert.equal(rowsReadAfterKill(bench, (["lost", "kept", "torn"] as const)[forMs % 3]), 0);
+    assert.equal(recordsReadAfterKill(bench, (["lost", "kept", "torn"] as const)[forMs % 3]), 0);
   }
 });
 
@@ -56,7 +56,7 @@ test("the log stays short under steady writes, even behind a page that cannot be
     bench.pass(4);
   }
   assert.ok(logKeys(bench).length < 140, `${logKeys(bench).length} pages`);
-  assert.equal(rowsReadAfterKill(bench), 0);
+  assert.equal(recordsReadAfterKill(bench), 0);
 });
 
 test("a group of writes costs a record for every ten, and an idle node writes nothing", ({ mock }) => {
@@ -77,7 +77,7 @@ test("a failed commit leaves no entry, even if the next write comes before its c
   bench.storage.commit([], () => bench.put(2, "stored"));
   bench.put(1, "failed");
   bench.pass(50);
-  assert.equal(rowsReadAfterKill(bench), 0);
+  assert.equal(recordsReadAfterKill(bench), 0);
 });
 
 test("on a disk without any room a delete needs none", ({ mock }) => {
@@ -89,7 +89,7 @@ test("on a disk without any room a delete needs none", ({ mock }) => {
   bench.commit(1, undefined);
   assert.ok(commits.mock.calls[0]?.arguments[0].every(({ value }) => value === undefined));
   bench.pass(2000);
-  assert.equal(rowsReadAfterKill(bench), 0);
+  assert.equal(recordsReadAfterKill(bench), 0);
 });
 
 test("a lost or damaged record of the log costs one reading of the rows, and makes no tree wrong", () => {
@@ -100,8 +100,8 @@ test("a lost or damaged record of the log costs one reading of the rows, and mak
       if (harm === "lose") onDisk(bench, { key, value: undefined });
       else if (harm === "flip") bench.disk.flip(key, 300);
       else bench.disk.damage(key);
-      assert.equal(rowsReadAfterKill(bench), 60);
-      assert.equal(rowsReadAfterKill(bench), 0);
+      assert.equal(recordsReadAfterKill(bench), 60);
+      assert.equal(recordsReadAfterKill(bench), 0);
     }
   }
 });
@@ -113,7 +113,7 @@ test("a log that has begun anew does not correct the trees of the former one", (
   bench.start(0);
   for (let write = 0; write < 100; write++) bench.put(0, `write ${write}`);
   bench.pass(50);
-  assert.equal(rowsReadAfterKill(bench), 60);
+  assert.equal(recordsReadAfterKill(bench), 60);
 });
 
 test("a replaced row voids the tree of its partition, also while a round begins", () => {
@@ -124,7 +124,7 @@ test("a replaced row voids the tree of its partition, also while a round begins"
       bench.damage(8);
       bench.put(8, "healed");
       bench.pass(killMs);
-      rowsReadAfterKill(bench, killMs === 0 ? "kept" : "torn");
+      recordsReadAfterKill(bench, killMs === 0 ? "kept" : "torn");
     }
   }
 });
@@ -136,7 +136,7 @@ test("a tree that is found wrong while it is being saved does not stay", () => {
     bench.onDisk(8, undefined);
     bench.recheck(8);
     bench.pass(50);
-    rowsReadAfterKill(bench);
+    recordsReadAfterKill(bench);
   }
 });
 
@@ -151,22 +151,22 @@ test("the trees of 0.3.0 are used until their partition is written", () => {
   bench.start(0);
   bench.put(8, "third");
   bench.pass(50);
-  const read = rowsReadAfterKill(bench);
+  const read = recordsReadAfterKill(bench);
   assert.ok(read > 0 && read < 30, `${read} rows`);
 });
 
 test("after a time under 0.3.0 only the partitions that it has written are read", () => {
   const bench = savedAndChanged();
   bench.onDisk(8, undefined);
-  onDisk(bench, { key: treeKey(0, partitionOfRow(rowOf(8), OWNERS.partitions)), value: undefined });
-  const read = rowsReadAfterKill(bench);
+  onDisk(bench, { key: treeKey(0, partitionOfRow(storageKeyOf(8), OWNERS.partitions)), value: undefined });
+  const read = recordsReadAfterKill(bench);
   assert.ok(read > 0 && read < 30, `${read} rows`);
 });
 
 test("trees with fewer leaves follow from the saved ones", () => {
   const bench = savedAndChanged();
   bench.limits = { ...UNTIMED, treeLeavesMax: 16 };
-  assert.equal(rowsReadAfterKill(bench), 0);
+  assert.equal(recordsReadAfterKill(bench), 0);
 });
 
 test("a start after a kill keeps the saved leaves, though there is room for more", () => {
@@ -175,5 +175,5 @@ test("a start after a kill keeps the saved leaves, though there is room for more
   // The clock's record is what says that a process was killed.
   bench.turn.run(() => new HybridClock(bench.turn.world, LIMITS, "group", host));
   bench.limits = { ...UNTIMED, treeLeavesMax: 64 };
-  assert.equal(rowsReadAfterKill(bench), 0);
+  assert.equal(recordsReadAfterKill(bench), 0);
 });

@@ -1,4 +1,4 @@
-/** The sizes of the buckets of a running node, against the rows on its disk. */
+/** The sizes of the buckets of a running node, against the records on its disk. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
@@ -38,8 +38,12 @@ function sampled(cluster: SimCluster): StoreSizes {
 
 function onDisk(cluster: SimCluster, bucket: string): BucketSize {
   const all = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 1_000_000, Number.POSITIVE_INFINITY);
-  const rows = all.filter(({ key }) => bucketOfRow(key) === bucket);
-  return { bucket, rows: rows.length, bytes: rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0) };
+  const records = all.filter(({ key }) => bucketOfRow(key) === bucket);
+  return {
+    bucket,
+    rows: records.length,
+    bytes: records.reduce((sum, { key, value }) => sum + key.length + value.length, 0),
+  };
 }
 
 test("a small store is counted exactly, and old figures are not given out", () => {

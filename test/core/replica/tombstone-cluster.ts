@@ -53,14 +53,14 @@ export function readOf(
   return content === undefined ? undefined : Buffer.from(content.value).toString();
 }
 
-export function rowsOf(cluster: SimCluster, node: NodeId): number {
-  const rows = cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1_000_000, Number.POSITIVE_INFINITY).length;
-  if (cluster.runs(node)) assert.equal(cluster.member(node).describe().rows, rows, "a tree counts other rows");
-  return rows;
+export function recordCountOf(cluster: SimCluster, node: NodeId): number {
+  const records = cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1_000_000, Number.POSITIVE_INFINITY).length;
+  if (cluster.runs(node)) assert.equal(cluster.member(node).describe().rows, records, "a tree counts other rows");
+  return records;
 }
 
-export function rowsOfAll(cluster: SimCluster): number[] {
-  return cluster.ids.map((id) => rowsOf(cluster, id));
+export function recordsOfAll(cluster: SimCluster): number[] {
+  return cluster.ids.map((id) => recordCountOf(cluster, id));
 }
 
 /** Writes the keys `name 0`, `name 1` and so on in one batch, through n1. */

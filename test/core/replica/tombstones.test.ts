@@ -8,16 +8,16 @@ import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
 
-import { clusterOf, DELETE, putOf, readOf, rowsOf, rowsOfAll, WAIT_MS, write } from "./tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, recordCountOf, recordsOfAll, WAIT_MS, write } from "./tombstone-cluster.js";
 
 test("a tombstone is collected at all its owners, and only when no older entry can be on its way", () => {
   const cluster = clusterOf({ seed: "forgotten" });
   for (const key of ["a", "b", "c"]) assert.ok(write(cluster, "n1", key, putOf(key), "ALL").ok);
   for (const key of ["a", "b"]) assert.ok(write(cluster, "n2", key, DELETE).ok);
   cluster.run(WAIT_MS);
-  assert.deepEqual(rowsOfAll(cluster), [3, 3, 3]);
+  assert.deepEqual(recordsOfAll(cluster), [3, 3, 3]);
   cluster.run(2000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   assert.equal(readOf(cluster, "n3", "a"), undefined);
   assert.equal(readOf(cluster, "n3", "c"), "c");
 });
@@ -28,7 +28,7 @@ test("an expired value is collected like a tombstone, and one that has not expir
   assert.ok(write(cluster, "n1", "short", putOf("x", wallMs + 500)).ok);
   assert.ok(write(cluster, "n1", "long", putOf("y", wallMs + 60_000)).ok);
   cluster.run(5000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   assert.equal(readOf(cluster, "n2", "long"), "y");
 });
 
@@ -43,7 +43,7 @@ test("a key that is created again keeps its value, whenever that happens", SLOW,
     assert.ok(write(cluster, "n2", "k", putOf("new")).ok);
     cluster.run(5000);
     assert.equal(readOf(cluster, "n3", "k"), "new", `after ${afterMs} ms`);
-    assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+    assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   }
 });
 
@@ -54,10 +54,10 @@ test("nothing is collected while one owner is down, and everything soon after it
   cluster.run(3000);
   assert.ok(write(cluster, "n1", "k", DELETE).ok);
   cluster.run(60_000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   cluster.start("n3");
   cluster.run(10_000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("if an owner is wiped between the votes, they start again", () => {
@@ -69,11 +69,11 @@ test("if an owner is wiped between the votes, they start again", () => {
   cluster.start("n2");
   cluster.run(400);
   assert.equal(cluster.member("n2").describe().rebuilding, 0);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   cluster.run(200);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   cluster.run(5000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("a tombstone with a stamp from the future is kept until that time has come", () => {
@@ -83,9 +83,9 @@ test("a tombstone with a stamp from the future is kept until that time has come"
   assert.ok(cluster.write("n2", { ...ahead, context: contextUpTo({ timeUs: aheadUs, actor: 1n }) }).ok);
   cluster.run(8000);
   cluster.nodeClock("n1").jump(-4000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   cluster.run(10_000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("an owner whose clock is off does not vote", () => {
@@ -93,10 +93,10 @@ test("an owner whose clock is off does not vote", () => {
   assert.ok(write(cluster, "n1", "k", DELETE, "ALL").ok);
   cluster.nodeClock("n3").jump(5000);
   cluster.run(10_000);
-  assert.deepEqual(rowsOfAll(cluster), [1, 1, 1]);
+  assert.deepEqual(recordsOfAll(cluster), [1, 1, 1]);
   cluster.nodeClock("n3").jump(-5000);
   cluster.run(5000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("a message that arrives after the tombstone was collected brings no value back", () => {
@@ -117,7 +117,7 @@ test("a message that arrives after the tombstone was collected brings no value b
   cluster.network.weather = CALM;
   cluster.run(10_000);
   assert.deepEqual(
-    owners.map((id) => rowsOf(cluster, id)),
+    owners.map((id) => recordCountOf(cluster, id)),
     [0, 0, 0],
   );
 });
@@ -125,15 +125,15 @@ test("a message that arrives after the tombstone was collected brings no value b
 test("if an owner crashes before it deletes the row, all owners collect it in the end", () => {
   const cluster = clusterOf({ seed: "half", limits: { reapIntervalMs: 10 } });
   for (let key = 0; key < 50; key++) assert.ok(write(cluster, "n1", `k${key}`, DELETE, "ALL").ok);
-  cluster.runUntil(() => rowsOfAll(cluster).some((rows) => rows < 50), 10_000);
-  const late = cluster.ids.find((id) => rowsOf(cluster, id) > 0);
+  cluster.runUntil(() => recordsOfAll(cluster).some((records) => records < 50), 10_000);
+  const late = cluster.ids.find((id) => recordCountOf(cluster, id) > 0);
   if (late !== undefined) {
     cluster.crash(late, "lost");
     cluster.run(1000);
     cluster.start(late);
   }
   cluster.run(30_000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
 test("across datacenters each row is collected once, whatever syncs come between its owners' deletions", () => {
@@ -147,9 +147,9 @@ test("across datacenters each row is collected once, whatever syncs come between
     limits: { syncIntervalMs: 20, carrierAgeMaxMs: 1000 },
   });
   for (let key = 0; key < 20; key++) assert.ok(write(cluster, "n1", `k${key}`, DELETE, "ALL").ok);
-  cluster.runUntil(() => rowsOfAll(cluster).every((rows) => rows === 0));
+  cluster.runUntil(() => recordsOfAll(cluster).every((records) => records === 0));
   cluster.run(2000);
-  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0, 0, 0, 0]);
+  assert.deepEqual(recordsOfAll(cluster), [0, 0, 0, 0, 0, 0]);
   const reaped = cluster.ids.reduce((sum, id) => sum + cluster.meter(id).sum("murmur_tombstones_collected_total"), 0);
   assert.equal(reaped, 20 * 6);
 });

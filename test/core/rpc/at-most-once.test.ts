@@ -83,7 +83,7 @@ test("each sending process has its own window: a restarted node's first request 
 test("an update without an envelope is malformed, and other messages pass unchanged", () => {
   const once = onceOf("n1");
   assert.throws(() => once.open("n1", UPDATE), MalformedBytes);
-  const reading = { kind: "read", rows: [] } as const;
+  const reading = { kind: "read", storageKeys: [] } as const;
   assert.equal(once.enclose("n2", reading), reading);
   assert.equal(once.open("n2", reading), reading);
 });

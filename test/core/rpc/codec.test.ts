@@ -77,8 +77,8 @@ test("a list that claims more items than bytes follow is malformed", () => {
 
 test("an edit of a map with invalid UTF-8, or with two changes of one field, is malformed", () => {
   const op: EditMap = { kind: "edit-map", set: [["name", '"Ada"']], counters: [], sets: [], maps: [], remove: ["age"] };
-  const row = new Uint8Array(0);
-  const change = { row, op, context: EMPTY_CONTEXT, id: undefined, known: undefined, hasRead: false };
+  const storageKey = new Uint8Array(0);
+  const change = { storageKey, op, context: EMPTY_CONTEXT, id: undefined, known: undefined, hasRead: false };
   const frame = encoded({ kind: "update", changes: [change] });
   const instead = (text: string, other: string) => {
     const mangled = Buffer.from(frame);

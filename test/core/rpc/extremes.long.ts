@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { KINDS } from "./any-message.js";
 import { runWithExtremes } from "./extreme-cluster.js";
 
-/** In seed 34 an owner answers a `prepare` with a state that cannot be read. */
+/** In seed 34 an owner replies to a `prepare` with a state that cannot be read. */
 const SEEDS = [1, 2, 3, 4, 5, 6, 34];
 
 test("no well-formed extreme in a field of a frame ends the node that gets it", () => {

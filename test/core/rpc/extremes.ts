@@ -27,7 +27,7 @@ const TEXTS = [
   "x".repeat(65_535),
 ];
 const BYTES = [Buffer.of(0), Buffer.of(1), Buffer.of(1, 0), Buffer.alloc(13, 1), Buffer.alloc(300, 0xff)];
-/** For the numbers and lengths within encoded states, tables and rows. */
+/** For the numbers and lengths within encoded states, tables and storage keys. */
 const PATCHES = [
   ...[0, 1, 0x7f, 0xff].map((byte) => Buffer.of(byte)),
   ...U32.map((value) => new Writer().u32(value).finish()),
@@ -58,7 +58,7 @@ const SAMPLES = 60;
 const samples = new Map<field.AnyField, readonly unknown[]>();
 
 export class Extremes {
-  /** Bytes of earlier messages, by the name of their field: a row or a state that is valid, but not here. */
+  /** Bytes of earlier messages, by the name of their field: a storage key or a state that is valid, but not here. */
   private readonly seen = new Map<string, Uint8Array[]>();
 
   constructor(private readonly random: Random) {}

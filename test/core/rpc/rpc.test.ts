@@ -11,7 +11,7 @@ import { SimRandom } from "../../../src/sim/random.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { SimNetwork } from "../../../src/sim/transport.js";
 
-/** Nodes that answer every request as a read, unless they refuse it. */
+/** Nodes that respond to every request as a read, unless they refuse it. */
 function nodesOf(refusal?: Refused["reason"]) {
   const time = new SimClock();
   const network = new SimNetwork(time, new SimRandom("network"));
@@ -37,7 +37,7 @@ function nodesOf(refusal?: Refused["reason"]) {
       waitForDisk: (_request, onDone) => disk.isSlow && disk.waiting.push(() => turn.run(onDone)) > 0,
       onRequest(from, { kind }, reply) {
         served.push(`${from} to ${self}: ${kind}`);
-        reply({ kind: "read-reply", answers: [] });
+        reply({ kind: "read-reply", responses: [] });
       },
       onAnswered() {},
       onLaterTopology() {},
@@ -48,7 +48,7 @@ function nodesOf(refusal?: Refused["reason"]) {
   const { turn, rpc } = open("n1");
   open("n2");
   const tell = (to: NodeId) => {
-    turn.run(() => rpc.tell(to, { kind: "read", rows: [] }));
+    turn.run(() => rpc.tell(to, { kind: "read", storageKeys: [] }));
     time.runUntil(time.nowMs() + 60_000);
   };
   return {

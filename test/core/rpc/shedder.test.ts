@@ -9,7 +9,7 @@ const REQUESTS = {
   scan: { kind: "scan", bucket: "b", keysMax: 1, positions: [] },
   hint: { kind: "merge", cause: "hint", entries: [] },
   sync: { kind: "sync-blocks", placement: 0, blocks: [] },
-  read: { kind: "read", rows: [] },
+  read: { kind: "read", storageKeys: [] },
   readRepair: { kind: "merge", cause: "read-repair", entries: [] },
   write: { kind: "merge", cause: "write", entries: [] },
   ping: { kind: "ping", actor: 1n, boundUs: 0, gossip: new Uint8Array(0) },

@@ -47,8 +47,8 @@ function sampleStates(): Map<string, Uint8Array> {
     );
   }
   sample.run(1000);
-  const rows = sample.storage("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 10);
-  return new Map(rows.map(({ key, value }) => [bucketOfRow(key), stateOfRecord(key, value)]));
+  const records = sample.storage("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 10);
+  return new Map(records.map(({ key, value }) => [bucketOfRow(key), stateOfRecord(key, value)]));
 }
 
 function fileWith(line: Line): ClusterConfig {
@@ -60,7 +60,7 @@ export interface Knowledge {
   readonly line: Line;
   readonly state: ClusterState | undefined;
   readonly notes: readonly StoredBucket[];
-  /** What each peer has last announced, if anything, and whether it answers. */
+  /** What each peer has last announced, if anything, and whether it responds. */
   readonly peers: readonly { readonly announced: string | undefined; readonly isAlive: boolean }[];
 }
 
@@ -70,8 +70,8 @@ export class NodeView {
   readonly buckets: Buckets;
   readonly announced: string;
   readonly isRefusedByPeer: boolean;
-  /** The address and the type of a row that this node would write. */
-  readonly row: StoredBucket;
+  /** The address and the type of a record that this node would write. */
+  readonly record: StoredBucket;
 
   constructor(private readonly knowledge: Knowledge) {
     const { line, state, notes, peers } = knowledge;
@@ -99,7 +99,7 @@ export class NodeView {
       redisPeers: { refusal: () => undefined },
     });
     const bucket = storedNameOf(state?.topology.drops, NAME);
-    this.row = { bucket, type: this.buckets.latticeOf(bucket).name, placement: this.ring.placementOf(bucket) };
+    this.record = { bucket, type: this.buckets.latticeOf(bucket).name, placement: this.ring.placementOf(bucket) };
   }
 
   holding(bucket: string, isCertain: boolean): Holding {
@@ -113,10 +113,10 @@ export class NodeView {
 
   /** What an operator's order becomes. The reports have no lists of buckets, as if each list were above its bound. */
   decide(order: Line | "drop", holdings: readonly (Holding | undefined)[]): Command | undefined {
-    const { buckets, live, row, ring } = this;
+    const { buckets, live, record, ring } = this;
     const reports = holdings.flatMap((holding, index) =>
       holding
-        ? [[`n${index + 1}`, { step: ring.topologyVersion, holdings: new Map([[row.bucket, holding]]) }] as const]
+        ? [[`n${index + 1}`, { step: ring.topologyVersion, holdings: new Map([[record.bucket, holding]]) }] as const]
         : [],
     );
     const view = {
@@ -135,16 +135,18 @@ export class NodeView {
     return command instanceof Problem ? undefined : command;
   }
 
-  /** Runs the real purge and the scrubber's check over these rows. Returns the fate of each, and the notes after it. */
-  purge(rows: readonly StoredBucket[], retired: readonly string[]) {
+  /**
+   * Runs the real purge and the scrubber's check over these records. Returns the fate of each, and the notes after it.
+   */
+  purge(stored: readonly StoredBucket[], retired: readonly string[]) {
     const { ring, buckets, live, knowledge } = this;
     const { storage, notes } = this.openDisk();
-    const records = rows.map(({ bucket, type, placement }, index) => {
+    const records = stored.map(({ bucket, type, placement }, index) => {
       const key = encodeRow({ bucket, placement, token: BigInt(index), key: utf8("k"), sort: utf8("") });
       return { key, value: encodeRecord(key, STATES.get(type) as Uint8Array) };
     });
     storage.commit(records, () => {});
-    const fates = rows.map((): "kept" | "deleted" | "shelved" => "kept");
+    const fates = stored.map((): "kept" | "deleted" | "shelved" => "kept");
     const remove = (key: Uint8Array, fate: "deleted" | "shelved", onDone: () => void) => {
       fates[records.findIndex((record) => record.key === key)] = fate;
       storage.commit([{ key, value: undefined }], onDone);

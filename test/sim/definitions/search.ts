@@ -1,10 +1,10 @@
 /**
  * A breadth-first search over all orders of the events that bear on a bucket's definition. In every state:
  *
- * - each node would start, and no replica takes a row of another definition than its own;
- * - only rows that a drop has meant are deleted;
- * - a write that a majority has stored stays in service, unless a disk was wiped, the log was recovered, or the operator
- *   has chosen another definition that has rows too;
+ * - each node would start, and no replica takes a record of another definition than its own;
+ * - only records that a drop has meant are deleted;
+ * - a write that a majority has stored stays in service, unless a disk was wiped, the log was recovered, or the
+ *   operator has chosen another definition that has records too;
  * - with equal files and all nodes up, the bucket comes to work, or each remedy that the refusal names makes it work.
  */
 import assert from "node:assert/strict";
@@ -45,7 +45,7 @@ function after(world: World, ...events: readonly string[]): World {
 
 const begun = (line: Line, ...events: string[]) => after(new World(line).shakeHands(), ...events);
 
-/** Release 0.5.0 has created the bucket with other settings than those of its rows. */
+/** Release 0.5.0 has created the bucket with other settings than those of its records. */
 function damaged(world: World, created: Line): World {
   world.commit(0, { kind: "bucket", name: NAME, settings: settingsOf(created) });
   world.promised = [];
@@ -77,7 +77,9 @@ function atRest(world: World): World {
 }
 
 function refusalsIn(world: World): string[] {
-  return NODES.map((node) => world.view(node)).flatMap(({ buckets, row }) => buckets.requestRefusal(row.bucket) ?? []);
+  return NODES.map((node) => world.view(node)).flatMap(
+    ({ buckets, record }) => buckets.requestRefusal(record.bucket) ?? [],
+  );
 }
 
 function works(world: World): boolean {
@@ -91,8 +93,10 @@ function checkRemedies(world: World): void {
   if (working.has(rested.key)) return;
   if (!works(rested)) {
     assert.match(refusalsIn(rested).join(), /(set it back|remove it from the file).*murmur bucket drop/);
-    const { row } = rested.view(NODES.find((node) => rested.view(node).live.definitions.misconfigured.has(NAME)) ?? 0);
-    const line = LINES.find((each) => isSameDefinition(begun(each).view(0).row, row));
+    const { record } = rested.view(
+      NODES.find((node) => rested.view(node).live.definitions.misconfigured.has(NAME)) ?? 0,
+    );
+    const line = LINES.find((each) => isSameDefinition(begun(each).view(0).record, record));
     // A line may have taken the placement of an earlier one, and no line of the search has both settings.
     if (line)
       assert.ok(

@@ -14,8 +14,8 @@ import { type Line, layout, NAME, NodeView } from "./node-view.js";
 export const NODES = [0, 1, 2];
 const BY = { by: "", atMs: 0 };
 const peersOf = (node: number) => NODES.filter((other) => other !== node);
-const textOf = (rows: readonly StoredBucket[]) =>
-  rows
+const textOf = (records: readonly StoredBucket[]) =>
+  records
     .map(({ bucket, type, placement, isUnconfirmed }) => bucket + type + placement + (isUnconfirmed ? "?" : ""))
     .join();
 
@@ -44,8 +44,8 @@ interface Member {
   readonly line: Line;
   readonly log: number;
   readonly notes: readonly StoredBucket[];
-  /** A row has `isUnconfirmed` if it was written after the drop of its generation, by a node without any state. */
-  readonly rows: readonly StoredBucket[];
+  /** A record has `isUnconfirmed` if it was written after the drop of its generation, by a node without any state. */
+  readonly records: readonly StoredBucket[];
   /** The last announcement of each node that this one has heard since its start. */
   readonly heard: readonly number[];
   readonly isRebuilding: boolean;
@@ -64,7 +64,7 @@ export class World {
   disasters = 0;
 
   constructor(line: Line) {
-    this.members = NODES.map(() => ({ line, log: 0, notes: [], rows: [], heard: [0, 0, 0], isRebuilding: false }));
+    this.members = NODES.map(() => ({ line, log: 0, notes: [], records: [], heard: [0, 0, 0], isRebuilding: false }));
   }
 
   copy(): World {
@@ -74,9 +74,9 @@ export class World {
   /** Worlds that differ only in the names of their nodes have the same key. */
   get key(): string {
     const { cut } = this;
-    const members = this.members.map(({ rows, heard, isRebuilding }, node) => {
+    const members = this.members.map(({ records, heard, isRebuilding }, node) => {
       const memories = cut === undefined || cut === node ? "" : `${heard[cut]}/${this.at(cut).heard[node]}`;
-      return `${this.diskOf(node)} ${textOf(rows)} ${memories}${isRebuilding ? "r" : ""}`;
+      return `${this.diskOf(node)} ${textOf(records)} ${memories}${isRebuilding ? "r" : ""}`;
     });
     return [members.sort(), this.log, this.dropped, textOf(this.promised), this.writes, this.disasters].join("|");
   }
@@ -123,8 +123,8 @@ export class World {
 
   wipe(node: number): void {
     this.disasters++;
-    this.promised = this.promised.filter((row) => peersOf(node).every((peer) => this.has(peer, row)));
-    this.set(node, { log: 0, notes: [], rows: [], heard: [0, 0, 0], isRebuilding: true });
+    this.promised = this.promised.filter((record) => peersOf(node).every((peer) => this.has(peer, record)));
+    this.set(node, { log: 0, notes: [], records: [], heard: [0, 0, 0], isRebuilding: true });
   }
 
   /** The operator gives up the other nodes, and begins a new log from this node's state. The others may return. */
@@ -147,13 +147,13 @@ export class World {
   }
 
   write(node: number): void {
-    const { row, buckets } = this.view(node);
-    if (buckets.requestRefusal(row.bucket) !== undefined) return;
+    const { record, buckets } = this.view(node);
+    if (buckets.requestRefusal(record.bucket) !== undefined) return;
     this.writes++;
-    const isLate = this.dropped.includes(row.bucket);
-    const written = { ...row, isUnconfirmed: isLate && this.at(node).log === 0 };
+    const isLate = this.dropped.includes(record.bucket);
+    const written = { ...record, isUnconfirmed: isLate && this.at(node).log === 0 };
     const replicas = NODES.filter((replica) => this.send(node, replica, written));
-    if (replicas.length > 1 && !isLate && this.at(node).log === this.log) this.promised = [...this.promised, row];
+    if (replicas.length > 1 && !isLate && this.at(node).log === this.log) this.promised = [...this.promised, record];
   }
 
   order(node: number, order: Line | "drop"): void {
@@ -163,9 +163,9 @@ export class World {
     if (command === undefined) return;
     this.commit(node, command);
     if (order !== "drop") return;
-    this.dropped = [...this.dropped, view.row.bucket];
-    this.promised = this.promised.filter(({ bucket }) => bucket !== view.row.bucket);
-    this.commit(node, { kind: "forget-buckets", stored: [view.row.bucket] });
+    this.dropped = [...this.dropped, view.record.bucket];
+    this.promised = this.promised.filter(({ bucket }) => bucket !== view.record.bucket);
+    this.commit(node, { kind: "forget-buckets", stored: [view.record.bucket] });
   }
 
   /** What a node proposes by itself: the first log, the placement of its line, or that the log keeps the bucket. */
@@ -191,47 +191,49 @@ export class World {
   }
 
   settle(node: number): void {
-    const { row, buckets } = this.view(node);
+    const { record, buckets } = this.view(node);
     if (!buckets.isDisputed(NAME)) return;
     const [own, ...others] = this.holdings(node);
     const settlement = settlementOf(own as NonNullable<typeof own>, others);
     if (settlement === "wait") return;
     if (settlement !== "shelve")
-      return this.set(node, { notes: [...this.at(node).notes, { ...settlement, bucket: row.bucket }] });
+      return this.set(node, { notes: [...this.at(node).notes, { ...settlement, bucket: record.bucket }] });
 
     assert.ok(this.hasEqualFiles, "a node shelves its rows although the operator has not chosen");
-    this.promised = this.promised.filter((each) => !isSameDefinition(each, row));
-    this.purge(node, [row.bucket]);
+    this.promised = this.promised.filter((each) => !isSameDefinition(each, record));
+    this.purge(node, [record.bucket]);
   }
 
   purge(node: number, chosen: readonly string[] = []): void {
-    const { rows, notes } = this.at(node);
+    const { records, notes } = this.at(node);
     const view = this.view(node);
     const isUnknown = (bucket: string) => this.hasMajority(node) && isUnknownGeneration(view.ring.topology, bucket);
     const retired = [...chosen, ...notes.map(({ bucket }) => bucket).filter(isUnknown)];
-    const after = purges.get(`${this.diskOf(node)} ${textOf(rows)} ${retired}`, () => view.purge(rows, retired));
-    for (const [index, row] of rows.entries()) {
+    const after = purges.get(`${this.diskOf(node)} ${textOf(records)} ${retired}`, () => view.purge(records, retired));
+    for (const [index, record] of records.entries()) {
       const fate = after.fates[index];
-      const isNamed = this.dropped.includes(row.bucket) && !row.isUnconfirmed;
+      const isNamed = this.dropped.includes(record.bucket) && !record.isUnconfirmed;
       assert.ok(fate !== "deleted" || isNamed, "a row is deleted that no drop has meant");
       assert.ok(
-        fate === "kept" || !this.promised.some((each) => textOf([each]) === textOf([row])),
+        fate === "kept" || !this.promised.some((each) => textOf([each]) === textOf([record])),
         "a write of a majority is shelved",
       );
     }
-    this.set(node, { rows: rows.filter((_, index) => after.fates[index] === "kept"), notes: after.notes });
+    this.set(node, { records: records.filter((_, index) => after.fates[index] === "kept"), notes: after.notes });
   }
 
   /** Anti-entropy. */
   pull(node: number): void {
-    const { row: own, buckets } = this.view(node);
+    const { record: own, buckets } = this.view(node);
     const results = peersOf(node).flatMap((peer) => {
-      const rows = this.at(peer).rows.filter((row) => row.bucket === own.bucket);
-      // A replica recognizes the rows that do not fit the definition in the log.
-      const fitting = rows.filter((row) => !buckets.loggedDefinition(row.bucket) || isSameDefinition(row, own));
+      const records = this.at(peer).records.filter((record) => record.bucket === own.bucket);
+      // A replica recognizes the records that do not fit the definition in the log.
+      const fitting = records.filter(
+        (record) => !buckets.loggedDefinition(record.bucket) || isSameDefinition(record, own),
+      );
       return [
         this.reaches(node, peer) && this.at(node).log === this.log,
-        ...fitting.map((row) => this.send(peer, node, row)),
+        ...fitting.map((record) => this.send(peer, node, record)),
       ];
     });
     if (!results.includes(false)) this.set(node, { isRebuilding: false });
@@ -243,37 +245,37 @@ export class World {
 
   /** A node that has a promised write must look for it where it lies, and read it as what it is. */
   checkPromises(): void {
-    for (const row of this.promised) {
-      const holders = NODES.filter((node) => this.has(node, row));
-      const isInService = holders.every((node) => textOf([this.view(node).row]) === textOf([row]));
+    for (const record of this.promised) {
+      const holders = NODES.filter((node) => this.has(node, record));
+      const isInService = holders.every((node) => textOf([this.view(node).record]) === textOf([record]));
       assert.ok(isInService, "a generation with a write of a majority has changed its definition, or was replaced");
     }
   }
 
-  private send(from: number, to: number, row: StoredBucket): boolean {
+  private send(from: number, to: number, record: StoredBucket): boolean {
     const [sender, replica] = [this.view(from), this.view(to)];
     if (!this.reaches(from, to) || Math.abs(sender.ring.topologyVersion - replica.ring.topologyVersion) > 1)
       return false;
     // A node gets a recovered log with its first contact.
     const logIds = [from, to].map((node) => logs.values[this.at(node).log]?.logId);
     if (!logIds.includes(undefined) && logIds[0] !== logIds[1]) return false;
-    if (replica.buckets.bucketRefusal(row.bucket) !== undefined) return false;
-    assert.ok(isSameDefinition(row, replica.row), "a replica takes a row of another definition than its own");
+    if (replica.buckets.bucketRefusal(record.bucket) !== undefined) return false;
+    assert.ok(isSameDefinition(record, replica.record), "a replica takes a row of another definition than its own");
 
-    const { notes, rows, log } = this.at(to);
-    if (!notes.some(({ bucket }) => bucket === row.bucket))
-      this.set(to, { notes: [...notes, { ...row, isUnconfirmed: log === 0 }] });
-    if (!this.has(to, row))
-      this.set(to, { rows: [...rows, { ...row, isUnconfirmed: row.isUnconfirmed === true && log === 0 }] });
+    const { notes, records, log } = this.at(to);
+    if (!notes.some(({ bucket }) => bucket === record.bucket))
+      this.set(to, { notes: [...notes, { ...record, isUnconfirmed: log === 0 }] });
+    if (!this.has(to, record))
+      this.set(to, { records: [...records, { ...record, isUnconfirmed: record.isUnconfirmed === true && log === 0 }] });
     return true;
   }
 
-  private has(node: number, row: StoredBucket): boolean {
-    return this.at(node).rows.some((each) => each.bucket === row.bucket && isSameDefinition(each, row));
+  private has(node: number, record: StoredBucket): boolean {
+    return this.at(node).records.some((each) => each.bucket === record.bucket && isSameDefinition(each, record));
   }
 
   private holdings(node: number) {
-    const { bucket } = this.view(node).row;
+    const { bucket } = this.view(node).record;
     return [node, ...peersOf(node)].map((each) =>
       this.reaches(node, each) ? this.view(each).holding(bucket, !this.at(each).isRebuilding) : undefined,
     );

@@ -53,7 +53,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
       {
         file: ACCEPTOR,
         find: "return onResponse(present);",
-        replace: 'return onResponse({ ...OK, state: this.rowState(row, "durable").state, isDecided: true });',
+        replace: 'return onResponse({ ...OK, state: this.recordState(storageKey, "durable").state, isDecided: true });',
       },
     ],
   },
@@ -101,9 +101,9 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "this.commit([this.write(row, { promised, state, accepted })], onDurable, onResponse);",
+        find: "this.commit([this.write(storageKey, { promised, state, accepted })], onDurable, onResponse);",
         replace:
-          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], onDurable, onResponse);",
+          "this.commit([this.write(storageKey, { promised, state, accepted }), { key: storageKey, value: encodeRecord(storageKey, state) }], onDurable, onResponse);",
       },
     ],
   },
@@ -142,7 +142,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
         file: ACCEPTOR,
         find: "return compareStamps(stampOf(accepted), decided) <= 0 ?",
         replace:
-          'const row_ = this.rowState(row, "latest").accepted;\n            return compareStamps(accepted?.version ?? NO_STAMP, row_?.version ?? NO_STAMP) <= 0 ?',
+          'const record_ = this.recordState(storageKey, "latest").accepted;\n            return compareStamps(accepted?.version ?? NO_STAMP, record_?.version ?? NO_STAMP) <= 0 ?',
       },
     ],
   },
@@ -280,7 +280,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "an accept that becomes durable removes a later promise",
     walk: "agreement",
     killedBy: ["core/replica/acceptor.test", "in memory outlasts"],
-    edits: [{ file: FLOOR, find: "this.promiseFor(row) === promise", replace: "true" }],
+    edits: [{ file: FLOOR, find: "this.promiseFor(storageKey) === promise", replace: "true" }],
   },
   {
     name: "vote-is-told-early",
@@ -331,14 +331,14 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a feed reports pages as deleted cells",
     walk: "agreement",
     killedBy: ["core/agreement/id-pages.test", "in no feed"],
-    edits: [{ file: "core/feed/journals.js", find: "isPageRow(row)", replace: "false" }],
+    edits: [{ file: "core/feed/journals.js", find: "isPageRow(storageKey)", replace: "false" }],
   },
   {
     name: "one-vote-for-all",
     defect: "any tombstone is collected after its first vote, as a page is",
     walk: "agreement",
     killedBy: ["core/agreement/id-pages.test", "within minutes"],
-    edits: [{ file: "core/repair/collection/votes.js", find: "isPageRow(candidate.row)", replace: "true" }],
+    edits: [{ file: "core/repair/collection/votes.js", find: "isPageRow(candidate.storageKey)", replace: "true" }],
   },
   {
     name: "living-pages-are-dropped",

@@ -68,7 +68,7 @@ export const DIRECTED_CLEAR_MUTANTS: readonly DirectedMutant[] = [
     name: "mark-collected-early",
     defect: "a mark is collected while cells that it covers are still stored",
     killedBy: [TESTS, "only when every replica has purged"],
-    edits: [{ file: "core/replica/tombstones.js", find: " && this.isPurged(row, record)", replace: "" }],
+    edits: [{ file: "core/replica/tombstones.js", find: " && this.isPurged(storageKey, record)", replace: "" }],
   },
   {
     name: "reverse-page-cut-as-forward",

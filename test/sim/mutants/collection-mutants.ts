@@ -14,7 +14,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   mutant(
     "falsely-same",
     "a replica responds that it has the same state, whatever the digest is",
-    { file: REPLICA, find: "equalBytes(durable.digestIn(row), digest)", replace: "true" },
+    { file: REPLICA, find: "equalBytes(durable.digestIn(storageKey), digest)", replace: "true" },
     "has missed a change",
   ),
   mutant(

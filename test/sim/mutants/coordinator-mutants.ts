@@ -1,4 +1,4 @@
-/** Defects of the coordinator: planning, counting, answering, read repair, requests. */
+/** Defects of the coordinator: planning, counting, responding, read repair, requests. */
 import type { Script } from "../../../src/sim/script/script.js";
 import { type Mutant, withFault } from "./mutant.js";
 
@@ -18,8 +18,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: MENDING,
-        find: "this.repairs ? this.tally.isEnough() : this.tally.isAnswered()",
-        replace: "this.tally.isAnswered()",
+        find: "this.repairs ? this.tally.isEnough() : this.tally.hasResponse()",
+        replace: "this.tally.hasResponse()",
       },
     ],
   },

@@ -40,7 +40,11 @@ export const DIRECTORY_MUTANTS: readonly DirectedMutant[] = [
     name: "directory-build-follows-damaged-key",
     defect: "a build goes on behind a damaged key",
     edits: [
-      { file: UPKEEP, find: "rows.findLast(({ key, value }) => isSoundRecord(key, value))", replace: "rows.at(-1)" },
+      {
+        file: UPKEEP,
+        find: "records.findLast(({ key, value }) => isSoundRecord(key, value))",
+        replace: "records.at(-1)",
+      },
     ],
     killedBy: [TESTS, "leads a build"],
   },
@@ -59,7 +63,7 @@ export const DIRECTORY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "directory-forgets-other-cells",
     defect: "an entry goes with the first of its rows that is removed",
-    edits: [{ file: DIRECTORY, find: "this.hasRows(key)", replace: "false" }],
+    edits: [{ file: DIRECTORY, find: "this.hasRecords(key)", replace: "false" }],
     killedBy: [TESTS, "last of its rows"],
   },
   {

@@ -4,7 +4,7 @@
  */
 import type { DirectedMutant } from "./mutant.js";
 
-const ANSWERS = "core/feed/journal-responses.js";
+const RESPONSES = "core/feed/journal-responses.js";
 const CURSOR = "core/feed/feed-cursor.js";
 const JOURNALS = "core/feed/journals.js";
 const PAGE = "core/feed/feed-page.js";
@@ -21,8 +21,8 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/replica/replica.js",
-        find: "if (!this.owns(entry.row))",
-        replace: 'globalThis.isRepair = cause !== "write"; if (!this.owns(entry.row))',
+        find: "if (!this.owns(entry.storageKey))",
+        replace: 'globalThis.isRepair = cause !== "write"; if (!this.owns(entry.storageKey))',
       },
       {
         file: JOURNALS,
@@ -54,20 +54,20 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
         replace:
           "place: cursor && { ...placeOf(cursor, node), position: Math.max(...cursor.places.map((each) => each.position)) }",
       },
-      { file: ANSWERS, find: "position: place.position, isExact: true", replace: "position: place.position" },
+      { file: RESPONSES, find: "position: place.position, isExact: true", replace: "position: place.position" },
     ],
     killedBy: [FAULTS, "is read from where the reader left it"],
   },
   {
     name: "feed-without-incarnations",
     defect: "a place in a journal is used for the node's next store too",
-    edits: [{ file: ANSWERS, find: " && place.incarnation === hybridClock.actor", replace: "" }],
+    edits: [{ file: RESPONSES, find: " && place.incarnation === hybridClock.actor", replace: "" }],
     killedBy: [FAULTS, "new disks repeat the changes since the mark"],
   },
   {
     name: "feed-over-gaps",
     defect: "nobody notices that entries are missing",
-    edits: [{ file: ANSWERS, find: "if (!follows(entry.before))", replace: "if (false)" }],
+    edits: [{ file: RESPONSES, find: "if (!follows(entry.before))", replace: "if (false)" }],
     killedBy: [PAGES, "trimmed by age and by size"],
   },
   {
@@ -91,7 +91,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-skips-copies",
     defect: "no value that a new disk has copied is delivered",
-    edits: [{ file: ANSWERS, find: " || copiedUs >= deliveredUs", replace: "" }],
+    edits: [{ file: RESPONSES, find: " || copiedUs >= deliveredUs", replace: "" }],
     killedBy: [FAULTS, "new disks repeat the changes since the mark"],
   },
   {
@@ -115,7 +115,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "collection-below-horizon",
     defect: "collecting a tombstone does not raise the horizon",
-    edits: [{ file: "core/replica/tombstones.js", find: "rows.some(isInFeed)", replace: "false" }],
+    edits: [{ file: "core/replica/tombstones.js", find: "records.some(isInFeed)", replace: "false" }],
     killedBy: [FAULTS, "a reader is told if these are gone"],
   },
   {
@@ -181,7 +181,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "journal-outruns-trimming",
     defect: "the pieces in which a journal is trimmed do not grow with the writes",
-    edits: [{ file: UPKEEP, find: "PIECE_ROWS + appendedSince", replace: "PIECE_ROWS" }],
+    edits: [{ file: UPKEEP, find: "PIECE_ENTRIES + appendedSince", replace: "PIECE_ENTRIES" }],
     killedBy: [PAGES, "keeps up with bulk writes"],
   },
   {

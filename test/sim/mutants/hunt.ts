@@ -110,7 +110,7 @@ function sizeOf({ steps, shape }: Script): number {
   return steps.length * shape.nodes;
 }
 
-/** The first line of a failure, without the operations, nodes, rows and stamps of that run. */
+/** The first line of a failure, without the operations, nodes, records and stamps of that run. */
 export function checkerOf(failure: string): string {
   const [line = ""] = failure.split("\n");
   return line

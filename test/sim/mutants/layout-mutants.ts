@@ -213,7 +213,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
       {
         file: PEERS,
         find: "this.reach.remove(node);",
-        replace: "this.reach.remove(node); this.answered.delete(node);",
+        replace: "this.reach.remove(node); this.responded.delete(node);",
       },
     ],
     killedBy: [SECOND_TRIES, "no member doubts its store"],

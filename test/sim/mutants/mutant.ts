@@ -2,8 +2,8 @@
  * A mutant: the store with one defect that was made on purpose (DeMillo, Lipton, Sayward 1978).
  *
  * If a checker finds nothing in a broken store, its silence about the real one means nothing. So each important
- * condition of the store is removed in turn, in the compiled JavaScript, and a seed must fail. Where few seeds meet the
- * defect, the mutant names a test that must fail instead.
+ * condition of the store is removed, one at a time, in the compiled JavaScript, and a seed must fail. Where few seeds
+ * meet the defect, the mutant names a test that must fail instead.
  */
 
 import type { Script, UpdatedType } from "../../../src/sim/script/script.js";

@@ -1,4 +1,4 @@
-/** Defects in the choice of a proposer, and around locks that are in no row: each lacks one guard. */
+/** Defects in the choice of a proposer, and around locks that are in no record: each lacks one guard. */
 
 import type { DirectedMutant } from "./mutant.js";
 
@@ -16,8 +16,8 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: CHOICE,
-        find: "const chosen = this.choose(row, isSingleWrite, takeover);",
-        replace: "const chosen = this.choose(row, isSingleWrite, takeover); if (chosen) return [chosen];",
+        find: "const chosen = this.choose(storageKey, isSingleWrite, takeover);",
+        replace: "const chosen = this.choose(storageKey, isSingleWrite, takeover); if (chosen) return [chosen];",
       },
     ],
   },
@@ -76,8 +76,8 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "const decided = stampOf(inRow);",
-        replace: "const decided = stampOf(accepted?.slot ? accepted : inRow);",
+        find: "const decided = stampOf(inRecord);",
+        replace: "const decided = stampOf(accepted?.slot ? accepted : inRecord);",
       },
     ],
   },
@@ -85,7 +85,7 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     name: "collects-under-accepted-lock",
     defect: "a tombstone is collected although a lock lies on it",
     killedBy: [LOCKS, "may not be collected"],
-    edits: [{ file: ACCEPTOR, find: ' && this.recordOf(row, "latest") === undefined', replace: "" }],
+    edits: [{ file: ACCEPTOR, find: ' && this.recordOf(storageKey, "latest") === undefined', replace: "" }],
   },
   {
     name: "move-drops-accepted-lock",

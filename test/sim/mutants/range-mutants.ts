@@ -48,6 +48,6 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     name: "range-passes-over-damage",
     defect: "an owner leaves out a cell that it cannot read, and continues behind it",
     needs: (script) => hasRanges(script) && withFault("damage")(script),
-    edits: [{ file: RANGES, find: "return { cells, stoppedAt: row };", replace: "continue;" }],
+    edits: [{ file: RANGES, find: "return { cells, stoppedAt: storageKey };", replace: "continue;" }],
   },
 ];

@@ -16,7 +16,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     name: "old-copy-merges-collected-state",
     defect: "a restored disk merges a collected state with that of a key which was created again",
     killedBy: ["core/replica/old-copies.test", "does not revive the collected state"],
-    edits: [{ file: "core/repair/restored-rows.js", find: "this.isOld(stored.lastStamp.timeUs)", replace: "false" }],
+    edits: [{ file: "core/repair/restored-records.js", find: "this.isOld(stored.lastStamp.timeUs)", replace: "false" }],
   },
   {
     name: "exchange-keeps-its-peer",
@@ -79,7 +79,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     killedBy: ["core/rebalance/moves.test", "that only the new owner got"],
     edits: [
       {
-        file: "core/repair/restored-rows.js",
+        file: "core/repair/restored-records.js",
         find: "readiness.isEmptied && readiness.isNewcomer(",
         replace: "false && readiness.isNewcomer(",
       },
@@ -95,7 +95,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     name: "rows-before-feed-in-silence",
     defect: "a new disk ends the cursors of a feed without a warning",
     killedBy: ["core/feed/feed.test", "a new disk warns"],
-    edits: [{ file: JOURNALS, find: "log.warn(ROWS_BEFORE_FEED, { bucket: publicNameOf(bucket) })", replace: "" }],
+    edits: [{ file: JOURNALS, find: "log.warn(RECORDS_BEFORE_FEED, { bucket: publicNameOf(bucket) })", replace: "" }],
   },
   {
     name: "acceptor-rejoins-tick-by-tick",
@@ -169,7 +169,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     name: "reader-ignores-rows-before-feed",
     defect: "the checker of feeds does not know that a new disk with early rows ends cursors",
     killedBy: [RARE_RUNS, "before it heard of the feed"],
-    edits: [{ file: SIMULATION, find: "sentence === ROWS_BEFORE_FEED", replace: "false" }],
+    edits: [{ file: SIMULATION, find: "sentence === RECORDS_BEFORE_FEED", replace: "false" }],
   },
   {
     name: "reader-ignores-early-cursors",

@@ -1,4 +1,4 @@
-/** Defects of background repair: comparing replicas, moving rows, scrubbing. */
+/** Defects of background repair: comparing replicas, moving records, scrubbing. */
 
 import { ROTTEN_KEYS } from "../../../src/sim/script/draw-faults.js";
 import { scrubsSoon } from "../../../src/sim/script/draw-rot.js";
@@ -28,7 +28,7 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   {
     name: "sync-moves-nothing",
     defect: "rows that differ are found, but neither pulled nor pushed",
-    edits: [{ file: SESSION, find: "this.transfer[direction](row);", replace: "void direction;" }],
+    edits: [{ file: SESSION, find: "this.transfer[direction](storageKey);", replace: "void direction;" }],
   },
   {
     name: "sync-skips-tombstones",
@@ -44,8 +44,8 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: TRANSFER,
-        find: "return [{ row, state, createdAtUs }];",
-        replace: "return [{ row, state: state.map((byte, at) => (at === 9 ? byte | 1 : byte)), createdAtUs }];",
+        find: "return [{ storageKey, state, createdAtUs }];",
+        replace: "return [{ storageKey, state: state.map((byte, at) => (at === 9 ? byte | 1 : byte)), createdAtUs }];",
       },
     ],
   },

@@ -46,8 +46,8 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: "const before = world.storage.latest(entry.row);",
-        replace: "const before = world.storage.durable(entry.row);",
+        find: "const before = world.storage.latest(entry.storageKey);",
+        replace: "const before = world.storage.durable(entry.storageKey);",
       },
     ],
   },
@@ -59,8 +59,8 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: 'this.reportDamage(entry.row, error);\n            onResult("damaged");',
-        replace: 'this.commit(entry.row, { record: undefined }, entry.state, () => onResult("ok"));',
+        find: 'this.reportDamage(entry.storageKey, error);\n            onResult("damaged");',
+        replace: 'this.commit(entry.storageKey, { record: undefined }, entry.state, () => onResult("ok"));',
       },
     ],
   },
@@ -98,9 +98,9 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: "this.commit(entry.row, stored, merged === incoming ? entry.state : lattice.encode(merged), onCommitted);",
+        find: "this.commit(entry.storageKey, stored, merged === incoming ? entry.state : lattice.encode(merged), onCommitted);",
         replace:
-          "this.commit(entry.row, stored, merged === incoming ? entry.state : lattice.encode(merged), () => {}), onCommitted();",
+          "this.commit(entry.storageKey, stored, merged === incoming ? entry.state : lattice.encode(merged), () => {}), onCommitted();",
       },
     ],
   },
@@ -143,7 +143,7 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ROWS,
-        find: "record.length <= DIGEST_BYTES || !beginsWith(record, rowDigest(row, state))",
+        find: "record.length <= DIGEST_BYTES || !beginsWith(record, recordDigest(storageKey, state))",
         replace: "record.length <= DIGEST_BYTES",
       },
     ],
@@ -172,7 +172,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: "const isReady = this.isReadyFor(row);",
+        find: "const isReady = this.isReadyFor(storageKey);",
         replace: "const isReady = true;",
       },
     ],

@@ -1,4 +1,4 @@
-/** The worker thread: runs seeds with the build in a given folder, and answers with the failure, if any. */
+/** The worker thread: runs seeds with the build in a given folder, and responds with the failure, if any. */
 import { join } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
 import { load } from "./load.js";

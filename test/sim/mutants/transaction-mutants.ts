@@ -81,7 +81,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: "upkeep-ignores-slots",
     defect: "nothing finds the slots that nobody meets",
     walk: "transactions",
-    edits: [{ file: "core/replica/acceptor.js", find: "inRow?.slot !== undefined", replace: "false" }],
+    edits: [{ file: "core/replica/acceptor.js", find: "inRecord?.slot !== undefined", replace: "false" }],
   },
   {
     name: "locks-below-the-version",
@@ -128,7 +128,7 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "barred-attempt-locks",
     defect: "a barred attempt gets the lock that exempts it from the bar",
     killedBy: ["core/agreement/transactions/transaction-change.test", "its own verdict"],
-    edits: [{ file: STEPS, find: "equalBytes(request.row, phase.first)", replace: "false" }],
+    edits: [{ file: STEPS, find: "equalBytes(request.storageKey, phase.first)", replace: "false" }],
   },
   {
     name: "refusal-is-not-noted",

@@ -123,8 +123,8 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: "const record = this.deps.world.storage.latest(row);",
-        replace: "const record = this.deps.world.storage.durable(row);",
+        find: "const record = this.deps.world.storage.latest(storageKey);",
+        replace: "const record = this.deps.world.storage.durable(storageKey);",
       },
     ],
   },
@@ -136,8 +136,8 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: APPLIER,
-        find: "replica.commit(row, stored, state, onCommitted);",
-        replace: "replica.commit(row, stored, state, () => { });\n        onCommitted();",
+        find: "replica.commit(storageKey, stored, state, onCommitted);",
+        replace: "replica.commit(storageKey, stored, state, () => { });\n        onCommitted();",
       },
     ],
   },
@@ -149,8 +149,9 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: APPLIER,
-        find: "const stored = this.deps.replica.latestRow(request.row);",
-        replace: "const stored = this.deps.replica.latestRow(request.row) ?? { record: undefined, state: undefined };",
+        find: "const stored = this.deps.replica.latestRecord(request.storageKey);",
+        replace:
+          "const stored = this.deps.replica.latestRecord(request.storageKey) ?? { record: undefined, state: undefined };",
       },
     ],
   },
@@ -233,7 +234,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     defect: "nobody repairs a busy key whose owners disagree on its old ids",
     needs: withChangesOf("counter"),
     killedBy: ["core/repair/surplus-ids.test", "only one owner has"],
-    edits: [{ file: SURPLUS, find: "this.deps.repairRow(row, onDone)", replace: "onDone()" }],
+    edits: [{ file: SURPLUS, find: "this.deps.repairRecord(storageKey, onDone)", replace: "onDone()" }],
   },
   {
     name: "further-changes-share-a-stamp",
@@ -264,7 +265,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: SURPLUS,
-        find: "const replicas = this.replicasOf(row);",
+        find: "const replicas = this.replicasOf(storageKey);",
         replace: "const replicas = [this.deps.ring.self];",
       },
     ],

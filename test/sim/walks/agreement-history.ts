@@ -1,5 +1,5 @@
 /**
- * What the clients of an agreed cell were answered, and the states that were decided, with the checks of
+ * What the clients of an agreed cell were told, and the states that were decided, with the checks of
  * agreement-walk.ts.
  */
 
@@ -15,14 +15,14 @@ import { bytesToMapKey, compareBytes } from "../../../src/util/bytes.js";
 interface Operation {
   readonly serial: number;
   readonly node: NodeId;
-  /** The latest version that an operation had answered before this one began. */
+  /** The latest version that an operation had responded before this one began. */
   readonly after: Stamp;
   isOpen: boolean;
 }
 
 const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 
-/** What the clients were answered, and the decided states. */
+/** What the clients were told, and the decided states. */
 export class AgreementHistory {
   fault: string | undefined;
   open = 0;
@@ -43,7 +43,9 @@ export class AgreementHistory {
     return operation;
   }
 
-  /** Ends an operation. `context` is that of the version which the client was answered; undefined if there is none. */
+  /**
+   * Ends an operation. `context` is that of the version which the client got its response; undefined if there is none.
+   */
   end(operation: Operation, kind: string, context: Context | undefined): void {
     if (!operation.isOpen) return;
     operation.isOpen = false;
@@ -60,12 +62,12 @@ export class AgreementHistory {
     if (compareStamps(version, this.latest) > 0) this.latest = version;
   }
 
-  /** A change with an id was answered as made, so all later states know it. */
+  /** A change with an id was reported as made, so all later states know it. */
   onMade({ serial }: Operation): void {
     this.made.add(serial);
   }
 
-  /** Called when a node dies, whose clients then get no answer. */
+  /** Called when a node dies, whose clients then get no response. */
   onCrash(node: NodeId): void {
     for (const operation of this.operations) if (operation.node === node) this.end(operation, "unknown", undefined);
   }
@@ -79,8 +81,8 @@ export class AgreementHistory {
     this.decided.set(name, state);
   }
 
-  onPage({ row, state }: Entry): void {
-    this.pages.set(bytesToMapKey(row.subarray(-PAGE_NAME_BYTES)), agreed.decode(state) as Agreed);
+  onPage({ storageKey, state }: Entry): void {
+    this.pages.set(bytesToMapKey(storageKey.subarray(-PAGE_NAME_BYTES)), agreed.decode(state) as Agreed);
   }
 
   /** The ids of a state and of its pages, each followed by its version. Two pages may have the same change. */

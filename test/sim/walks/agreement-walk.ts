@@ -1,14 +1,14 @@
 /**
  * A walk over the interleavings of a few changes of one agreed cell.
  *
- * The simulation of whole clusters (simulation.ts) rarely meets the orders of events that break consensus: some show once
- * in a hundred thousand runs. So here the same code runs with nothing around it: coordinators, proposers, acceptors, and
- * the way back of a store that lost its disk. In each step a random event happens: a message arrives or is lost, a commit
- * becomes durable, a timer fires, a process dies, or a disk is replaced.
+ * The simulation of whole clusters (simulation.ts) rarely meets the orders of events that break consensus: some show
+ * once in a hundred thousand runs. So here the same code runs with nothing around it: coordinators, proposers,
+ * acceptors, and the way back of a store that lost its disk. In each step a random event happens: a message arrives or
+ * is lost, a commit becomes durable, a timer fires, a process dies, or a disk is replaced.
  *
- * The check is simple, because each answer names a version, and the versions of a cell rise: an operation must not answer
- * an older version than one that ended before it began. And each state knows the ids of all changes before it: of two
- * decided states, the earlier one's ids are the beginning of the other's.
+ * The check is simple, because each response names a version, and the versions of a cell rise: an operation must not
+ * return an older version than one that ended before it began. And each state knows the ids of all changes before it:
+ * of two decided states, the earlier one's ids are the beginning of the other's.
  */
 
 import { AgreedRead, writeAgreed } from "../../../src/core/agreement/agreement.js";
@@ -59,7 +59,7 @@ interface Message {
 class Walk {
   readonly ids: readonly NodeId[];
   readonly ring;
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
   nowMs = 1000;
   private readonly nodes = new Map<NodeId, WalkNode>();
   private messages: Message[] = [];
@@ -95,7 +95,7 @@ class Walk {
     this.isCalm = happens(random, 0.2);
     this.isRough = !this.isCalm && happens(random, 0.6);
     for (const id of this.ids) this.start(id, new WalkStorage(), true, true);
-    this.row = locate(this.nodeOf("n1").parts, { bucket: BUCKET, key: KEY }).row;
+    this.storageKey = locate(this.nodeOf("n1").parts, { bucket: BUCKET, key: KEY }).storageKey;
     for (const node of this.nodes.values()) node.storage.flush(9);
   }
 
@@ -138,17 +138,17 @@ class Walk {
       if (this.isRough && happens(this.random, 0.1)) this.later(() => this.upset());
     }
     const mayRepeat = request.kind !== "propose";
-    let isAnswered = false;
-    const onAnswer = (reply: Reply) => {
-      if (isAnswered || !from.isRunning) return;
-      isAnswered = true;
+    let hasResponse = false;
+    const onResponse = (reply: Reply) => {
+      if (hasResponse || !from.isRunning) return;
+      hasResponse = true;
       onReply(reply);
     };
     const arrive = () => {
       const node = this.nodeOf(to);
       node.handle(from.id, request, (reply) => {
         if (!node.isRunning) return;
-        if (to === from.id) return this.later(() => onAnswer(reply));
+        if (to === from.id) return this.later(() => onResponse(reply));
         // What only this node remembers of a state is lost at the worst moment.
         const isLost = this.victim === undefined ? this.isRough && happens(this.random, 0.1) : this.canLose(to);
         if (request.kind === "accept" && isLost) {
@@ -156,7 +156,7 @@ class Walk {
         }
         this.messages.push({
           what: `${to} answers ${from.id}: ${reply.kind}`,
-          arrive: () => onAnswer(reply),
+          arrive: () => onResponse(reply),
           mayRepeat,
         });
       });
@@ -170,18 +170,20 @@ class Walk {
   sync(node: WalkNode, peer: NodeId, onEnd: (end: string) => void): void {
     const what = `${node.id} syncs with ${peer}`;
     const arrive = () => {
-      const record = this.nodeOf(peer).storage.durable(this.row);
+      const record = this.nodeOf(peer).storage.durable(this.storageKey);
       if (record !== undefined)
-        node.merge({ entries: [{ row: this.row, state: stateOfRecord(this.row, record), createdAtUs: 0 }] });
+        node.merge({
+          entries: [{ storageKey: this.storageKey, state: stateOfRecord(this.storageKey, record), createdAtUs: 0 }],
+        });
       node.storage.commit([], () => node.isRunning && onEnd("complete"));
     };
     this.messages.push({ what, arrive, mayRepeat: false });
   }
 
-  private start(id: NodeId, storage: WalkStorage, hasRows: boolean, isFirstStore: boolean, actor?: bigint): void {
+  private start(id: NodeId, storage: WalkStorage, hasRecords: boolean, isFirstStore: boolean, actor?: bigint): void {
     const skewMs = (fractionOf(this.random) - 0.5) * 2 * SKEW_MS * 0.9;
     this.actors++;
-    this.nodes.set(id, new WalkNode(this, id, storage, actor ?? this.actors, skewMs, hasRows, isFirstStore));
+    this.nodes.set(id, new WalkNode(this, id, storage, actor ?? this.actors, skewMs, hasRecords, isFirstStore));
   }
 
   private step(): void {
@@ -224,8 +226,8 @@ class Walk {
 
   /**
    * A change counts on a store that forgets it: the victim accepts the new state first, loses its disk, and is admitted
-   * again before another owner gets that state. With the answer from its former life, that is a majority. All other owners
-   * hear of the state last, and the next operations ask them and the victim.
+   * again before another owner gets that state. With the response from its former life, that is a majority. All other
+   * owners hear of the state last, and the next operations ask them and the victim.
    */
   private stagedStep(victim: NodeId): void {
     const { random, messages } = this;
@@ -306,19 +308,21 @@ class Walk {
     node.isRunning = false;
     node.storage.crash();
     this.history.onCrash(node.id);
-    if (!isWiped) return this.start(node.id, node.storage, node.hasRows, false, node.actor);
+    if (!isWiped) return this.start(node.id, node.storage, node.hasRecords, false, node.actor);
     this.hasLost ||= node.id === this.victim;
     this.start(node.id, new WalkStorage(), false, false);
     const fresh = this.nodeOf(node.id);
-    // It gets the rows from the others first, and is ready for ordinary reads and writes then.
+    // It gets the records from the others first, and is ready for ordinary reads and writes then.
     const others = shuffled(this.random, this.placeOf(node.id).others);
     for (const other of others.slice(0, this.ids.length - quorumOf(this.ids.length) + 1)) {
-      const record = this.nodeOf(other).storage.durable(this.row);
+      const record = this.nodeOf(other).storage.durable(this.storageKey);
       if (record !== undefined) {
-        fresh.merge({ entries: [{ row: this.row, state: stateOfRecord(this.row, record), createdAtUs: 0 }] });
+        fresh.merge({
+          entries: [{ storageKey: this.storageKey, state: stateOfRecord(this.storageKey, record), createdAtUs: 0 }],
+        });
       }
     }
-    fresh.hasRows = true;
+    fresh.hasRecords = true;
     fresh.storage.flush(9);
   }
 

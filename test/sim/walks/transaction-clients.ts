@@ -5,7 +5,7 @@
 
 import { writeAgreed } from "../../../src/core/agreement/agreement.js";
 import { Tickets } from "../../../src/core/agreement/tickets/tickets.js";
-import { versionIn } from "../../../src/core/agreement/transactions/own-rows.js";
+import { versionIn } from "../../../src/core/agreement/transactions/own-records.js";
 import { versionOf } from "../../../src/core/agreement/transactions/read-together.js";
 import type {
   TransactionKey,
@@ -46,7 +46,7 @@ export class TransactionClients {
     return this.host.history.operations.length >= OPERATIONS;
   }
 
-  /** Runs one client, which goes on when it has an answer or has waited for long enough. */
+  /** Runs one client, which goes on when it has a response or has waited for long enough. */
   run(): void {
     if (this.isDone) return;
     const { random, clock, keys } = this.host;
@@ -135,9 +135,9 @@ export class TransactionClients {
   }
 }
 
-/** Each request has a queue of its own, because safety must not depend on turns. */
+/** Each request has a queue of its own, because safety must not depend on tickets. */
 function transactionsOf({ parts, storage }: WalkNode): Transactions {
-  const versionHere = (row: Uint8Array) => versionIn(storage, row);
+  const versionHere = (storageKey: Uint8Array) => versionIn(storage, storageKey);
   return new Transactions({ ...parts, tickets: new Tickets(parts), versionHere }, () => []);
 }
 

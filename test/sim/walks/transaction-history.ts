@@ -1,9 +1,9 @@
 /**
- * What the clients of transaction-walk.ts were answered, and the check that it is strictly serializable.
+ * What the clients of transaction-walk.ts were told, and the check that it is strictly serializable.
  *
- * The versions of a key order its writes. A read comes after the write that it saw and before the next one, and so does a
- * condition that held. An operation also comes after all that had ended when it began. These dependencies must have no
- * cycle (Adya 1999). Half a transaction makes one with the next read of its keys.
+ * The versions of a key order its writes. A read comes after the write that it saw and before the next one, and so does
+ * a condition that held. An operation also comes after all that had ended when it began. These dependencies must have
+ * no cycle (Adya 1999). Half a transaction makes one with the next read of its keys.
  */
 
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
@@ -32,7 +32,7 @@ export class TransactionHistory {
     return operation;
   }
 
-  /** The operation was answered with success. */
+  /** The operation has succeeded. */
   end(operation: Operation): void {
     this.ended.push(operation);
   }
@@ -44,7 +44,7 @@ export class TransactionHistory {
     if (operation.madeUs !== versionUs) this.fault ??= `operation ${serial} was made twice`;
   }
 
-  /** Decided states tell which operations were made although their clients have no answer. */
+  /** Decided states tell which operations were made although their clients have no response. */
   onDecided(bytes: Uint8Array): void {
     const state = agreed.decode(bytes) as Agreed;
     this.onMade(state.value[0], state.version.timeUs);

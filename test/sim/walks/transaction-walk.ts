@@ -1,9 +1,9 @@
 /**
  * A walk over transactions, single writes and reads of a few agreed cells, with the nodes of agreement-walk.ts.
  *
- * Messages are lost, late, or come twice, also the steps of transactions. Nodes die, preferably just after they have sent
- * a state, which a minority then has. Some come back with a new disk. In the end upkeep must have freed all slots, and the
- * answers must be strictly serializable (transaction-history.ts).
+ * Messages are lost, late, or come twice, also the steps of transactions. Nodes die, preferably just after they have
+ * sent a state, which a minority then has. Some come back with a new disk. In the end upkeep must have freed all slots,
+ * and the responses must be strictly serializable (transaction-history.ts).
  */
 
 import type { Limits } from "../../../src/core/config/limits.js";
@@ -91,7 +91,7 @@ class TransactionWalk implements WalkHost {
     this.runFor(CALM_MS);
     for (const node of this.nodes.values()) for (const id of this.ids) this.sync(node, id, () => {});
     this.runFor(DEADLINE_MS);
-    if (this.rowsOf("n1").some(({ state }) => agreed.decode(state)?.slot)) return "a lock or record has stayed";
+    if (this.recordsOf("n1").some(({ state }) => agreed.decode(state)?.slot)) return "a lock or record has stayed";
     let isRead = false;
     clients.read(this.keys, (versions) => {
       isRead = versions !== undefined;
@@ -133,10 +133,10 @@ class TransactionWalk implements WalkHost {
   ): Cancel {
     if (!from.isRunning) return () => {};
     if (request.kind === "merge" && to === from.id) this.history.onDecided((request.entries[0] as Entry).state);
-    let isAnswered = false;
-    const answer = (reply: Reply | undefined) => {
-      if (isAnswered || !from.isRunning) return;
-      isAnswered = true;
+    let hasResponse = false;
+    const respond = (reply: Reply | undefined) => {
+      if (hasResponse || !from.isRunning) return;
+      hasResponse = true;
       onReply(reply);
     };
     const arrive = () => {
@@ -145,12 +145,12 @@ class TransactionWalk implements WalkHost {
       const receiver = this.nodeOf(to);
       if (request.kind === "prepare" || request.kind === "accept")
         receiver.parts.lastProposers.observe(from.id, request);
-      receiver.handle(from.id, request, (reply) => this.travel(() => answer(reply)));
+      receiver.handle(from.id, request, (reply) => this.travel(() => respond(reply)));
     };
     const isSlow = this.isAboutChecks && request.kind === "propose" && request.step?.kind === "decide";
     if (isSlow) this.clock.after(below(this.random, SLOW_DECISION_MS_MAX), () => this.travel(arrive));
     else this.travel(arrive);
-    this.clock.after(timeoutMs, () => answer(undefined));
+    this.clock.after(timeoutMs, () => respond(undefined));
     const repeatRate = request.kind !== "propose" ? this.mishapRate : request.step && 4 * this.mishapRate;
     if (happens(this.random, repeatRate ?? 0)) this.clock.after(this.lateMs(), arrive);
     if (request.kind === "accept" && happens(this.random, this.crashRate))
@@ -160,14 +160,14 @@ class TransactionWalk implements WalkHost {
 
   sync(node: WalkNode, peer: NodeId, onEnd: (end: string) => void): void {
     this.after(node, 1, () => {
-      node.merge({ entries: this.rowsOf(peer) });
+      node.merge({ entries: this.recordsOf(peer) });
       node.storage.commit([], () => onEnd("complete"));
     });
   }
 
-  private rowsOf(id: NodeId): Entry[] {
-    const rows = this.nodeOf(id).storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
-    return rows.map(({ key, value }) => ({ row: key, state: stateOfRecord(key, value), createdAtUs: 0 }));
+  private recordsOf(id: NodeId): Entry[] {
+    const records = this.nodeOf(id).storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
+    return records.map(({ key, value }) => ({ storageKey: key, state: stateOfRecord(key, value), createdAtUs: 0 }));
   }
 
   private travel(arrive: () => void): void {
@@ -223,8 +223,8 @@ class TransactionWalk implements WalkHost {
     next.parts.hybridClock.observe(lastStamp);
     this.nodes.set(id, next);
     if (!isWiped) return;
-    for (const other of this.ids) next.merge({ entries: this.rowsOf(other) });
-    next.hasRows = true;
+    for (const other of this.ids) next.merge({ entries: this.recordsOf(other) });
+    next.hasRecords = true;
     storage.flush(Number.POSITIVE_INFINITY);
   }
 }

@@ -6,7 +6,7 @@ import { bytesToMapKey, compareBytes } from "../../../src/util/bytes.js";
 
 /** A store whose commits become durable when the walk says so. */
 export class WalkStorage implements Storage {
-  private rows = new Map<string, Row>();
+  private entries = new Map<string, Row>();
   private pending: { readonly batch: readonly Write[]; readonly onDone: (error?: StorageError) => void }[] = [];
 
   get isBusy(): boolean {
@@ -22,12 +22,12 @@ export class WalkStorage implements Storage {
   }
 
   durable(key: Uint8Array): Uint8Array | undefined {
-    return this.rows.get(bytesToMapKey(key))?.value;
+    return this.entries.get(bytesToMapKey(key))?.value;
   }
 
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number): Row[] {
     const inside = ({ key }: Row) => compareBytes(from, key) <= 0 && compareBytes(key, to) < 0;
-    return [...this.rows.values()]
+    return [...this.entries.values()]
       .filter(inside)
       .sort((a, b) => compareBytes(a.key, b.key))
       .slice(0, rowsMax);
@@ -41,8 +41,8 @@ export class WalkStorage implements Storage {
   flush(count: number): void {
     const done = this.pending.splice(0, count);
     for (const { key, value } of done.flatMap(({ batch }) => batch)) {
-      if (value === undefined) this.rows.delete(bytesToMapKey(key));
-      else this.rows.set(bytesToMapKey(key), { key, value });
+      if (value === undefined) this.entries.delete(bytesToMapKey(key));
+      else this.entries.set(bytesToMapKey(key), { key, value });
     }
     for (const { onDone } of done) onDone();
   }

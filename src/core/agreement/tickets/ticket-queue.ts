@@ -66,7 +66,7 @@ export class TicketQueue {
     this.entries.set(id, entry);
     if (this.entries.size > ENTRIES_MAX) this.dismiss([entry], hasLost ? "outdated" : "late");
     else if (hasLost) {
-      // The oldest call comes first, so one that had to be answered before it had its ticket does not lose its place.
+      // The oldest call comes first, so one that needed its response before it had its ticket does not lose its place.
       if (this.losers.add(entry, clock.nowMs() - (caller?.ageMs ?? 0))) this.enter(entry);
     } else if (this.isOutdated(entry)) this.dismiss([entry], "outdated");
     else this.enter(entry, former === undefined ? 0 : -1);

@@ -18,10 +18,10 @@ export function writeWithTicket(
   request: WriteRequest,
   done: (outcome: WriteOutcome) => void,
 ): void {
-  const { row, replicas } = locate(deps, request);
+  const { storageKey, replicas } = locate(deps, request);
   const time = new RequestTime(deps.clock, request.timeoutMs);
   const waiting = new RequestTime(deps.clock, WAITING_SHARE * request.timeoutMs);
-  const keys = [ticketKeyOf(row, false, request.condition)];
+  const keys = [ticketKeyOf(storageKey, false, request.condition)];
   // Clients send a write to the proposer of its key, so a queue at that node costs no message.
   const ticket = new RequestTicket(tickets, {
     keys,

@@ -1,9 +1,10 @@
 /**
- * Finishes the transactions whose first key lies in a closed generation (core/ring/generations.ts). Once all members have
- * done so, the generation is forgotten, and each lock that still points into it is aborted.
+ * Finishes the transactions whose first key lies in a closed generation (core/ring/generations.ts). Once all members
+ * have done so, the generation is forgotten, and each lock that still points into it is aborted.
  *
  * No new commit is made in a closed generation. So a cell is finished here when it has no record of a commit, and its
- * row has caught up with what the acceptor had: whatever this node once accepted is then cleared, or can never be decided.
+ * decided state has caught up with what the acceptor had: whatever this node once accepted is then cleared, or can
+ * never be decided.
  */
 
 import { bytesToMapKey } from "../../../util/bytes.js";
@@ -13,7 +14,7 @@ import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED } fro
 import type { JobRun } from "../../jobs/runner.js";
 import type { Read, Row } from "../../ports.js";
 import type { SyncDeps } from "../../repair/blocks.js";
-import { isPossibleRow } from "../../repair/scrub.js";
+import { isPossibleStorageKey } from "../../repair/scrub.js";
 import { rowOfAgreementKey } from "../../replica/acceptor.js";
 import { BucketWalk, type BucketWalkDeps } from "../../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
@@ -24,7 +25,7 @@ import { ownsAt } from "../../replica/readiness.js";
 type ClosedBucketsDeps = BucketWalkDeps &
   Pick<SyncDeps, "storage" | "ring" | "jobs" | "replica"> & {
     /** Brings a cell to a decided state, and finishes the transaction in its slot. */
-    readonly settle: (row: Uint8Array) => void;
+    readonly settle: (storageKey: Uint8Array) => void;
   };
 
 interface Closing {
@@ -35,8 +36,8 @@ interface Closing {
 }
 
 interface Cell {
-  readonly row: Uint8Array;
-  /** The ballot that the row has to reach, if any. */
+  readonly storageKey: Uint8Array;
+  /** The ballot that the record has to reach, if any. */
   readonly ballot: Stamp | undefined;
 }
 
@@ -82,11 +83,11 @@ export class ClosedBuckets implements Job, Deriver {
   }
 
   /** A record may arrive behind the walk, from a replica that then loses its disk or its partition. */
-  derive({ bucket, row, after }: RecordChange): void {
-    const state = isPageRow(row) ? undefined : decoded(after);
+  derive({ bucket, storageKey, after }: RecordChange): void {
+    const state = isPageRow(storageKey) ? undefined : decoded(after);
     if (state?.slot?.kind !== "record") return;
     const { open } = this.closing.get(bucket) as Closing;
-    if (add(open, { row, ballot: state.stamp })) this.job.wake();
+    if (add(open, { storageKey, ballot: state.stamp })) this.job.wake();
   }
 
   onCommitted(): void {}
@@ -120,9 +121,9 @@ export class ClosedBuckets implements Job, Deriver {
     const records = walk.next();
     step.count(records.length);
     for (const record of records) {
-      const row = rowOfAgreementKey(record.key);
-      if (!isPossibleRow(ring, row) || isPageRow(row)) continue;
-      const cell = { row, ballot: ballotIn(record) };
+      const storageKey = rowOfAgreementKey(record.key);
+      if (!isPossibleStorageKey(ring, storageKey) || isPageRow(storageKey)) continue;
+      const cell = { storageKey, ballot: ballotIn(record) };
       if (this.isOpen(cell)) add(open, cell);
     }
     if (!walk.hasGaps) return step.end(busy());
@@ -141,18 +142,18 @@ export class ClosedBuckets implements Job, Deriver {
         // The cell goes to the end, so that those without a majority do not hold up the others.
         open.set(name, cell);
         settled++;
-        this.deps.settle(cell.row);
+        this.deps.settle(cell.storageKey);
       }
     }
     if (settled > 0) step.end(blocked(UNTIL_FINISHED, SETTLE_PAUSE_MS));
     else step.end(this.finished.length < this.closing.size ? busy() : done());
   }
 
-  private isOpen({ row, ballot }: Cell): boolean {
+  private isOpen({ storageKey, ballot }: Cell): boolean {
     // The present replicas have copied the cell, and report on it.
-    if (!ownsAt(this.deps.ring, row)) return false;
-    const stored = this.deps.replica.latestRow(row);
-    // The row is damaged, and is being fetched from the other replicas.
+    if (!ownsAt(this.deps.ring, storageKey)) return false;
+    const stored = this.deps.replica.latestRecord(storageKey);
+    // The record is damaged, and is being fetched from the other replicas.
     if (stored === undefined) return true;
     const decided = decoded(stored.state);
     return decided?.slot?.kind === "record" || isAbove(ballot, decided?.stamp);
@@ -166,8 +167,8 @@ function ballotIn({ key, value }: Row): Stamp | undefined {
 
 /** Returns whether the cell is new among the open ones. */
 function add(open: Closing["open"], cell: Cell): boolean {
-  const known = open.get(bytesToMapKey(cell.row));
-  if (!isAbove(known?.ballot, cell.ballot)) open.set(bytesToMapKey(cell.row), cell);
+  const known = open.get(bytesToMapKey(cell.storageKey));
+  if (!isAbove(known?.ballot, cell.ballot)) open.set(bytesToMapKey(cell.storageKey), cell);
   return known === undefined;
 }
 
@@ -175,7 +176,7 @@ function isAbove(a: Stamp | undefined, b: Stamp | undefined): boolean {
   return a !== undefined && (b === undefined || compareStamps(a, b) > 0);
 }
 
-/** A node whose cluster file gave the bucket another type may have rows that are no agreed states. */
+/** A node whose cluster file gave the bucket another type may have records that are no agreed states. */
 function decoded(state: Uint8Array | undefined): ReturnType<typeof agreed.decode> {
   return state && unlessUnusable(() => agreed.decode(state), undefined);
 }

@@ -1,8 +1,8 @@
 /**
  * Reads several agreed keys as they were at one moment.
  *
- * All keys are read in rounds. Each read is linearizable and versions only rise, so if two rounds find the same versions,
- * the keys had them all between the two. This node's own rows stand in for the first round.
+ * All keys are read in rounds. Each read is linearizable and versions only rise, so if two rounds find the same
+ * versions, the keys had them all between the two. This node's own records stand in for the first round.
  *
  * If the keys keep changing, the read takes a ticket among the transactions, and if that does not help, it locks them.
  * Tickets and locks only keep writers away, and the result does not rely on them.
@@ -36,7 +36,7 @@ import {
   type TransactionDeps,
 } from "./transaction-attempt.js";
 
-export type LocatedKey = Pick<Item, "address" | "row">;
+export type LocatedKey = Pick<Item, "address" | "storageKey">;
 type Done = (outcome: ReadTogetherOutcome) => void;
 
 /** After so many rounds the read takes a ticket, or locks its keys again. */
@@ -58,13 +58,13 @@ export class ReadTogether {
   begin(done: Done): void {
     const { deps, keys } = this;
     // A version that was made before this read, and is still found by it, was current when the read began.
-    const here = keys.length > 1 ? keys.map(({ row }) => deps.versionHere(row)) : undefined;
+    const here = keys.length > 1 ? keys.map(({ storageKey }) => deps.versionHere(storageKey)) : undefined;
     this.readRounds(ROUNDS_MAX, here, (outcome) => (outcome === undefined ? this.readWithTicket(done) : done(outcome)));
   }
 
   private readWithTicket(done: Done): void {
     const { deps, time } = this;
-    const keys = this.keys.map(({ row }) => ticketKeyOf(row, true));
+    const keys = this.keys.map(({ storageKey }) => ticketKeyOf(storageKey, true));
     const ticket = new RequestTicket(deps.tickets, { keys, keepers: keepersOf(deps, this.keys), time });
     const end: Done = (outcome) => {
       ticket.end();
@@ -129,10 +129,10 @@ export class ReadTogether {
     this.since ??= version;
     const { deps, time, since } = this;
     const beganMs = Math.floor(deps.hybridClock.nowMs());
-    const lockOne = ({ row }: LocatedKey, onEnd: (end: SlotEnd) => void) => {
+    const lockOne = ({ storageKey }: LocatedKey, onEnd: (end: SlotEnd) => void) => {
       // This attempt never commits, so each key can give the verdict on its own lock.
-      const phase: TransactionPhase = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
-      sendWhenFree(deps, { row, attempt: version, step: phase }, since, time, onEnd);
+      const phase: TransactionPhase = { kind: "lock", first: storageKey, beganMs, since, patienceMs: this.patienceMs };
+      sendWhenFree(deps, { storageKey, attempt: version, step: phase }, since, time, onEnd);
     };
     each(this.keys, lockOne, done);
   }

@@ -33,12 +33,12 @@ export interface TransactionDeps extends CoordinatorDeps {
   /** The attempts of this node that may still send phases. */
   readonly attempts: Set<Attempt>;
   readonly tickets: Tickets;
-  /** A version that a key has had: see own-rows.ts. */
-  readonly versionHere: (row: Uint8Array) => Stamp;
+  /** A version that a key has had: see own-records.ts. */
+  readonly versionHere: (storageKey: Uint8Array) => Stamp;
 }
 
-/** The response to a phase that needs the slot of a row. */
-export type SlotEnd = ProposalEnd & { readonly row: Uint8Array };
+/** The response to a phase that needs the slot of a record. */
+export type SlotEnd = ProposalEnd & { readonly storageKey: Uint8Array };
 
 /** For how long others wait for a lock, unless its attempt asks for more. */
 export const PATIENCE_MS = 500;
@@ -85,13 +85,13 @@ export function sendWhenFree(
   time: RequestTime,
   done: (end: SlotEnd) => void,
 ): void {
-  const { row } = order;
-  const waiter = new SlotWaiter(deps, row, time, since);
+  const { storageKey } = order;
+  const waiter = new SlotWaiter(deps, storageKey, time, since);
   const send = (): void =>
     sendPhase(deps, order, time, (end) => {
       const slot = blockerIn(end);
-      if (slot === undefined || waiter.givesWayTo(slot)) done(withFields(end, { row }));
-      else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, row })));
+      if (slot === undefined || waiter.givesWayTo(slot)) done(withFields(end, { storageKey }));
+      else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, storageKey })));
     });
   send();
 }
@@ -104,10 +104,10 @@ export function awaitOlder(
   done: (failure: Failure | undefined) => void,
 ): void {
   const awaitOne = (end: SlotEnd, onGone: typeof done) => {
-    const { row } = end;
-    const waiter = new SlotWaiter(deps, row, time);
+    const { storageKey } = end;
+    const waiter = new SlotWaiter(deps, storageKey, time);
     const look = ({ attempt }: Slot) =>
-      lookAt(deps, row, time, (found) => {
+      lookAt(deps, storageKey, time, (found) => {
         if ("failure" in found) onGone({ ...found.failure, mayHaveApplied: false });
         else waitFor(slotOf(found.state, attempt));
       });
@@ -124,8 +124,8 @@ export function blockerIn(end: ProposalEnd): Slot | undefined {
 
 /** Ends an attempt that can never commit. `locks` are the responses to its locks. */
 export function dropLocks(deps: CoordinatorDeps, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
-  const rows = locks.flatMap((end) => ("failure" in end || end.status === "done" ? [end.row] : []));
-  resolve(deps, { rows, attempt: version, isCommitted: false }, cleanupTime(deps), onEnd);
+  const storageKeys = locks.flatMap((end) => ("failure" in end || end.status === "done" ? [end.storageKey] : []));
+  resolve(deps, { storageKeys, attempt: version, isCommitted: false }, cleanupTime(deps), onEnd);
 }
 
 export function failedWith(kind: FailureKind, detail: string): Failed {

@@ -13,7 +13,7 @@ import {
   hereOf,
   isAgreed,
   locate,
-  locateRow,
+  locateRecord,
   refusalToBegin,
 } from "../../coordinator/coordinator.js";
 import { planFor } from "../../coordinator/quorum.js";
@@ -86,7 +86,7 @@ export class Transactions {
     const refusal = this.refusalOfKeys(items) ?? this.refusalOfCall(items, beganMs, request.bytesMax);
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(deps.clock, request.timeoutMs);
-    const [first] = writes.sort((a, b) => compareBytes(a.row, b.row));
+    const [first] = writes.sort((a, b) => compareBytes(a.storageKey, b.storageKey));
     if (first === undefined) return checkTogether(deps, checks, time, done, request.allowance);
     const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
@@ -98,7 +98,7 @@ export class Transactions {
   }
 
   private located(address: TransactionKey): LocatedKey {
-    return { address, row: locate(this.deps, address).row };
+    return { address, storageKey: locate(this.deps, address).storageKey };
   }
 
   private itemOf(given: TransactionKey & Partial<TransactionWrite>, list: Item["list"], index: number): Item {
@@ -130,7 +130,7 @@ export class Transactions {
     );
   }
 
-  private refusalOfKey({ address: { bucket }, row }: LocatedKey): Failure | undefined {
+  private refusalOfKey({ address: { bucket }, storageKey }: LocatedKey): Failure | undefined {
     const { deps } = this;
     const refusal = refusalToBegin(deps, { bucket, level: "QUORUM" }, deps.stampRefusal());
     if (refusal !== undefined) return refusal;
@@ -140,20 +140,20 @@ export class Transactions {
         `transactions need buckets with \`writes: agreed\`, and "${publicNameOf(bucket)}" is none`,
       ).failure;
     }
-    if (deps.lostData.covers(() => row)) return OUTCOME_LOST;
-    const { replicas, otherLayoutReplicas } = withAbleReplicas(deps, locateRow(deps, row));
+    if (deps.lostData.covers(() => storageKey)) return OUTCOME_LOST;
+    const { replicas, otherLayoutReplicas } = withAbleReplicas(deps, locateRecord(deps, storageKey));
     const plan = planFor("QUORUM", replicas, hereOf(deps), otherLayoutReplicas);
     return plan.ok ? undefined : failureBeforeSending(plan.kind, "QUORUM", plan.detail, plan);
   }
 
   private refusalOfCall(items: readonly Item[], beganMs: number, bytesMax = TRANSACTION_BYTES_MAX): Failed | undefined {
-    const rows = new Set<string>();
+    const storageKeys = new Set<string>();
     let bytes = 0;
-    for (const { row, list, index, wanted } of items) {
-      const name = bytesToMapKey(row);
-      if (rows.has(name))
+    for (const { storageKey, list, index, wanted } of items) {
+      const name = bytesToMapKey(storageKey);
+      if (storageKeys.has(name))
         return failedWith("type-mismatch", `${list}[${index}]: a key may occur only once in a transaction`);
-      rows.add(name);
+      storageKeys.add(name);
       if (wanted.op?.kind === "put") bytes += wanted.op.value.length;
     }
     if (bytes > bytesMax) {

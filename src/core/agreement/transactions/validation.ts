@@ -46,7 +46,7 @@ export class Validation {
     private readonly time: RequestTime,
   ) {}
 
-  /** Answers for each check as its lock would, or with undefined if they hold, but their keys keep changing. */
+  /** Says for each check as its lock would, or with undefined if they hold, but their keys keep changing. */
   begin(done: (ends: readonly ItemEnd[] | undefined) => void): void {
     const round = (number: number, before: readonly ItemEnd[]): void =>
       each<Item, ItemEnd>(
@@ -65,17 +65,18 @@ export class Validation {
 
   private test(item: Item, done: (end: ItemEnd) => void): void {
     const { deps, time, since } = this;
-    const { row, wanted } = item;
-    const waiter = new SlotWaiter(deps, row, time, since);
+    const { storageKey, wanted } = item;
+    const waiter = new SlotWaiter(deps, storageKey, time, since);
     const look = (hasWaited: boolean): void =>
-      lookAt(deps, row, time, (end) => {
-        if ("failure" in end) return done({ ...end, row, item });
+      lookAt(deps, storageKey, time, (end) => {
+        if ("failure" in end) return done({ ...end, storageKey, item });
         const slot = end.state?.slot;
         // Another lock than the one that was met has come during this test, so the version below it is new enough.
         const isCurrent = slot?.kind !== "lock" || (hasWaited && !waiter.isWaitingFor(slot));
-        if (isCurrent) done({ ...end, row, item, status: holds(wanted.condition, end.state) ? "done" : "unmet" });
-        else if (waiter.givesWayTo(slot)) done({ ...end, row, item, status: "locked" });
-        else waiter.wait(slot, (failure) => (failure === undefined ? look(true) : done({ failure, row, item })));
+        if (isCurrent)
+          done({ ...end, storageKey, item, status: holds(wanted.condition, end.state) ? "done" : "unmet" });
+        else if (waiter.givesWayTo(slot)) done({ ...end, storageKey, item, status: "locked" });
+        else waiter.wait(slot, (failure) => (failure === undefined ? look(true) : done({ failure, storageKey, item })));
       });
     look(false);
   }

@@ -1,5 +1,5 @@
 /**
- * A batch: rows of one lane that wait together on disk, for their second vote or for another try. Pure.
+ * A batch: records of one lane that wait together on disk, for their second vote or for another try. Pure.
  */
 
 import { Reader, Writer } from "../../../util/bytes.js";
@@ -10,7 +10,7 @@ import type { Collectable } from "../../rpc/messages.js";
 import type { Voters } from "../tombstone-poll.js";
 
 export interface FirstVote {
-  /** The running time at which all replicas had answered. */
+  /** The running time at which all replicas had responded. */
   readonly atMs: number;
   /** The replicas and their incarnations: see `namesOf`. */
   readonly voters: string;
@@ -19,7 +19,7 @@ export interface FirstVote {
 }
 
 export interface Batch {
-  readonly rows: readonly Collectable[];
+  readonly records: readonly Collectable[];
   readonly firstVote: FirstVote | undefined;
   /** How often in a row the next vote has failed or was not allowed. */
   readonly failures: number;
@@ -32,17 +32,17 @@ export function namesOf(voters: Voters): string {
     .join();
 }
 
-export function deadRowsIn(batches: readonly Batch[]): number {
-  return batches.reduce((sum, { rows }) => sum + rows.filter(({ upToUs }) => upToUs === 0).length, 0);
+export function deadRecordsIn(batches: readonly Batch[]): number {
+  return batches.reduce((sum, { records }) => sum + records.filter(({ upToUs }) => upToUs === 0).length, 0);
 }
 
-export function putBatch(key: Uint8Array, { rows, firstVote, failures }: Batch): Write {
+export function putBatch(key: Uint8Array, { records, firstVote, failures }: Batch): Write {
   const writer = new Writer().varint(failures).u8(firstVote === undefined ? 0 : 1);
   if (firstVote !== undefined) {
     const { step: topologyVersion, logId, logIndex } = firstVote.moment;
     writer.u53(firstVote.atMs).text(firstVote.voters).u53(topologyVersion).text(logId).u53(logIndex);
   }
-  for (const { row, upToUs, digest } of rows) writer.long(row).varint(upToUs).short(digest);
+  for (const { storageKey, upToUs, digest } of records) writer.long(storageKey).varint(upToUs).short(digest);
   return ownRecord(key, writer.finish());
 }
 
@@ -51,9 +51,10 @@ export function batchIn({ key, value }: Row): Batch {
   const reader = new Reader(stateOfRecord(key, value));
   const failures = reader.varint();
   const firstVote = reader.u8() === 0 ? undefined : readFirstVote(reader);
-  const rows: Collectable[] = [];
-  while (reader.remaining > 0) rows.push({ row: reader.long(), upToUs: reader.varint(), digest: reader.short() });
-  return { rows, firstVote, failures };
+  const records: Collectable[] = [];
+  while (reader.remaining > 0)
+    records.push({ storageKey: reader.long(), upToUs: reader.varint(), digest: reader.short() });
+  return { records, firstVote, failures };
 }
 
 function readFirstVote(reader: Reader): FirstVote {

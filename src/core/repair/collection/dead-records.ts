@@ -1,8 +1,8 @@
 /**
  * Counts the dead records that this node leads, and notices when they have grown for a day.
  *
- * They are the rows in batches, and the due entries of the schedule, each of which is read once for this. A key that is
- * written again while it waits counts until its turn has come.
+ * They are the records in batches, and the due entries of the schedule, each of which is read once for this. A key that
+ * is written again while it waits counts until its batch is due.
  */
 
 import { compareBytes } from "../../../util/bytes.js";
@@ -58,8 +58,8 @@ export class DeadRecords {
   constructor(private readonly deps: DeadRecordsDeps) {}
 
   get count(): number {
-    const { batchedRows } = this.deps.schedule.progress;
-    return [...this.counted.values()].reduce((sum, { entries }) => sum + entries, batchedRows);
+    const { batchedRecords } = this.deps.schedule.progress;
+    return [...this.counted.values()].reduce((sum, { entries }) => sum + entries, batchedRecords);
   }
 
   /** Counts entries that have become due, in at most so many full scans. Throws StorageDamage. */
@@ -77,10 +77,10 @@ export class DeadRecords {
       if (compareBytes(countedTo, schedule.dueBounds("vote", number, nowMs).to) > 0) this.counted.delete(number);
       for (; scansLeft > 0; scansLeft--) {
         const { entries, upTo } = this.counted.get(number) ?? { entries: 0, upTo: from };
-        const rows = compareBytes(upTo, to) < 0 ? storage.scan(upTo, to, limits.scanRowsMax) : [];
-        const last = rows.at(-1);
-        if (last) this.counted.set(number, { entries: entries + rows.length, upTo: positionAfter(last.key) });
-        if (rows.length < limits.scanRowsMax) break;
+        const records = compareBytes(upTo, to) < 0 ? storage.scan(upTo, to, limits.scanRowsMax) : [];
+        const last = records.at(-1);
+        if (last) this.counted.set(number, { entries: entries + records.length, upTo: positionAfter(last.key) });
+        if (records.length < limits.scanRowsMax) break;
       }
     }
     this.isCounted = scansLeft > 0;

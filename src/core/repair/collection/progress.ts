@@ -20,12 +20,12 @@ export class CollectionProgress {
   /** What the present generation of the schedule was made for: see `Schedule.follow`. */
   basis = "";
   generation = 0;
-  /** The rows before this position are in the schedule. */
+  /** The records before this position are in the schedule. */
   walkedTo: Uint8Array = ALL_ROWS.from;
   /** How many batches were ever made, which keeps their keys apart. */
   batchesMade = 0;
-  /** The dead rows in stored batches. */
-  batchedRows = 0;
+  /** The dead records in stored batches. */
+  batchedRecords = 0;
   growth: Growth = { sampledAtMs: 0, deadRecords: 0, sinceMs: 0 };
   /** The running time that the last record has. */
   savedAtMs = 0;
@@ -43,7 +43,7 @@ export class CollectionProgress {
       this.generation = reader.u32();
       this.walkedTo = copyOf(reader.long());
       this.batchesMade = reader.u53();
-      this.batchedRows = reader.u53();
+      this.batchedRecords = reader.u53();
       this.growth = { sampledAtMs: reader.u53(), deadRecords: reader.u53(), sinceMs: reader.u53() };
       this.savedAtMs = reader.u53();
     }
@@ -59,7 +59,7 @@ export class CollectionProgress {
     const { sampledAtMs, deadRecords, sinceMs } = this.growth;
     this.savedAtMs = this.runningMs();
     const writer = new Writer().text(this.basis).u32(this.generation).long(this.walkedTo);
-    writer.u53(this.batchesMade).u53(this.batchedRows).u53(sampledAtMs).u53(deadRecords).u53(sinceMs);
+    writer.u53(this.batchesMade).u53(this.batchedRecords).u53(sampledAtMs).u53(deadRecords).u53(sinceMs);
     return ownRecord(RECORD_KEY, writer.u53(this.savedAtMs).finish());
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Fills a new generation of the schedule (schedule.ts): deletes the earlier ones, and reads the rows that this node leads
- * once. After a restart it goes on where it was.
+ * Fills a new generation of the schedule (schedule.ts): deletes the earlier ones, and reads the records that this node
+ * leads once. After a restart it goes on where it was.
  */
 
 import { compareBytes } from "../../../util/bytes.js";
@@ -30,7 +30,7 @@ export class ScheduleWalk implements Job {
     };
   }
 
-  /** The first commit also makes those rows durable that were written without an entry of this generation. */
+  /** The first commit also makes those records durable that were written without an entry of this generation. */
   start(): void {
     const { progress } = this.deps.schedule;
     this.job.startWith((step) => (this.isComplete ? step.end(idle()) : step.commit([progress.record()], () => busy())));
@@ -53,9 +53,9 @@ export class ScheduleWalk implements Job {
     if (deletes.length > 0) return step.commit(deletes, () => busy());
     if (this.isComplete) return step.commit([progress.record()], () => done());
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
-    // Rows that cannot be read are skipped. They get their entries when they are repaired.
+    // Records that cannot be read are skipped. They get their entries when they are repaired.
     const { rows, next } = readSlice(storage, progress.walkedTo, ALL_ROWS.to, size);
-    const entries = rows.flatMap((row) => this.entryOf(row) ?? []);
+    const entries = rows.flatMap((record) => this.entryOf(record) ?? []);
     if (!entries.every(() => storage.claimRoom(ENTRY_BYTES)))
       return step.end(blocked(UNTIL_WRITABLE, limits.healRetryMs));
     step.count(rows.length);
@@ -79,12 +79,12 @@ export class ScheduleWalk implements Job {
       );
   }
 
-  private entryOf({ key: row, value: record }: Row): Write | undefined {
+  private entryOf({ key: storageKey, value: record }: Row): Write | undefined {
     const { schedule } = this.deps;
-    return isRow(row) ? schedule.entryFor(row, record, schedule.dueOf(row, record)) : undefined;
+    return isRow(storageKey) ? schedule.entryFor(storageKey, record, schedule.dueOf(storageKey, record)) : undefined;
   }
 
-  /** The first position from this one on with rows that this node leads: it leads only a few of the partitions. */
+  /** The first position from this one on with records that this node leads: it leads only a few of the partitions. */
   private nextLed(position: Uint8Array): Uint8Array {
     const { ring, schedule } = this.deps;
     let first = partitionOfRow(position, ring.partitions);

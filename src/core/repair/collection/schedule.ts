@@ -1,17 +1,17 @@
 /**
- * The schedule of tombstone collection: the rows that this node leads, on disk in the order of their due times.
+ * The schedule of tombstone collection: the records that this node leads, on disk in the order of their due times.
  *
- * A row's entry changes in the same commit as the row. So nothing searches the store for dead rows, not even after a kill,
- * and a value that never expires has no entry.
+ * A record's entry changes in the same commit as the record. So nothing searches the store for dead records, not even
+ * after a kill, and a value that never expires has no entry.
  *
- *     storage key | 8 | generation | queue | lane | time | start of the row's digest | row |
+ *     storage key | 8 | generation | queue | lane | time | start of the record's digest | its storage key |
  *     bytes         1   4            1       4      8      4                           the rest
  *
- * The leader of a row is its first replica. A *lane* has the partitions with the same replicas, so that a node which is
- * down holds up only the rows that it must vote on. With the digest an entry stands for one state: whoever has dealt
- * with it can delete it, even if the row was written meanwhile.
+ * The leader of a record is its first replica. A *lane* has the partitions with the same replicas, so that a node which
+ * is down holds up only the records that it must vote on. With the digest an entry stands for one state: whoever has
+ * dealt with it can delete it, even if the record was written meanwhile.
  *
- * Whenever entries may be missing, a new *generation* begins, and schedule-walk.ts reads the rows once.
+ * Whenever entries may be missing, a new *generation* begins, and schedule-walk.ts reads the records once.
  */
 
 import { compareBytes, Reader, Writer, wordAt } from "../../../util/bytes.js";
@@ -36,11 +36,11 @@ export const EXPIRY_LANE = 0;
 const QUEUE_OFFSET = 5;
 const TIME_OFFSET = 10;
 const DIGEST_OFFSET = TIME_OFFSET + 8;
-const ROW_OFFSET = DIGEST_OFFSET + 4;
-/** An entry with this digest stands for whichever state its row has. */
+const STORAGE_KEY_OFFSET = DIGEST_OFFSET + 4;
+/** An entry with this digest stands for whichever state its record has. */
 const ANY_STATE = 0;
 const ENTRY_VALUE = Uint8Array.of(0);
-/** A row that is written all the time, and whose due time is unknown, is looked at so often between two votes. */
+/** A record that is written all the time, and whose due time is unknown, is looked at so often between two votes. */
 const LOOKS_PER_WAIT = 64;
 /** Room is claimed in amounts that may use half of the disk's reserve. Otherwise a full disk could never be freed. */
 export const ENTRY_BYTES = 64;
@@ -57,7 +57,7 @@ export interface Lane {
 export interface ScheduleEntry {
   readonly key: Uint8Array;
   readonly atMs: number;
-  readonly row: Uint8Array;
+  readonly storageKey: Uint8Array;
 }
 
 export interface ScheduleDeps extends Pick<World, "storage" | "clock" | "random"> {
@@ -107,7 +107,7 @@ export class Schedule {
     // The number is drawn, because the record with the last one may be damaged.
     this.progress.generation = this.deps.random.u32() >>> 1;
     this.progress.walkedTo = ALL_ROWS.from;
-    this.progress.batchedRows = 0;
+    this.progress.batchedRecords = 0;
     this.onGeneration?.();
   }
 
@@ -119,16 +119,17 @@ export class Schedule {
     return this.laneOf[placement]?.[partition] !== undefined;
   }
 
-  /** Adds the changes of a row's entry to the batch that replaces its record. */
-  derive(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void {
-    const lane = this.laneOfRow(row);
+  /** Adds the changes of a record's entry to the batch that replaces the record. */
+  derive(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void {
+    const lane = this.laneOfStorageKey(storageKey);
     if (lane === undefined) return;
-    const lattice = this.deps.latticeOf(bucketOfRow(row));
+    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
     if (before !== undefined) {
       const due = quickDueOf(lattice, before.subarray(DIGEST_BYTES), this.waits);
-      if (typeof due !== "string") batch.push({ key: this.entryKey(lane, row, before, due), value: undefined });
+      if (typeof due !== "string") batch.push({ key: this.entryKey(lane, storageKey, before, due), value: undefined });
     }
-    const entry = after && this.entryFor(row, after, quickDueOf(lattice, after.subarray(DIGEST_BYTES), this.waits));
+    const entry =
+      after && this.entryFor(storageKey, after, quickDueOf(lattice, after.subarray(DIGEST_BYTES), this.waits));
     if (entry !== undefined) batch.push(this.mayAdd(entry) ? entry : this.noteIncomplete());
   }
 
@@ -142,7 +143,9 @@ export class Schedule {
 
   /** A new generation voids the votes that would free the disk. So while any wait, it needs room beyond the reserve. */
   private hasRoomToBeginAgain(): boolean {
-    return this.isWalked && this.deps.storage.claimRoom(this.progress.batchedRows > 0 ? 2 * ENTRY_BYTES : ENTRY_BYTES);
+    return (
+      this.isWalked && this.deps.storage.claimRoom(this.progress.batchedRecords > 0 ? 2 * ENTRY_BYTES : ENTRY_BYTES)
+    );
   }
 
   private noteIncomplete(): Write {
@@ -154,9 +157,9 @@ export class Schedule {
    * When to look at a record next. A write cannot delete the entry of a large state, so a busy key that expires in a year
    * would pile them up. Such an entry therefore lies no further ahead than the state is old, or than one wait.
    */
-  dueOf(row: Uint8Array, record: Uint8Array): Due {
+  dueOf(storageKey: Uint8Array, record: Uint8Array): Due {
     const { latticeOf, entryAges, limits } = this.deps;
-    const lattice = latticeOf(bucketOfRow(row));
+    const lattice = latticeOf(bucketOfRow(storageKey));
     const encoded = record.subarray(DIGEST_BYTES);
     const due = dueOf(lattice, encoded, this.waits);
     if (typeof due === "string" || due.writtenMs === undefined || !isLarge(lattice, encoded)) return due;
@@ -166,10 +169,13 @@ export class Schedule {
   }
 
   /** The entry of a record, or undefined if it needs none at this node. */
-  entryFor(row: Uint8Array, record: Uint8Array, due: Due): Write | undefined {
-    const lane = this.laneOfRow(row);
+  entryFor(storageKey: Uint8Array, record: Uint8Array, due: Due): Write | undefined {
+    const lane = this.laneOfStorageKey(storageKey);
     if (due === "never" || lane === undefined) return undefined;
-    const key = due === "unknown" ? this.lookKey(lane, row) : this.entryKey(lane, row, record, this.notOverdue(due));
+    const key =
+      due === "unknown"
+        ? this.lookKey(lane, storageKey)
+        : this.entryKey(lane, storageKey, record, this.notOverdue(due));
     return { key, value: ENTRY_VALUE };
   }
 
@@ -205,33 +211,33 @@ export class Schedule {
   }
 
   private keyAt(queue: Queue, lane: number, atMs: number, moreBytes = 0): Writer {
-    const writer = new Writer(ROW_OFFSET + moreBytes).u8(SPACE.schedule).u32(this.progress.generation);
+    const writer = new Writer(STORAGE_KEY_OFFSET + moreBytes).u8(SPACE.schedule).u32(this.progress.generation);
     const timeMs = Math.min(Math.max(0, Math.ceil(atMs)), Number.MAX_SAFE_INTEGER);
     return writer.u8(QUEUES[queue]).u32(lane).u53(timeMs);
   }
 
-  private entryKey(lane: Lane, row: Uint8Array, record: Uint8Array, { work, atMs }: DueTime): Uint8Array {
-    const writer = this.keyAt(work, work === "expiry" ? EXPIRY_LANE : lane.number, atMs, row.length);
-    return writer.u32(wordAt(record, 0)).raw(row).finish();
+  private entryKey(lane: Lane, storageKey: Uint8Array, record: Uint8Array, { work, atMs }: DueTime): Uint8Array {
+    const writer = this.keyAt(work, work === "expiry" ? EXPIRY_LANE : lane.number, atMs, storageKey.length);
+    return writer.u32(wordAt(record, 0)).raw(storageKey).finish();
   }
 
-  /** The entry of a row whose due time is unknown. Its time is rounded up, so that many writes make one entry. */
-  private lookKey(lane: Lane, row: Uint8Array): Uint8Array {
+  /** The entry of a record whose due time is unknown. Its time is rounded up, so that many writes make one entry. */
+  private lookKey(lane: Lane, storageKey: Uint8Array): Uint8Array {
     const { limits, entryAges } = this.deps;
     const stepMs = Math.ceil(Math.max(limits.reapIntervalMs, entriesGoneAfterMs(limits) / LOOKS_PER_WAIT));
     const atMs = (Math.floor((entryAges.nowUs() / 1000 - skewMsMax(limits)) / stepMs) + 1) * stepMs;
-    return this.keyAt("vote", lane.number, atMs, row.length).u32(ANY_STATE).raw(row).finish();
+    return this.keyAt("vote", lane.number, atMs, storageKey.length).u32(ANY_STATE).raw(storageKey).finish();
   }
 
-  /** A row that is overdue, such as a tombstone with an old stamp, queues up behind those that are due now. */
+  /** A record that is overdue, such as a tombstone with an old stamp, queues up behind those that are due now. */
   private notOverdue(due: DueTime): DueTime {
     const { entryAges, isClockCompared } = this.deps;
     const atMs = entryAges.passedMs + 1;
     return due.atMs < atMs && isClockCompared() && !entryAges.isClockOff ? { work: due.work, atMs } : due;
   }
 
-  private laneOfRow(row: Uint8Array): Lane | undefined {
-    return this.laneOf[placementOfRow(row)]?.[partitionOfRow(row, this.deps.ring.partitions)];
+  private laneOfStorageKey(storageKey: Uint8Array): Lane | undefined {
+    return this.laneOf[placementOfRow(storageKey)]?.[partitionOfRow(storageKey, this.deps.ring.partitions)];
   }
 
   /** The placement of a new bucket comes last, so the lanes that exist keep their numbers. */
@@ -256,12 +262,12 @@ export function timeInKey(key: Uint8Array): number {
 
 /** Throws StorageDamage. */
 export function entryIn({ key }: Row): ScheduleEntry {
-  const row = key.subarray(ROW_OFFSET);
-  if (!isRow(row)) throw new StorageDamage("an entry of the schedule of tombstone collection names no row");
-  return { key, atMs: timeInKey(key), row };
+  const storageKey = key.subarray(STORAGE_KEY_OFFSET);
+  if (!isRow(storageKey)) throw new StorageDamage("an entry of the schedule of tombstone collection names no row");
+  return { key, atMs: timeInKey(key), storageKey };
 }
 
-/** Whether several writes of a row can have made this entry. */
+/** Whether several writes of a record can have made this entry. */
 export function isShared({ key }: ScheduleEntry): boolean {
   return wordAt(key, DIGEST_OFFSET) === ANY_STATE;
 }

@@ -1,5 +1,5 @@
 /**
- * Stripping: expired values give back their bytes hours before their rows are collected.
+ * Stripping: expired values give back their bytes hours before their records are collected.
  *
  * It follows a first vote, in which every replica has found the value expired by a trusted clock. The stripped state
  * wins the merge with the whole one (crdt/stripped.ts), so anti-entropy finishes what a lost message leaves undone.
@@ -25,15 +25,19 @@ export interface StripDeps extends PollDeps, Pick<SyncDeps, "entryAges" | "latti
 /** A smaller record is not worth another write and another vote at each replica, unless it has entries in indexes. */
 const RECORD_BYTES_MIN = 256;
 
-/** The state that a dead row is to get while it waits, or undefined if it stays as it is. */
-export function strippedOf(deps: StripDeps, { row, upToUs }: Collectable, record: Uint8Array): Uint8Array | undefined {
-  const bucket = bucketOfRow(row);
+/** The state that a dead record is to get while it waits, or undefined if it stays as it is. */
+export function strippedOf(
+  deps: StripDeps,
+  { storageKey, upToUs }: Collectable,
+  record: Uint8Array,
+): Uint8Array | undefined {
+  const bucket = bucketOfRow(storageKey);
   const features = deps.ring.topology.features?.get(bucket);
   if (upToUs > 0 || (record.length < RECORD_BYTES_MIN && !features?.indexes.length)) return undefined;
   // Where clients choose the stamps, another value with the same stamp may still come, and must not lose to this one.
   if (deps.hasClientStamps(bucket) || (features?.feed !== undefined && !deps.canAllStrip())) return undefined;
   const lattice = deps.latticeOf(bucket);
-  const stripped = unlessDamaged(() => strippedState(lattice, stateOfRecord(row, record)), undefined);
+  const stripped = unlessDamaged(() => strippedState(lattice, stateOfRecord(storageKey, record)), undefined);
   const written = stripped && lattice.lastStamp(lattice.decode(stripped));
   return written !== undefined && deps.isClockTrustedSince(written.timeUs) ? stripped : undefined;
 }
@@ -47,7 +51,11 @@ export function strip<C extends Candidate & { readonly stripped: Uint8Array | un
   const wanted = candidates.filter(({ stripped }) => stripped !== undefined);
   const replicas = wanted[0]?.replicas ?? [];
   const createdAtUs = entryAges.nowUs();
-  const entries = wanted.map(({ row, stripped }) => ({ row, state: stripped as Uint8Array, createdAtUs }));
+  const entries = wanted.map(({ storageKey, stripped }) => ({
+    storageKey,
+    state: stripped as Uint8Array,
+    createdAtUs,
+  }));
   const mergeAt = (replica: NodeId, onResults: (results: readonly MergeResult[]) => void) =>
     rpc.call(replica, { kind: "merge", cause: "sync", entries }, limits.syncDeadlineMs, (reply) =>
       onResults(reply?.kind === "merge-reply" ? reply.results : []),

@@ -1,5 +1,5 @@
 /**
- * Tombstone collection: deletes tombstones and expired values for good, once all replicas of a row agree.
+ * Tombstone collection: deletes tombstones and expired values for good, once all replicas of a record agree.
  *
  * This job works off the schedule (schedule.ts) in rounds. A round takes entries and batches that are due, holds their
  * votes side by side (votes.ts), and stores what is left in one commit. A round that a crash interrupts is made again.
@@ -19,7 +19,7 @@ import { entriesGoneAfterMs } from "../../replica/entry-age.js";
 import { positionAfter } from "../../replica/rows.js";
 import { isAtRest } from "../../replica/tombstones.js";
 import type { SyncDeps } from "../blocks.js";
-import { type Batch, batchIn, deadRowsIn, putBatch } from "./batch.js";
+import { type Batch, batchIn, deadRecordsIn, putBatch } from "./batch.js";
 import { DeadRecords, type GrowthCause } from "./dead-records.js";
 import { entryIn, type Lane, type ScheduleDeps, type ScheduleEntry, timeInKey } from "./schedule.js";
 import { secondVoteMs, type VoteResult, Votes, type VotesDeps } from "./votes.js";
@@ -28,7 +28,7 @@ export type TombstoneCollectionDeps = VotesDeps &
   Pick<ScheduleDeps, "isClockCompared"> &
   Pick<SyncDeps, "clock" | "random" | "isAlive" | "jobs">;
 
-/** The rows of one vote. `lagMs` says for how long they have been due. */
+/** The records of one vote. `lagMs` says for how long they have been due. */
 type Task = { readonly lane: Lane; readonly lagMs: number } & (
   | { readonly entries: readonly ScheduleEntry[] }
   | { readonly batch: Batch; readonly key: Uint8Array }
@@ -36,8 +36,8 @@ type Task = { readonly lane: Lane; readonly lagMs: number } & (
 
 /** The jitter of the pause after a round that has left nothing due. */
 export const COLLECT_INTERVAL_SPREAD = 0.2;
-/** The most rows of one vote. Each replica reads them in one turn, while its requests wait. */
-const VOTE_ROWS = 128;
+/** The most records of one vote. Each replica reads them in one turn, while its requests wait. */
+const VOTE_RECORDS = 128;
 /** A small vote still takes its messages and commits, so it counts as this share of a full one. */
 const VOTE_SHARE_MIN = 1 / 16;
 /** The pace is how many votes of each kind are under way on average. The highest outnumbers the requests that a node admits. */
@@ -47,7 +47,7 @@ const PACE_MAX = 64;
 const URGENT_PACE = 4;
 /** The longest pause before a failed vote is held again, as a share of the wait between the votes. */
 const RETRY_SHARE_MAX = 1 / 4;
-/** While rows wait, a kill loses no more of the running time than this, or than this share of the wait. */
+/** While records wait, a kill loses no more of the running time than this, or than this share of the wait. */
 const SAVE_MS_MAX = 60_000;
 const SAVE_SHARE = 1 / 8;
 
@@ -81,7 +81,7 @@ export class TombstoneCollection implements Job {
     this.deps.storage.commit([this.deps.schedule.progress.record()], () => {});
   }
 
-  /** The heads of the queues are read all the time, so they are cached. Each vote reads ahead for its own rows. */
+  /** The heads of the queues are read all the time, so they are cached. Each vote reads ahead for its own records. */
   nextReads(): Read[] {
     return [];
   }
@@ -99,7 +99,7 @@ export class TombstoneCollection implements Job {
       if (!this.job.isRunning) return;
       if (generation !== schedule.progress.generation) return step.end(busy());
       const taken = tasks.reduce((sum, task, index) => sum + takenBy(task, results[index] as VoteResult), 0);
-      const hasMore = !isAll || taken < tasks.flatMap(rowsOf).length;
+      const hasMore = !isAll || taken < tasks.flatMap(recordsOf).length;
       step.count(taken);
       const cause = tasks.length === 0 ? undefined : this.causeIn(results, taken);
       this.store(step, tasks, results, () => this.outcomeAfter(cause, hasMore ? clock.nowMs() - begunMs : undefined));
@@ -118,7 +118,7 @@ export class TombstoneCollection implements Job {
   /** As many due batches as the pace allows, and as many due entries. Throws StorageDamage. */
   private dueTasks(): { tasks: Task[]; isAll: boolean } {
     const { schedule, ring, entryAges, isAlive } = this.deps;
-    // Nobody else votes on the rows of a sole replica, so a wrong clock at its start would strip living values.
+    // Nobody else votes on the records of a sole replica, so a wrong clock at its start would strip living values.
     if (!this.deps.isClockCompared()) return { tasks: [], isAll: true };
     this.deadRecords.countDue(Math.ceil(this.pace));
     if (entryAges.isClockOff) return { tasks: [], isAll: true };
@@ -131,7 +131,7 @@ export class TombstoneCollection implements Job {
       let votesLeft = Math.ceil(this.pace);
       for (const task of due) {
         tasks.push(task);
-        votesLeft -= Math.max(VOTE_SHARE_MIN, rowsOf(task).length / this.voteRows);
+        votesLeft -= Math.max(VOTE_SHARE_MIN, recordsOf(task).length / this.voteRecords);
         if (votesLeft <= 0) break;
       }
       isAll &&= votesLeft > 0;
@@ -144,8 +144,12 @@ export class TombstoneCollection implements Job {
     const nowMs = schedule.progress.runningMs();
     for (const lane of lanes) {
       const { from, to } = schedule.dueBounds("batch", lane.number, nowMs);
-      for (let [row] = storage.scan(from, to, 1); row; [row] = storage.scan(positionAfter(row.key), to, 1)) {
-        yield { lane, batch: batchIn(row), key: row.key, lagMs: nowMs - timeInKey(row.key) };
+      for (
+        let [record] = storage.scan(from, to, 1);
+        record;
+        [record] = storage.scan(positionAfter(record.key), to, 1)
+      ) {
+        yield { lane, batch: batchIn(record), key: record.key, lagMs: nowMs - timeInKey(record.key) };
       }
     }
   }
@@ -155,19 +159,19 @@ export class TombstoneCollection implements Job {
     const { passedMs } = entryAges;
     for (const lane of lanes) {
       const { from, to } = schedule.dueBounds("vote", lane.number, passedMs);
-      const entriesFrom = (position: Uint8Array) => storage.scan(position, to, this.voteRows).map(entryIn);
+      const entriesFrom = (position: Uint8Array) => storage.scan(position, to, this.voteRecords).map(entryIn);
       let entries = entriesFrom(from);
-      // The entries that were counted may have gone with writes of their rows.
-      if (entries.length < this.voteRows) this.deadRecords.onTaken(lane, Number.POSITIVE_INFINITY);
+      // The entries that were counted may have gone with writes of their records.
+      if (entries.length < this.voteRecords) this.deadRecords.onTaken(lane, Number.POSITIVE_INFINITY);
       for (let last = entries.at(-1); last !== undefined; last = entries.at(-1)) {
         yield { lane, entries, lagMs: passedMs - last.atMs };
-        entries = entries.length < this.voteRows ? [] : entriesFrom(positionAfter(last.key));
+        entries = entries.length < this.voteRecords ? [] : entriesFrom(positionAfter(last.key));
       }
     }
   }
 
-  private get voteRows(): number {
-    return Math.min(VOTE_ROWS, this.deps.limits.scanRowsMax);
+  private get voteRecords(): number {
+    return Math.min(VOTE_RECORDS, this.deps.limits.scanRowsMax);
   }
 
   /** The pace is highest when the job is behind by the wait between the votes, so that dead records have doubled. */
@@ -191,22 +195,25 @@ export class TombstoneCollection implements Job {
     const onCached = () => {
       if (this.job.isRunning) jobs.throttle.soon(vote, this.priority);
     };
-    const rows = rowsOf(task).map(({ row }) => row);
-    if (storage.readAhead?.(rows, onCached) !== true) vote();
+    const storageKeys = recordsOf(task).map(({ storageKey }) => storageKey);
+    if (storage.readAhead?.(storageKeys, onCached) !== true) vote();
   }
 
   /** Replaces the tasks by what is left of them. That takes no more room, so it works on a full disk too. */
   private store(step: JobStep, tasks: readonly Task[], results: readonly VoteResult[], onDurable: () => Outcome): void {
     const { schedule, limits } = this.deps;
     const { progress } = schedule;
-    const { generation, batchedRows } = progress;
+    const { generation, batchedRecords } = progress;
     const writes = tasks.flatMap((task, index) => this.writesAfter(task, results[index] as VoteResult));
-    const before = deadRowsIn(tasks.flatMap((task) => ("batch" in task ? task.batch : [])));
-    progress.batchedRows = Math.max(0, batchedRows - before + deadRowsIn(results.flatMap(({ batches }) => batches)));
+    const before = deadRecordsIn(tasks.flatMap((task) => ("batch" in task ? task.batch : [])));
+    progress.batchedRecords = Math.max(
+      0,
+      batchedRecords - before + deadRecordsIn(results.flatMap(({ batches }) => batches)),
+    );
     step.tryCommit([...writes, progress.record()], (isDurable) => {
       if (generation !== progress.generation) return busy();
       if (!isDurable) {
-        progress.batchedRows = batchedRows;
+        progress.batchedRecords = batchedRecords;
         this.deadRecords.observe("disk");
         return blocked(UNTIL_WRITABLE, limits.reapIntervalMs);
       }
@@ -219,7 +226,7 @@ export class TombstoneCollection implements Job {
 
   private writesAfter(task: Task, { batches, writes }: VoteResult): Write[] {
     const puts = batches
-      .filter(({ rows }) => rows.length > 0)
+      .filter(({ records }) => records.length > 0)
       .map((batch) => putBatch(this.deps.schedule.newBatchKey(task.lane, this.dueMsOf(batch)), batch));
     return [...("batch" in task ? [{ key: task.key, value: undefined }] : writes), ...puts];
   }
@@ -238,10 +245,10 @@ export class TombstoneCollection implements Job {
     return this.deadRecords.count > 0 && unsavedMs > Math.min(SAVE_MS_MAX, entriesGoneAfterMs(limits) * SAVE_SHARE);
   }
 
-  /** What a round with so many rows would blame if dead records grew. */
+  /** What a round with so many records would blame if dead records grew. */
   private causeIn(results: readonly VoteResult[], taken: number): GrowthCause {
-    const failed = deadRowsIn(results.flatMap(({ batches }) => batches.filter(({ failures }) => failures > 0)));
-    if (results.some(({ heldRows }) => heldRows > 0)) return "feed";
+    const failed = deadRecordsIn(results.flatMap(({ batches }) => batches.filter(({ failures }) => failures > 0)));
+    if (results.some(({ heldRecords }) => heldRecords > 0)) return "feed";
     if (4 * failed > taken) return "votes-fail";
     return this.pace >= URGENT_PACE ? "backlog" : "more-deletes";
   }
@@ -258,11 +265,11 @@ export class TombstoneCollection implements Job {
   }
 }
 
-function rowsOf(task: Task): readonly { readonly row: Uint8Array }[] {
-  return "batch" in task ? task.batch.rows : task.entries;
+function recordsOf(task: Task): readonly { readonly storageKey: Uint8Array }[] {
+  return "batch" in task ? task.batch.records : task.entries;
 }
 
-/** How many rows of a task its vote has dealt with. */
+/** How many records of a task its vote has dealt with. */
 function takenBy(task: Task, { writes }: VoteResult): number {
-  return "batch" in task ? task.batch.rows.length : writes.filter(({ value }) => value === undefined).length;
+  return "batch" in task ? task.batch.records.length : writes.filter(({ value }) => value === undefined).length;
 }

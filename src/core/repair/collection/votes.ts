@@ -1,10 +1,10 @@
 /**
- * The votes of tombstone collection, as the leader of the rows holds them. core/replica/tombstones.ts has the rules.
+ * The votes of tombstone collection, as the leader of the records holds them. core/replica/tombstones.ts has the rules.
  *
- *     due entries  ->  first vote  ->  a batch waits for hours  ->  second vote  ->  all replicas delete the rows
+ *     due entries  ->  first vote  ->  a batch waits for hours  ->  second vote  ->  all replicas delete the records
  *
- * A row that was written meanwhile drops out, because that write has made a new entry. A page of ids is deleted right
- * after its first vote: it hides no older state that could come back.
+ * A record that was written meanwhile drops out, because that write has made a new entry. A page of ids is deleted
+ * right after its first vote: it hides no older state that could come back.
  */
 
 import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
@@ -27,19 +27,19 @@ export interface VotesDeps extends StripDeps, Pick<SyncDeps, "storage"> {
   readonly schedule: Schedule;
   readonly tombstones: Pick<Tombstones, "collectable">;
   readonly layoutHistory: LayoutHistory;
-  /** Reads a row from all its replicas, and repairs those that are behind. */
-  readonly repairRow: (row: Uint8Array, onDone: () => void) => void;
-  /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
-  readonly mayCollect: (row: Uint8Array) => boolean;
+  /** Reads a record from all its replicas, and repairs those that are behind. */
+  readonly repairRecord: (storageKey: Uint8Array, onDone: () => void) => void;
+  /** Whether the feeds allow the collection of a record's tombstone now: see journal-upkeep.ts. */
+  readonly mayCollect: (storageKey: Uint8Array) => boolean;
 }
 
-/** What is left of the rows of a vote. */
+/** What is left of the records of a vote. */
 export interface VoteResult {
   readonly batches: readonly Batch[];
   /** The changes of the schedule's entries. */
   readonly writes: readonly Write[];
-  /** The rows that a feed has kept from their second vote. */
-  readonly heldRows: number;
+  /** The records that a feed has kept from their second vote. */
+  readonly heldRecords: number;
 }
 
 /** `stripped` is the state without its expired values, if the replicas are to get that before the wait. */
@@ -48,7 +48,7 @@ type Dying = Candidate & { readonly stripped: Uint8Array | undefined };
 export class Votes {
   constructor(private readonly deps: VotesDeps) {}
 
-  /** Holds the first vote on the rows of due entries. If they are large, only the first entries are dealt with. */
+  /** Holds the first vote on the records of due entries. If they are large, only the first entries are dealt with. */
   onEntries({ replicas }: Lane, entries: readonly ScheduleEntry[], onDone: (result: VoteResult) => void): void {
     const { storage, tombstones, limits } = this.deps;
     const candidates: Dying[] = [];
@@ -56,43 +56,45 @@ export class Votes {
     let bytes = 0;
     for (const entry of entries) {
       if (bytes >= limits.scanBytesMax) break;
-      const { key, row } = entry;
-      const record = unlessDamaged(() => storage.durable(row), NO_BYTES);
+      const { key, storageKey } = entry;
+      const record = unlessDamaged(() => storage.durable(storageKey), NO_BYTES);
       bytes += record?.length ?? 0;
       writes.push({ key, value: undefined }, ...this.entryOfPending(entry, record));
       if (record === undefined || (record !== NO_BYTES && !standsFor(entry, record))) continue;
-      const collectable = unlessDamaged(() => tombstones.collectable(row, record, undefined), undefined);
-      if (collectable === undefined) writes.push(...this.laterEntry(row, record));
+      const collectable = unlessDamaged(() => tombstones.collectable(storageKey, record, undefined), undefined);
+      if (collectable === undefined) writes.push(...this.laterEntry(storageKey, record));
       else candidates.push({ ...collectable, replicas, stripped: strippedOf(this.deps, collectable, record) });
     }
-    this.vote(candidates, { firstVote: undefined, failures: 0 }, (batches) => onDone({ batches, writes, heldRows: 0 }));
+    this.vote(candidates, { firstVote: undefined, failures: 0 }, (batches) =>
+      onDone({ batches, writes, heldRecords: 0 }),
+    );
   }
 
-  /** Holds the next vote on the rows of a batch that is due. */
+  /** Holds the next vote on the records of a batch that is due. */
   onBatch({ replicas }: Lane, batch: Batch, onDone: (result: VoteResult) => void): void {
-    const { storage, mayCollect, repairRow } = this.deps;
+    const { storage, mayCollect, repairRecord } = this.deps;
     const isFirst = batch.firstVote === undefined;
     const held: Collectable[] = [];
     const candidates: Dying[] = [];
-    for (const voted of batch.rows) {
-      if (!isFirst && voted.upToUs === 0 && !mayCollect(voted.row)) {
+    for (const voted of batch.records) {
+      if (!isFirst && voted.upToUs === 0 && !mayCollect(voted.storageKey)) {
         held.push(voted);
         continue;
       }
-      const record = unlessDamaged(() => storage.durable(voted.row), NO_BYTES);
+      const record = unlessDamaged(() => storage.durable(voted.storageKey), NO_BYTES);
       if (record === undefined || (record !== NO_BYTES && !this.isUnchanged(voted, record))) continue;
       candidates.push({ ...voted, replicas, stripped: isFirst ? strippedOf(this.deps, voted, record) : undefined });
     }
     this.vote(candidates, batch, (batches) => {
-      // Replicas may differ in old ids for good: quorums need not ask all, and anti-entropy skips rows that keep
+      // Replicas may differ in old ids for good: quorums need not ask all, and anti-entropy skips records that keep
       // changing.
-      const disputed = batches.flatMap(({ rows, failures }) =>
-        failures > 0 ? rows.filter(({ upToUs }) => upToUs > 0) : [],
+      const disputed = batches.flatMap(({ records, failures }) =>
+        failures > 0 ? records.filter(({ upToUs }) => upToUs > 0) : [],
       );
-      const repair = ({ row }: Collectable, onRepaired: (result: undefined) => void) =>
-        repairRow(row, () => onRepaired(undefined));
+      const repair = ({ storageKey }: Collectable, onRepaired: (result: undefined) => void) =>
+        repairRecord(storageKey, () => onRepaired(undefined));
       each(disputed, repair, () =>
-        onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRows: held.length }),
+        onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRecords: held.length }),
       );
     });
   }
@@ -100,29 +102,29 @@ export class Votes {
   /** A write that is not durable yet may share the entry that is deleted now, so it needs another one. */
   private entryOfPending(entry: ScheduleEntry, durable: Uint8Array | undefined): Write[] {
     const { storage, schedule } = this.deps;
-    const latest = isShared(entry) ? unlessDamaged(() => storage.latest(entry.row), undefined) : undefined;
+    const latest = isShared(entry) ? unlessDamaged(() => storage.latest(entry.storageKey), undefined) : undefined;
     if (latest === undefined || equalBytes(latest, durable ?? NO_BYTES)) return [];
-    const next = schedule.entryFor(entry.row, latest, "unknown");
+    const next = schedule.entryFor(entry.storageKey, latest, "unknown");
     return next === undefined ? [] : [next];
   }
 
-  /** The entry for a row of which nothing can be collected yet. */
-  private laterEntry(row: Uint8Array, record: Uint8Array): Write[] {
+  /** The entry for a record of which nothing can be collected yet. */
+  private laterEntry(storageKey: Uint8Array, record: Uint8Array): Write[] {
     const { schedule, entryAges } = this.deps;
-    const due = schedule.dueOf(row, record);
+    const due = schedule.dueOf(storageKey, record);
     const isOverdue = typeof due !== "string" && due.work === "vote" && due.atMs <= entryAges.passedMs;
-    const entry = schedule.entryFor(row, record, isOverdue ? "unknown" : due);
+    const entry = schedule.entryFor(storageKey, record, isOverdue ? "unknown" : due);
     return entry === undefined ? [] : [entry];
   }
 
-  private isUnchanged({ row, upToUs, digest }: Collectable, record: Uint8Array): boolean {
+  private isUnchanged({ storageKey, upToUs, digest }: Collectable, record: Uint8Array): boolean {
     if (upToUs === 0) return equalBytes(digestOfRecord(record), digest);
-    const present = unlessDamaged(() => this.deps.tombstones.collectable(row, record, upToUs), undefined);
+    const present = unlessDamaged(() => this.deps.tombstones.collectable(storageKey, record, upToUs), undefined);
     return present !== undefined && equalBytes(present.digest, digest);
   }
 
   /** One poll serves as either vote: it is the second if a first one still holds. */
-  private vote(candidates: readonly Dying[], batch: Omit<Batch, "rows">, onDone: (batches: Batch[]) => void): void {
+  private vote(candidates: readonly Dying[], batch: Omit<Batch, "records">, onDone: (batches: Batch[]) => void): void {
     const { schedule, layoutHistory, meter } = this.deps;
     const moment = layoutHistory.now();
     const askedAtMs = schedule.progress.runningMs();
@@ -137,11 +139,11 @@ export class Votes {
         return;
       }
       const vote = { atMs: schedule.progress.runningMs(), voters, moment };
-      const pages = unanimous.filter(({ candidate }) => isPageRow(candidate.row));
+      const pages = unanimous.filter(({ candidate }) => isPageRow(candidate.storageKey));
       const agreed = without(unanimous, pages).map(({ candidate }: Unanimous<Dying>) => candidate);
-      // A stripped row is a new state, with an entry and a first vote of its own.
+      // A stripped record is a new state, with an entry and a first vote of its own.
       strip(this.deps, agreed, (stripped) => {
-        const waiting = { rows: without(agreed, stripped), firstVote: vote, failures: 0 };
+        const waiting = { records: without(agreed, stripped), firstVote: vote, failures: 0 };
         collectAtReplicas(this.deps, pages, (collected) =>
           onDone([waiting, failed(batch, without(candidates, [...agreed, ...collected]))]),
         );
@@ -153,7 +155,7 @@ export class Votes {
     const { limits, layoutHistory } = this.deps;
     // The limits may have been raised since the batch was stored.
     if (askedAtMs < secondVoteMs(first, limits)) return false;
-    // During a change, even a cancelled one, other nodes had the rows, and may have sent older states on their way.
+    // During a change, even a cancelled one, other nodes had the records, and may have sent older states on their way.
     return first.voters === voters && layoutHistory.isUnchangedSince(first.moment);
   }
 }
@@ -163,8 +165,8 @@ export function secondVoteMs({ atMs }: FirstVote, limits: VotesDeps["limits"]): 
   return atMs + 1 + entriesGoneAfterMs(limits);
 }
 
-function failed({ firstVote, failures }: Omit<Batch, "rows">, rows: readonly Collectable[]): Batch {
-  return { rows, firstVote, failures: failures + 1 };
+function failed({ firstVote, failures }: Omit<Batch, "records">, records: readonly Collectable[]): Batch {
+  return { records, firstVote, failures: failures + 1 };
 }
 
 function without<Item>(all: readonly Item[], some: readonly Item[]): Item[] {

@@ -1,5 +1,5 @@
 /**
- * Checks the leaves of the Merkle trees against the stored rows: `LeafCheck` during a scrub, `treeFault` in tests.
+ * Checks the leaves of the Merkle trees against the stored records: `LeafCheck` during a scrub, `treeFault` in tests.
  */
 
 import { compareBytes, Writer } from "../../../util/bytes.js";
@@ -24,20 +24,20 @@ const TOKEN_END = TOKEN_OFFSET + TOKEN_BITS / 8;
 /** A leaf that takes more than one turn to read. */
 interface LongLeaf {
   readonly leaf: number;
-  /** The position before which the rows have been read. */
+  /** The position before which the records have been read. */
   position: Uint8Array;
-  /** The sum of the rows before that position, with their changes since they were read. */
+  /** The sum of the records before that position, with their changes since they were read. */
   readonly read: Sum;
 }
 
 /**
- * Compares leaves with their rows while a scrub reads all rows. Only this finds a row that the disk has lost without an
- * error.
+ * Compares leaves with their records while a scrub reads all records. Only this finds a record that the disk has lost
+ * without an error.
  *
- * Leaves are numbered through all partitions and placements, in the order of rows. Rows behind the last leaf belong to
- * no placement, so this node did not write them. Between two turns the sums count all durable rows, so a leaf that was
- * read in one turn must have exactly the sum of its rows. A leaf may take several turns, as one key with
- * thousands of cells does. Then the writes to rows that have been read are added to their sum.
+ * Leaves are numbered through all partitions and placements, in the order of records. Records behind the last leaf
+ * belong to no placement, so this node did not write them. Between two turns the sums count all durable records, so a
+ * leaf that was read in one turn must have exactly the sum of its records. A leaf may take several turns, as one key
+ * with thousands of cells does. Then the writes to records that have been read are added to their sum.
  */
 export class LeafCheck implements TreeWatcher {
   private readonly perPlacement: number;
@@ -51,9 +51,10 @@ export class LeafCheck implements TreeWatcher {
     merkle.watch(this);
   }
 
-  onChange(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+  onChange(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     const { long } = this;
-    if (long === undefined || compareBytes(row, long.position) >= 0 || this.numberOf(row) !== long.leaf) return;
+    if (long === undefined || compareBytes(storageKey, long.position) >= 0 || this.numberOf(storageKey) !== long.leaf)
+      return;
     if (before !== undefined) removeRecord(long.read, before);
     if (after !== undefined) addRecord(long.read, after);
   }
@@ -68,14 +69,14 @@ export class LeafCheck implements TreeWatcher {
     return this.perPlacement * this.ownership.placements;
   }
 
-  /** The leaf of a row or position. */
+  /** The leaf of a storage key or position. */
   numberOf(position: Uint8Array): number {
     if ((position[0] as number) < SPACE.rows) return 0;
     const placement = position[1] ?? 0;
     if ((position[0] as number) > SPACE.rows || placement >= this.ownership.placements) return this.total;
     const address = Buffer.alloc(TOKEN_END);
     address.set(position.subarray(0, TOKEN_END));
-    return placement * this.perPlacement + this.merkle.leaves.leafOfRow(address);
+    return placement * this.perPlacement + this.merkle.leaves.leafOfStorageKey(address);
   }
 
   /** The position where a leaf begins. */
@@ -87,17 +88,17 @@ export class LeafCheck implements TreeWatcher {
     return writer.u64(BigInt(leaf % this.perPlacement) << shift).finish();
   }
 
-  /** Whether the leaves `first` to `end` - 1 are the sums of `rows`, which must be all their stored rows. */
-  areTrue(first: number, end: number, rows: readonly Row[]): boolean {
+  /** Whether the leaves `first` to `end` - 1 are the sums of `records`, which must be all their stored records. */
+  areTrue(first: number, end: number, records: readonly Row[]): boolean {
     if (!this.merkle.isUpToDate) return true;
     const sums = new Map<number, Sum>();
-    for (const { key, value } of rows) {
+    for (const { key, value } of records) {
       const leaf = this.numberOf(key);
       const sum = sums.get(leaf) ?? newSum();
       addRecord(sum, value);
       sums.set(leaf, sum);
     }
-    // If both totals are the same too, all leaves without rows are empty.
+    // If both totals are the same too, all leaves without records are empty.
     const read = newSum();
     const kept = newSum();
     for (const sum of sums.values()) addSum(read, sum);
@@ -106,19 +107,19 @@ export class LeafCheck implements TreeWatcher {
   }
 
   /** Adds the next part of a leaf that takes more than one turn. `isFirst` says that the leaf begins here. */
-  readPart(leaf: number, rows: readonly Row[], isFirst: boolean): void {
+  readPart(leaf: number, records: readonly Row[], isFirst: boolean): void {
     if (isFirst) {
       this.long = this.merkle.isUpToDate ? { leaf, position: this.startOf(leaf), read: newSum() } : undefined;
     }
     const { long } = this;
     if (long === undefined) return;
-    const ofLeaf = rows.filter(({ key }) => this.numberOf(key) === long.leaf);
+    const ofLeaf = records.filter(({ key }) => this.numberOf(key) === long.leaf);
     for (const { value } of ofLeaf) addRecord(long.read, value);
     const last = ofLeaf.at(-1);
     if (last !== undefined) long.position = positionAfter(last.key);
   }
 
-  /** Whether a long leaf, which was read to its end in this turn, differs from its rows. */
+  /** Whether a long leaf, which was read to its end in this turn, differs from its records. */
   isUntrue(leaf: number): boolean {
     const { long, merkle } = this;
     this.long = undefined;
@@ -158,14 +159,14 @@ export class LeafCheck implements TreeWatcher {
   }
 }
 
-/** Whether a row belongs to any leaf. */
-export function hasLeaf(ownership: Ownership, row: Uint8Array): boolean {
-  return row.length >= TOKEN_END && placementOfRow(row) < ownership.placements;
+/** Whether a record belongs to any leaf. */
+export function hasLeaf(ownership: Ownership, storageKey: Uint8Array): boolean {
+  return storageKey.length >= TOKEN_END && placementOfRow(storageKey) < ownership.placements;
 }
 
 /**
- * The first sum that differs from the durable rows; undefined if all are right. Reads all rows, for the simulator and
- * tests only. Throws StorageDamage.
+ * The first sum that differs from the durable records; undefined if all are right. Reads all records, for the simulator
+ * and tests only. Throws StorageDamage.
  */
 export function treeFault(storage: Storage, ownership: Ownership, merkle: Merkle): string | undefined {
   const fresh = new Leaves(ownership, merkle.leaves.perPartition);

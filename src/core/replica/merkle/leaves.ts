@@ -1,12 +1,12 @@
 /**
- * The leaves of the Merkle trees: sums of rows, one for each small range of tokens, and the sums above them.
+ * The leaves of the Merkle trees: sums of records, one for each small range of tokens, and the sums above them.
  *
- * The sum of a set of rows is the xor of their stored digests, and their count. So a row is added or removed in
+ * The sum of a set of records is the xor of their stored digests, and their count. So a record is added or removed in
  * constant time, and the sum of two disjoint sets is the sum of their sums. It is kept in five words of 32 bits, which
  * JavaScript can add and xor without allocating.
  *
- * Two replicas compare the first eight bytes of a sum. Different rows look equal once in 2^64 comparisons, and the next
- * write to either side shows the difference: it is found a round later, not lost.
+ * Two replicas compare the first eight bytes of a sum. Different records look equal once in 2^64 comparisons, and the
+ * next write to either side shows the difference: it is found a round later, not lost.
  */
 
 import { assert } from "../../../util/assert.js";
@@ -14,9 +14,9 @@ import { equalBytes, wordAt } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import { SUM_DIGEST_BYTES, type TokenBlock } from "../../rpc/sync-messages.js";
 import type { Ownership } from "../readiness.js";
-import { partitionOfRow, placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
+import { partitionOfRow, placementOfRow, recordBounds, TOKEN_BITS } from "../rows.js";
 
-/** The sum of a set of rows: four words of digest, then the number of rows. */
+/** The sum of a set of records: four words of digest, then the number of records. */
 export type Sum = Uint32Array;
 
 export const SUM_WORDS = 5;
@@ -40,8 +40,8 @@ export function areSame(a: Sum, b: Sum): boolean {
 }
 
 /**
- * Adds the sum of other rows. In a table of sums, `at` and `otherAt` are their first words. Adding the same rows twice
- * removes their digest but counts them twice: see `subtractSum`.
+ * Adds the sum of other records. In a table of sums, `at` and `otherAt` are their first words. Adding the same records
+ * twice removes their digest but counts them twice: see `subtractSum`.
  */
 export function addSum(target: Uint32Array, other: Uint32Array, at = 0, otherAt = 0): void {
   for (let word = 0; word < DIGEST_WORDS; word++) {
@@ -50,20 +50,20 @@ export function addSum(target: Uint32Array, other: Uint32Array, at = 0, otherAt 
   target[at + COUNT] = (target[at + COUNT] as number) + (other[otherAt + COUNT] as number);
 }
 
-/** Removes rows. A count below zero wraps around, and is right again once the other rows are added. */
+/** Removes records. A count below zero wraps around, and is right again once the other records are added. */
 export function subtractSum(target: Sum, other: Sum): void {
   const count = countOf(target) - countOf(other);
   addSum(target, other);
   target[COUNT] = count;
 }
 
-/** Adds one row. */
+/** Adds one record. */
 export function addRecord(sum: Sum, record: Uint8Array): void {
   xorDigest(sum, record);
   sum[COUNT] = (sum[COUNT] as number) + 1;
 }
 
-/** Removes one row. */
+/** Removes one record. */
 export function removeRecord(sum: Sum, record: Uint8Array): void {
   xorDigest(sum, record);
   sum[COUNT] = (sum[COUNT] as number) - 1;
@@ -101,12 +101,12 @@ interface Partition {
  * All sums of one node.
  *
  * Each partition has 2^bits leaves, so that a node has at most `treeLeavesMax`: with the default and 20 bytes a leaf
- * that is 1.3 MB, and 150 rows a leaf at 10^7 rows. A row changes its leaf and the root of its partition. The other sums
- * are not stored: they are added up when two replicas compare them, which takes a millisecond for all leaves of a node.
- * A partition without rows has no leaves.
+ * that is 1.3 MB, and 150 records a leaf at 10^7 records. A record changes its leaf and the root of its partition. The
+ * other sums are not stored: they are added up when two replicas compare them, which takes a millisecond for all leaves
+ * of a node. A partition without records has no leaves.
  */
 export class Leaves {
-  /** The sum of all rows of this node. */
+  /** The sum of all records of this node. */
   readonly all = newSum();
   /** How many leaves a placement has. */
   readonly perPlacement: number;
@@ -135,13 +135,13 @@ export class Leaves {
     }
   }
 
-  /** A row's record has changed; undefined means that there is none. */
-  change(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+  /** A record has changed; undefined means that there is none. */
+  change(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     for (let word = 0; word < SUM_WORDS; word++) this.delta[word] = 0;
     if (before !== undefined) removeRecord(this.delta, before);
     if (after !== undefined) addRecord(this.delta, after);
-    const placement = placementOfRow(row);
-    const leaf = this.leafOfRow(row);
+    const placement = placementOfRow(storageKey);
+    const leaf = this.leafOfStorageKey(storageKey);
     const partition = Math.floor(leaf / this.perPartition);
     addSum(this.leavesOf(placement, partition), this.delta, (leaf % this.perPartition) * SUM_WORDS);
     addSum(this.root(placement, partition), this.delta);
@@ -186,10 +186,10 @@ export class Leaves {
     return { placement, first, end: first + 2 ** (this.bits - bits) };
   }
 
-  /** The storage bounds of the rows in a stretch. */
-  boundsOf({ placement, first, end }: Stretch): ReturnType<typeof rowBounds> {
+  /** The storage bounds of the records in a stretch. */
+  boundsOf({ placement, first, end }: Stretch): ReturnType<typeof recordBounds> {
     const shift = BigInt(TOKEN_BITS - this.bits);
-    return rowBounds(placement, BigInt(first) << shift, (BigInt(end) << shift) - 1n);
+    return recordBounds(placement, BigInt(first) << shift, (BigInt(end) << shift) - 1n);
   }
 
   /** The sum of a stretch in the partitions that `counts` accepts. */
@@ -206,10 +206,10 @@ export class Leaves {
     return sum;
   }
 
-  /** The leaf of a row or position, numbered through all partitions. */
-  leafOfRow(row: Uint8Array): number {
+  /** The leaf of a storage key or position, numbered through all partitions. */
+  leafOfStorageKey(storageKey: Uint8Array): number {
     // Leaves divide the tokens as partitions do, only finer.
-    return partitionOfRow(row, this.perPlacement);
+    return partitionOfRow(storageKey, this.perPlacement);
   }
 
   /** The leaf of the tokens that begin with these 32 bits. */

@@ -1,9 +1,9 @@
 /**
  * The rebuild of Merkle tree leaves from the stored digests.
  *
- * A leaf is *unknown* while it waits to be computed, until that is done, and as long as some of its rows cannot be read.
- * Its sum lacks rows then, and might equal that of a peer which has lost the same rows. So peers never see this sum, nor
- * one that includes it: see `randomizeUnknown` in tree.ts.
+ * A leaf is *unknown* while it waits to be computed, until that is done, and as long as some of its records cannot be
+ * read. Its sum lacks records then, and might equal that of a peer which has lost the same records. So peers never see
+ * this sum, nor one that includes it: see `randomizeUnknown` in tree.ts.
  */
 
 import { compareBytes } from "../../../util/bytes.js";
@@ -12,7 +12,7 @@ import { busy, done, type Job, type JobStep } from "../../jobs/job.js";
 import type { JobRun, JobRunner } from "../../jobs/runner.js";
 import type { Read, Row, World } from "../../ports.js";
 import { placementOfRow } from "../rows.js";
-import { readSlice, SCAN_COST_ROWS, type Slice, type SliceSize } from "../slice.js";
+import { readSlice, SCAN_COST_RECORDS, type Slice, type SliceSize } from "../slice.js";
 import type { Leaves, Stretch } from "./leaves.js";
 
 /** The stretch that is being computed. */
@@ -28,10 +28,10 @@ function overlap(a: Stretch, b: Stretch): boolean {
 }
 
 /**
- * Computes leaves from the stored rows, one stretch at a time and a slice per step.
+ * Computes leaves from the stored records, one stretch at a time and a slice per step.
  *
- * At a start these are all leaves of the partitions without a valid record (saved-trees.ts); later, the leaf of a
- * row that could not be read and was replaced. Meanwhile a write behind the cursor changes the sums at once, and one
+ * At a start these are all leaves of the partitions without a valid saved tree (saved-trees.ts); later, the leaf of a
+ * record that could not be read and was replaced. Meanwhile a write behind the cursor changes the sums at once, and one
  * ahead of it is counted when the cursor gets there.
  */
 export class TreeRebuild implements Job {
@@ -41,8 +41,8 @@ export class TreeRebuild implements Job {
   private readonly queue: Stretch[] = [];
   private present: Present | undefined;
   /**
-   * Leaves with rows that cannot be read. A stretch may be most of a store, because an unreadable part reaches from one
-   * readable row to the next. No two overlap.
+   * Leaves with records that cannot be read. A stretch may be most of a store, because an unreadable part reaches from
+   * one readable record to the next. No two overlap.
    */
   private unreadable: Stretch[] = [];
   private readonly job: JobRun;
@@ -86,18 +86,18 @@ export class TreeRebuild implements Job {
   }
 
   /**
-   * Computes a row's leaf again, with all leaves of the same unreadable part. That begins in another turn, because only
-   * between two turns all durable commits have called back.
+   * Computes a record's leaf again, with all leaves of the same unreadable part. That begins in another turn, because
+   * only between two turns all durable commits have called back.
    */
-  again(row: Uint8Array): void {
-    this.againAll(this.leafOf(row));
+  again(storageKey: Uint8Array): void {
+    this.againAll(this.leafOf(storageKey));
   }
 
-  /** Computes a stretch of leaves again, as `again` does for the leaf of one row. */
+  /** Computes a stretch of leaves again, as `again` does for the leaf of one record. */
   againAll(wanted: Stretch): void {
     const stretch = this.takeUnreadable(wanted);
     this.onAgain(stretch);
-    // A leaf may be wanted many times before its turn comes.
+    // A leaf may be wanted many times before it is computed.
     const isQueued = this.queue.some(
       ({ placement, first, end }) => placement === stretch.placement && first <= stretch.first && stretch.end <= end,
     );
@@ -105,21 +105,21 @@ export class TreeRebuild implements Job {
     this.job.wake();
   }
 
-  /** Computes all leaves with unreadable rows again: the disk may be able to read them now. */
+  /** Computes all leaves with unreadable records again: the disk may be able to read them now. */
   retry(): void {
     for (const stretch of this.unreadable.splice(0)) this.againAll(stretch);
   }
 
-  /** A row's record has durably replaced another one. */
-  change(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
-    if (this.isAhead(row)) return;
-    const leaf = this.leafOf(row);
+  /** A record has durably replaced another one. */
+  change(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+    if (this.isAhead(storageKey)) return;
+    const leaf = this.leafOf(storageKey);
     // `before` may have been damaged and skipped while `after` was pending.
     if (this.unreadable.some((each) => overlap(each, leaf))) this.againAll(leaf);
-    else this.leaves.change(row, before, after);
+    else this.leaves.change(storageKey, before, after);
   }
 
-  /** Whether the sums count all rows of a stretch in the partitions that `counts` accepts. */
+  /** Whether the sums count all records of a stretch in the partitions that `counts` accepts. */
   isKnown(stretch: Stretch, counts: (partition: number) => boolean): boolean {
     const { perPartition } = this.leaves;
     const isUnknown = (each: Stretch) => {
@@ -135,23 +135,23 @@ export class TreeRebuild implements Job {
     return ![present, this.queue, this.unreadable].some((stretches) => stretches.some(isUnknown));
   }
 
-  /** How many leaves have rows that cannot be read. */
+  /** How many leaves have records that cannot be read. */
   get unreadableLeaves(): number {
     return this.unreadable.reduce((sum, { first, end }) => sum + end - first, 0);
   }
 
-  /** Whether the cursor has still to reach the row, and will count it then. */
-  private isAhead(row: Uint8Array): boolean {
+  /** Whether the cursor has still to reach the record, and will count it then. */
+  private isAhead(storageKey: Uint8Array): boolean {
     const { present } = this;
     if (present === undefined) return false;
-    return compareBytes(row, present.cursor) >= 0 && compareBytes(row, present.to) < 0;
+    return compareBytes(storageKey, present.cursor) >= 0 && compareBytes(storageKey, present.to) < 0;
   }
 
   shareDone(): number {
     const { present, queue, leaves, finishedLeaves } = this;
     const open = present === undefined ? queue : [present, ...queue];
     const total = open.reduce((sum, { first, end }) => sum + end - first, finishedLeaves);
-    const passed = present === undefined ? 0 : leaves.leafOfRow(present.cursor) - present.first;
+    const passed = present === undefined ? 0 : leaves.leafOfStorageKey(present.cursor) - present.first;
     return (finishedLeaves + passed) / Math.max(1, total);
   }
 
@@ -162,13 +162,13 @@ export class TreeRebuild implements Job {
   }
 
   step(step: JobStep): void {
-    // Bytes are limited too, because a few large rows could block clients for long.
+    // Bytes are limited too, because a few large records could block clients for long.
     let { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
     while (rowsMax > 0 && bytesMax > 0 && !this.isIdle) {
-      const rows = this.addSlice({ rowsMax, bytesMax });
-      step.count(rows.length);
-      rowsMax -= SCAN_COST_ROWS + rows.length;
-      for (const { value } of rows) bytesMax -= value.length;
+      const records = this.addSlice({ rowsMax, bytesMax });
+      step.count(records.length);
+      rowsMax -= SCAN_COST_RECORDS + records.length;
+      for (const { value } of records) bytesMax -= value.length;
     }
     if (!this.isIdle) return step.end(busy());
     const { onIdle } = this;
@@ -178,7 +178,7 @@ export class TreeRebuild implements Job {
     onIdle?.();
   }
 
-  /** Reads one slice; returns its rows. */
+  /** Reads one slice; returns its records. */
   private addSlice(size: SliceSize): readonly Row[] {
     this.present ??= this.begin(this.queue.shift() as Stretch);
     const { present } = this;
@@ -204,8 +204,8 @@ export class TreeRebuild implements Job {
   private noteGap({ placement, first, end }: Present, from: Uint8Array, next: Uint8Array | undefined): void {
     const gap = this.takeUnreadable({
       placement,
-      first: Math.max(first, this.leaves.leafOfRow(from)),
-      end: next === undefined ? end : Math.min(end, this.leaves.leafOfRow(next) + 1),
+      first: Math.max(first, this.leaves.leafOfStorageKey(from)),
+      end: next === undefined ? end : Math.min(end, this.leaves.leafOfStorageKey(next) + 1),
     });
     this.unreadable.push(gap);
   }
@@ -225,8 +225,8 @@ export class TreeRebuild implements Job {
     return { ...stretch, first, end };
   }
 
-  private leafOf(row: Uint8Array): Stretch {
-    const leaf = this.leaves.leafOfRow(row);
-    return { placement: placementOfRow(row), first: leaf, end: leaf + 1 };
+  private leafOf(storageKey: Uint8Array): Stretch {
+    const leaf = this.leaves.leafOfStorageKey(storageKey);
+    return { placement: placementOfRow(storageKey), first: leaf, end: leaf + 1 };
   }
 }

@@ -2,7 +2,7 @@
  * The keys that were written last in each large leaf, by the first word of their tokens.
  *
  * They tell a sync where to look first (core/repair/recent-sync.ts). They are in memory only, and nothing depends on
- * their being complete. Cells are left out, because their token may stand for millions of rows.
+ * their being complete. Cells are left out, because their token may stand for millions of records.
  */
 
 import { wordAt } from "../../../util/bytes.js";
@@ -16,9 +16,9 @@ const RECENT_MAX = 4 * 1024 * 1024;
 /** A place without a key. */
 const NONE = 0;
 
-/** Whether so many rows cost more to read than a few attempts to guess those that differ. */
-export function isLargeLeaf(rows: number, { syncBlockRowsMax }: Limits): boolean {
-  return rows > 2 * syncBlockRowsMax;
+/** Whether so many records cost more to read than a few attempts to guess those that differ. */
+export function isLargeLeaf(records: number, { syncBlockRowsMax }: Limits): boolean {
+  return records > 2 * syncBlockRowsMax;
 }
 
 export class RecentKeys {
@@ -33,19 +33,19 @@ export class RecentKeys {
     this.perLeaf = Math.min(RECENT_PER_LEAF_MAX, Math.floor(RECENT_MAX / limits.treeLeavesMax));
   }
 
-  onWritten(row: Uint8Array): void {
+  onWritten(storageKey: Uint8Array): void {
     const { leaves, perLeaf } = this;
-    const placement = placementOfRow(row);
-    const leaf = leaves.leafOfRow(row);
+    const placement = placementOfRow(storageKey);
+    const leaf = leaves.leafOfStorageKey(storageKey);
     const partition = Math.floor(leaf / leaves.perPartition);
-    const rowsPerLeaf = countOf(leaves.root(placement, partition)) / leaves.perPartition;
-    if (!isLargeLeaf(rowsPerLeaf, this.limits) || sortOfRow(row).length > 0) return;
+    const recordsPerLeaf = countOf(leaves.root(placement, partition)) / leaves.perPartition;
+    if (!isLargeLeaf(recordsPerLeaf, this.limits) || sortOfRow(storageKey).length > 0) return;
     this.tables[placement] ??= [];
     const tables = this.tables[placement];
     tables[partition] ??= new Uint32Array(leaves.perPartition * perLeaf);
     const table = tables[partition];
     const first = (leaf % leaves.perPartition) * perLeaf;
-    const word = wordAt(row, TOKEN_OFFSET);
+    const word = wordAt(storageKey, TOKEN_OFFSET);
     // A key that is there already moves to the front, so a hot key does not push the others out.
     let at = first;
     while (at < first + perLeaf - 1 && table[at] !== word) at++;

@@ -1,13 +1,13 @@
 /**
- * Segments: sums of the rows between two positions inside a leaf.
+ * Segments: sums of the records between two positions inside a leaf.
  *
  * All cells of a key have one token, and so one leaf, however many they are. Segments go on where the leaves end, so
  * that a sync can find one differing cell among millions (core/repair/crowded-block.ts).
  *
- * A leaf begins as a single segment with the leaf's sum. A segment is cut by reading its first rows in one turn: their
- * sum is a new segment, and is subtracted from the rest. Each write changes the sum of the segment in which it lies.
- * So the sums are right at every moment, and a reading that is interrupted loses nothing. Replicas need not cut at the
- * same positions: a node cuts wherever a peer has, and then both can compare without reading.
+ * A leaf begins as a single segment with the leaf's sum. A segment is cut by reading its first records in one turn:
+ * their sum is a new segment, and is subtracted from the rest. Each write changes the sum of the segment in which it
+ * lies. So the sums are right at every moment, and a reading that is interrupted loses nothing. Replicas need not cut
+ * at the same positions: a node cuts wherever a peer has, and then both can compare without reading.
  *
  * Segments are in memory only, and exist only for leaves that a sync has needed.
  */
@@ -34,7 +34,7 @@ import {
 } from "./leaves.js";
 import type { TreeWatcher } from "./tree.js";
 
-/** The rows from a position up to the next segment, or to the end of the leaf. */
+/** The records from a position up to the next segment, or to the end of the leaf. */
 export interface Segment {
   readonly from: Uint8Array;
   readonly sum: Sum;
@@ -51,7 +51,7 @@ interface SegmentedLeaf {
 
 type SegmentLimits = Pick<Limits, "syncSegmentRows" | "syncSegmentItemsMax" | "syncDeadlineMs">;
 
-/** A leaf may have this many times `syncSegmentRows` segments, whatever the number of its rows. */
+/** A leaf may have this many times `syncSegmentRows` segments, whatever the number of its records. */
 const SPARE_SEGMENTS_FACTOR = 8;
 
 export class Segments implements TreeWatcher {
@@ -64,15 +64,17 @@ export class Segments implements TreeWatcher {
     private readonly world: Pick<World, "storage" | "clock">,
     private readonly limits: SegmentLimits,
     private readonly leaves: Leaves,
-    /** Whether the sums of these leaves count all their rows. */
+    /** Whether the sums of these leaves count all their records. */
     private readonly isKnown: (stretch: Stretch) => boolean,
   ) {}
 
-  onChange(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+  onChange(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     if (this.cutLeaves.size === 0) return;
-    const leaf = this.cutLeaves.get(this.numberOf(placementOfRow(row), this.leaves.leafOfRow(row)));
+    const leaf = this.cutLeaves.get(
+      this.numberOf(placementOfRow(storageKey), this.leaves.leafOfStorageKey(storageKey)),
+    );
     if (leaf === undefined) return;
-    const { sum } = leaf.segments[indexAt(leaf, row)] as Segment;
+    const { sum } = leaf.segments[indexAt(leaf, storageKey)] as Segment;
     if (before !== undefined) removeRecord(sum, before);
     if (after !== undefined) addRecord(sum, after);
   }
@@ -84,14 +86,14 @@ export class Segments implements TreeWatcher {
     }
   }
 
-  /** Whether the span has sums. It has none while one of its leaves is being computed, or has unreadable rows. */
+  /** Whether the span has sums. It has none while one of its leaves is being computed, or has unreadable records. */
   hasSums(span: Span): boolean {
     return this.isKnown(this.stretchOf(span));
   }
 
   /**
-   * The rows to read next, so that segments begin and end where the span does, and none in it has more than `rowsMax`
-   * rows. It is undefined if that is so already.
+   * The records to read next, so that segments begin and end where the span does, and none in it has more than
+   * `rowsMax` records. It is undefined if that is so already.
    */
   nextCut(span: Span, rowsMax = Number.POSITIVE_INFINITY): Span | undefined {
     for (const leaf of this.leavesIn(span)) {
@@ -107,13 +109,14 @@ export class Segments implements TreeWatcher {
   }
 
   /**
-   * Reads the first rows of a span that `nextCut` has given in this turn, and makes segments of them. Returns false if
-   * they cannot be read. This needs a turn of its own, because only between two turns do the sums count all durable rows.
+   * Reads the first records of a span that `nextCut` has given in this turn, and makes segments of them. Returns false
+   * if they cannot be read. This needs a turn of its own, because only between two turns do the sums count all durable
+   * records.
    */
   cut(span: Span, size: SliceSize): boolean {
     const { rows, next, gapFrom, hasDisorder } = readSlice(this.world.storage, span.from, span.to, size);
     if (gapFrom !== undefined || hasDisorder) return false;
-    const leaf = this.leafAt(placementOfRow(span.from), this.leaves.leafOfRow(span.from));
+    const leaf = this.leafAt(placementOfRow(span.from), this.leaves.leafOfStorageKey(span.from));
     const index = indexAt(leaf, span.from);
     const segments = this.segmentsOf(span.from, rows);
     const restFrom = next ?? span.to;
@@ -141,32 +144,35 @@ export class Segments implements TreeWatcher {
     });
   }
 
-  /** The first segment whose sum is not that of its rows, as text. It reads all their rows, and is for tests only. */
+  /**
+   * The first segment whose sum is not that of its records, as text. It reads all their records, and is for tests only.
+   */
   fault(): string | undefined {
     for (const leaf of this.cutLeaves.values()) {
       for (const [index, { from, sum }] of leaf.segments.entries()) {
-        const read = sumOfRows(this.world.storage.scan(from, endOf(leaf, index), Number.MAX_SAFE_INTEGER));
+        const read = sumOfRecords(this.world.storage.scan(from, endOf(leaf, index), Number.MAX_SAFE_INTEGER));
         if (!areSame(sum, read)) return `a segment has ${sum.join(" ")}, its rows ${read.join(" ")}`;
       }
     }
     return undefined;
   }
 
-  private segmentsOf(from: Uint8Array, rows: readonly Row[]): Segment[] {
+  private segmentsOf(from: Uint8Array, records: readonly Row[]): Segment[] {
     const { syncSegmentRows } = this.limits;
-    const segments = [{ from, sum: sumOfRows(rows.slice(0, syncSegmentRows)) }];
-    for (let first = syncSegmentRows; first < rows.length; first += syncSegmentRows) {
+    const segments = [{ from, sum: sumOfRecords(records.slice(0, syncSegmentRows)) }];
+    for (let first = syncSegmentRows; first < records.length; first += syncSegmentRows) {
       segments.push({
-        from: lasting(positionAfter((rows[first - 1] as Row).key)),
-        sum: sumOfRows(rows.slice(first, first + syncSegmentRows)),
+        from: lasting(positionAfter((records[first - 1] as Row).key)),
+        sum: sumOfRecords(records.slice(first, first + syncSegmentRows)),
       });
     }
     return segments;
   }
 
   /**
-   * Joins neighbours when a leaf has far more segments than its rows need, as a queue has whose old cells are gone. The
-   * spare number lets one span be cut at both its ends before this happens again, even if each turn reads a single row.
+   * Joins neighbours when a leaf has far more segments than its records need, as a queue has whose old cells are gone.
+   * The spare number lets one span be cut at both its ends before this happens again, even if each turn reads a single
+   * record.
    */
   private joinSmallSegments(leaf: SegmentedLeaf): void {
     const { syncSegmentRows } = this.limits;
@@ -211,9 +217,9 @@ export class Segments implements TreeWatcher {
   private stretchOf({ from, to }: Span): Stretch {
     const { leaves } = this;
     const placement = placementOfRow(from);
-    const first = leaves.leafOfRow(from);
+    const first = leaves.leafOfStorageKey(from);
     if (placementOfRow(to) !== placement) return { placement, first, end: leaves.perPlacement };
-    const last = leaves.leafOfRow(to);
+    const last = leaves.leafOfStorageKey(to);
     const endsBeforeLast = compareBytes(to, leaves.boundsOf({ placement, first: last, end: last + 1 }).from) <= 0;
     return { placement, first, end: endsBeforeLast ? last : last + 1 };
   }
@@ -243,9 +249,9 @@ export function sumOfSegments(segments: readonly Segment[]): Sum {
   return total;
 }
 
-function sumOfRows(rows: readonly Row[]): Sum {
+function sumOfRecords(records: readonly Row[]): Sum {
   const sum = newSum();
-  for (const { value } of rows) addRecord(sum, value);
+  for (const { value } of records) addRecord(sum, value);
   return sum;
 }
 

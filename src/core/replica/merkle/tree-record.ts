@@ -4,8 +4,8 @@
  * Releases up to 0.3.0 keep no change log. They cannot use a record that has a position in it, but they delete it with
  * their first write to its partition. So a record that has outlived such a release is still valid.
  *
- * A record is valid only in the files in which it was written. A copy may lack rows that the record counts, if it was
- * made while they changed; with these sums it would look complete to its peers.
+ * A record is valid only in the files in which it was written. A copy may lack records that the saved tree counts, if
+ * it was made while they changed; with these sums it would look complete to its peers.
  */
 
 import { Reader, Writer } from "../../../util/bytes.js";
@@ -27,7 +27,7 @@ export interface TreeRecord {
   readonly leaves: number;
   /** The leaves count the log's entries before this position. Without one, they are valid until the next write. */
   readonly position: LogPosition | undefined;
-  /** The words of the leaves, or undefined if the partition has no rows. */
+  /** The words of the leaves, or undefined if the partition has no records. */
   readonly words: Uint32Array | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Locks usually lie only in the acceptors' records, and in no row. */
+/** Locks usually lie only in the acceptors' agreements, and in no record. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { READING } from "../../../../src/core/agreement/forwarded-proposal.js";
@@ -31,14 +31,14 @@ test("the record of a commit gets into rows, and its lock does not, but upkeep s
   const cluster = clusterOf();
   cluster.abandon("n4", "resolve", writesOf("1"));
   assert.deepEqual(
-    cluster.rows().map(({ slot }) => slot?.kind),
+    cluster.records().map(({ slot }) => slot?.kind),
     ["record", "record", "record"],
   );
 
   for (const id of cluster.members) {
     const { acceptor } = cluster.partsOf(id).local;
     acceptor.raiseFloor(Math.floor(cluster.clock.wallMs() * 1000), () => {});
-    acceptor.prune(cluster.states().map(({ row }) => agreementKeyOf(row)));
+    acceptor.prune(cluster.states().map(({ storageKey }) => agreementKeyOf(storageKey)));
   }
   cluster.run(90_000);
   assert.deepEqual(valuesAtOne(cluster), ["1", "1"]);
@@ -47,12 +47,12 @@ test("the record of a commit gets into rows, and its lock does not, but upkeep s
 test("a value that shares its round with the next lock gets into the rows", () => {
   const cluster = clusterOf();
   const { agreement, coordinators } = cluster.partsOf("n1");
-  const { row } = locate(coordinators.single, keyOf("a"));
+  const { storageKey } = locate(coordinators.single, keyOf("a"));
   const beganMs = Math.floor(cluster.clock.wallMs());
-  const common = { ...READING, row, isRepeated: false, timeoutMs: 1000 };
+  const common = { ...READING, storageKey, isRepeated: false, timeoutMs: 1000 };
   const version = { timeUs: beganMs * 1000, actor: 1n };
   const since = { ...version, timeUs: version.timeUs + 1 };
-  const step = { kind: "lock", first: row, beganMs, since, patienceMs: 500 } as const;
+  const step = { kind: "lock", first: storageKey, beganMs, since, patienceMs: 500 } as const;
 
   coordinators.single.clock.after(0, () => {
     agreement.agreedCells.propose({ ...common, version, op: putOf("a", "1").op }, () => {});
@@ -68,9 +68,11 @@ test("a tombstone under an accepted lock may not be collected", () => {
   assert.ok(cluster.transact("n1", { writes: KEYS.map((key) => putOf(key, "", { op: { kind: "delete" } })) }).ok);
   cluster.run(90_000);
   const { local, coordinators } = cluster.partsOf("n1");
-  const tombstones = cluster.rows().filter(({ node }) => node === "n1");
+  const tombstones = cluster.records().filter(({ node }) => node === "n1");
   const collectable = () =>
-    tombstones.filter(({ key, stamp }) => local.acceptor.mayForget(locate(coordinators.single, keyOf(key)).row, stamp));
+    tombstones.filter(({ key, stamp }) =>
+      local.acceptor.mayForget(locate(coordinators.single, keyOf(key)).storageKey, stamp),
+    );
   assert.equal(collectable().length, 2);
   cluster.abandon("n4", "decide", writesOf("1"));
   assert.equal(collectable().length, 1);

@@ -28,7 +28,7 @@ for (const load of LOADS) {
     context.diagnostic(JSON.stringify({ one, many }));
     assert.ok(one.commits > 10 && many.commits >= 0.7 * one.commits);
     assert.equal(many.unknown, 0);
-    // Blind writers cannot all get their turns within the deadline, and some are refused.
+    // Blind writers cannot all get their tickets within the deadline, and some are refused.
     if (load.style !== "blind") assert.equal(many.failures, 0);
     assert.ok(many.messagesEach <= 4 * one.messagesEach);
   });

@@ -24,7 +24,8 @@ function withTwoKeys() {
 function countSent(cluster: TransactionCluster, kind: string): () => number {
   let count = 0;
   cluster.lose((message) => {
-    if (message.kind === kind) count += "rows" in message && Array.isArray(message.rows) ? message.rows.length : 1;
+    if (message.kind === kind)
+      count += "records" in message && Array.isArray(message.records) ? message.records.length : 1;
     return false;
   });
   return () => count;
@@ -81,13 +82,13 @@ test("a write waits for a lock at the proposer, and does not ask again and again
   assert.ok(proposals() <= 8, `${proposals()} proposals`);
 });
 
-test("a client that is alone causes no message about turns", () => {
+test("a client that is alone causes no message about tickets", () => {
   const load = new Contention(10);
-  const turns = countSent(load.cluster, "take-ticket");
+  const tickets = countSent(load.cluster, "take-ticket");
   const tally = load.add(1, { style: "transaction", ...PAIR });
   load.cluster.run(1000);
   assert.ok(tally.commits > 3);
-  assert.equal(turns(), 0);
+  assert.equal(tickets(), 0);
 });
 
 for (const style of ["transaction", "update"] as const) {
@@ -123,7 +124,7 @@ test("the death of any node holds up the queue for less than a timeout", () => {
   }
 });
 
-test("nodes of an earlier release get no message about turns", () => {
+test("nodes of an earlier release get no message about tickets", () => {
   const load = new Contention(10);
   const { cluster } = load;
   for (const id of cluster.ids) cluster.network.lacking.set(id, ["turns"]);

@@ -81,15 +81,15 @@ export class Contention {
       const id = { id: utf8(`${this.names++}`.padEnd(ID_BYTES)), body: new Uint8Array(BODY_BYTES) };
       const common = { id, caller, timeoutMs };
       const request = { ...common, writes, checks: [], isFirst: true };
-      const onAnswer = (outcome: TransactOutcome): void => {
+      const onResponse = (outcome: TransactOutcome): void => {
         if (caller === undefined || outcome.ok || outcome.failure.turn !== "later") return onOutcome(outcome);
         const older = { ...caller, ageMs: caller.ageMs + clock.nowMs() - nowMs };
         const onlyWaits = style === "update" ? "put" : "transaction";
-        clock.after(0.5, () => someNode().transact({ ...request, caller: older, onlyWaits }, onAnswer));
+        clock.after(0.5, () => someNode().transact({ ...request, caller: older, onlyWaits }, onResponse));
       };
-      if (style !== "update") return someNode().transact(request, onAnswer);
+      if (style !== "update") return someNode().transact(request, onResponse);
       for (const write of writes)
-        someNode().write({ ...QUORUM, ...common, ...write, context: EMPTY_CONTEXT }, onAnswer);
+        someNode().write({ ...QUORUM, ...common, ...write, context: EMPTY_CONTEXT }, onResponse);
     };
     if (style === "blind") return commit([]);
     someNode().readTogether({ keys: call.keys.map(keyOf), timeoutMs }, (read) =>

@@ -20,8 +20,8 @@ class Scene extends TransactionCluster {
     this.startAll();
   }
 
-  rowOf(key: string): Uint8Array {
-    return locate(this.partsOf("n1").coordinators.single, keyOf(key)).row;
+  storageKeyOf(key: string): Uint8Array {
+    return locate(this.partsOf("n1").coordinators.single, keyOf(key)).storageKey;
   }
 
   /** New keys whose first replica is n1. */
@@ -29,7 +29,7 @@ class Scene extends TransactionCluster {
     const keys: string[] = [];
     while (keys.length < count) {
       const key = `key-${this.serial++}`;
-      if (acceptorsOf(this.member("n1").ring, this.rowOf(key)).prepareSet[0] === "n1") keys.push(key);
+      if (acceptorsOf(this.member("n1").ring, this.storageKeyOf(key)).prepareSet[0] === "n1") keys.push(key);
     }
     return keys as [string, ...string[]];
   }
@@ -55,7 +55,7 @@ function costIn(cluster: TransactionCluster, run: () => void) {
   const cost = { forwarded: 0, prepares: 0 };
   const stop = cluster.lose((message: Message) => {
     if (message.kind === "propose") cost.forwarded++;
-    if (message.kind === "prepare" && message.rows[0]?.ballot !== undefined) cost.prepares++;
+    if (message.kind === "prepare" && message.records[0]?.ballot !== undefined) cost.prepares++;
     return false;
   });
   run();
@@ -115,11 +115,14 @@ test("a proposer that has died is not followed", () => {
 test("a late message with a lower ballot, or a malformed one, does not change who is followed", () => {
   const scene = new Scene();
   const keys = scene.newKeys(2);
-  const row = scene.rowOf(keys[0]);
+  const storageKey = scene.storageKeyOf(keys[0]);
   const { lastProposers } = scene.partsOf("n1").agreement;
   scene.commit("n2", keys);
-  lastProposers.observe("n3", { kind: "prepare", rows: [{ row, ballot: { timeUs: 1, actor: 1n } }] });
-  lastProposers.observe("n3", { kind: "accept", proposals: [{ row, state: Uint8Array.of(8, 16), next: undefined }] });
+  lastProposers.observe("n3", { kind: "prepare", records: [{ storageKey, ballot: { timeUs: 1, actor: 1n } }] });
+  lastProposers.observe("n3", {
+    kind: "accept",
+    proposals: [{ storageKey, state: Uint8Array.of(8, 16), next: undefined }],
+  });
   assert.equal(scene.commit("n1", keys).prepares, 0);
 });
 

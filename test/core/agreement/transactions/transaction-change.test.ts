@@ -10,9 +10,9 @@ import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";
 import { at } from "../../crdt/arbitraries.js";
 
-const row = Uint8Array.of(1);
+const storageKey = Uint8Array.of(1);
 const op = { kind: "delete" } as const;
-const LOCK: TransactionPhase = { kind: "lock", first: row, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
+const LOCK: TransactionPhase = { kind: "lock", first: storageKey, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
 const DECIDE: TransactionPhase = { kind: "decide", beganMs: 0, others: [Uint8Array.of(2)] };
 
 /** Whether an attempt has committed after these steps, each with the time of its attempt. */
@@ -20,7 +20,7 @@ function commits(...steps: [TransactionPhase, number][]): boolean {
   let cell = UNTOUCHED;
   for (const [step, timeUs] of steps) {
     const version = at(timeUs, 1n);
-    const request = { ...READING, row, version, ...(step === DECIDE && { op, id: changeIdOf("call", op) }) };
+    const request = { ...READING, storageKey, version, ...(step === DECIDE && { op, id: changeIdOf("call", op) }) };
     const judged = judgePhase(cell, request, step, { ballot: version, nowMs: 0, limits: DEFAULT_LIMITS });
     if (judged.kind === "next") cell = judged.state;
   }

@@ -40,7 +40,7 @@ export function putOf(key: string, value: string, more: Partial<TransactionWrite
   };
 }
 
-type StoredState = Agreed & { key: string; node: string; row: Uint8Array };
+type StoredState = Agreed & { key: string; node: string; storageKey: Uint8Array };
 
 export class TransactionCluster extends SimCluster {
   constructor(options: Partial<SimClusterOptions> = {}) {
@@ -137,15 +137,15 @@ export class TransactionCluster extends SimCluster {
   }
 
   /** The decided states on the disks of all running nodes. */
-  rows(): StoredState[] {
+  records(): StoredState[] {
     return this.statesIn(ALL_ROWS);
   }
 
   /** The latest state of each cell at each running node, which may be only accepted. */
   states(): StoredState[] {
     const latest = new Map<string, StoredState>();
-    for (const state of [...this.rows(), ...this.statesIn(ALL_AGREEMENTS)]) {
-      const place = `${state.node} ${state.row}`;
+    for (const state of [...this.records(), ...this.statesIn(ALL_AGREEMENTS)]) {
+      const place = `${state.node} ${state.storageKey}`;
       latest.set(place, agreed.merge(latest.get(place), state) as StoredState);
     }
     return [...latest.values()];
@@ -156,8 +156,10 @@ export class TransactionCluster extends SimCluster {
       this.storage(node)
         .scan(from, to, 10_000, 2 ** 30)
         .flatMap(({ key, value }) => {
-          const [row, state] = [rowOfAgreementKey(key), stateInRecord(key, value)];
-          return state ? { ...(agreed.decode(state) as Agreed), key: textOf(keyOfRow(row)) as string, node, row } : [];
+          const [storageKey, state] = [rowOfAgreementKey(key), stateInRecord(key, value)];
+          return state
+            ? { ...(agreed.decode(state) as Agreed), key: textOf(keyOfRow(storageKey)) as string, node, storageKey }
+            : [];
         });
     return this.ids.filter((node) => this.runs(node)).flatMap(statesAt);
   }

@@ -183,7 +183,7 @@ export class ValidationModel {
     });
   }
 
-  /** Whether the requests that are not `placed` can run one at a time, with the same answers and the same end. */
+  /** Whether the requests that are not `placed` can run one at a time, with the same responses and the same end. */
   private hasOrder(end: State, versions: Versions, placed: number): boolean {
     if (placed === bitsOf(end, () => true)) return KEYS.every((key) => versions[key] === end.versions[key]);
     return end.progress.some(({ after = 0, outcome, seen }, id) => {

@@ -17,7 +17,7 @@ function isStep(kind: TransactionPhase["kind"], key?: string): (message: Message
   return (message) =>
     message.kind === "propose" &&
     message.step?.kind === kind &&
-    (key === undefined || textOf(keyOfRow(message.row)) === key);
+    (key === undefined || textOf(keyOfRow(message.storageKey)) === key);
 }
 
 class Shop extends TransactionCluster {

@@ -1,0 +1,221 @@
+/**
+ * Record repair: single records that need the state of the other replicas. `readOthers` reads it, and `RowRepair`
+ * replaces damaged records with it.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import type { Actor } from "../crdt/stamp.js";
+import type { NodeId } from "../ports.js";
+import { ResponseAges } from "../replica/entry-age.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { RecordRepairResult } from "../replica/replica.js";
+import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { RecordResponse } from "../rpc/messages.js";
+import type { SyncDeps } from "./blocks.js";
+import { DamageLog } from "./damage-log.js";
+
+/**
+ * Reads a record at all its other replicas. `onResponses` comes once, when all of them have responded or `timeoutMs` is
+ * over. `ready` are the replicas that responded as ready ones.
+ */
+export function readOthers(
+  { rpc, ring }: Pick<SyncDeps, "rpc" | "ring">,
+  storageKey: Uint8Array,
+  timeoutMs: number,
+  onResponses: (responses: ReadonlyMap<NodeId, RecordResponse>, ready: Set<NodeId>) => void,
+): void {
+  const replicas = ring.readReplicasOf(placementOfRow(storageKey), partitionOfRow(storageKey, ring.partitions));
+  const others = replicas.filter((replica) => replica !== ring.self);
+  const responses = new Map<NodeId, RecordResponse>();
+  const ready = new Set<NodeId>();
+  let left = others.length;
+  if (left === 0) return onResponses(responses, ready);
+  for (const replica of others) {
+    rpc.call(replica, { kind: "read", storageKeys: [storageKey] }, timeoutMs, (reply) => {
+      const response = reply?.kind === "read-reply" ? reply.responses[0] : undefined;
+      if (response !== undefined && response.status !== "damaged") {
+        responses.set(replica, response);
+        if (response.isReady) ready.add(replica);
+      }
+      left--;
+      if (left === 0) onResponses(responses, ready);
+    });
+  }
+}
+
+type RecordRepairDeps = Pick<
+  SyncDeps,
+  | "clock"
+  | "rpc"
+  | "ring"
+  | "replica"
+  | "readiness"
+  | "entryAges"
+  | "limits"
+  | "meter"
+  | "latticeOf"
+  | "log"
+  | "storage"
+> & {
+  readonly hybridClock: Pick<HybridClock, "actor" | "renewKeepingReadiness">;
+  /** The store is so damaged that records cannot be replaced one by one. */
+  readonly onBroken: () => void;
+};
+
+interface Damaged {
+  readonly storageKey: Uint8Array;
+  /** The incarnation in which the damage was found: later ones have not changed the record. */
+  readonly actor: Actor;
+}
+
+/** A repaired record that the disk did not store. */
+interface FailedWrite {
+  /** The incarnation in which the damage was first found. */
+  readonly actor: Actor;
+  readonly times: number;
+  readonly retryAtMs: number;
+}
+
+/** After this many failed writes of one record the whole store is rebuilt. */
+const FAILED_WRITES_MAX = 5;
+
+/**
+ * Replaces damaged records with the state of the other replicas, one record at a time.
+ *
+ * Until then reads and writes of the record fail; it is never reported as absent, and never overwritten. It is replaced
+ * only when N-W+1 replicas have responded, as for a node with an empty disk (core/replica/readiness.ts): then no
+ * acknowledged write can be missing. A record that cannot be repaired now is tried again when it is next read. A record
+ * that can be read after all is left as it is, because writes acknowledged since may be unknown to the others.
+ *
+ * A change that this node has stamped in the lost record, but not acknowledged, may still be on its way and come back.
+ * A new change by the same actor would seem to include it. So the node first renews its incarnation, and stays ready.
+ *
+ * A failed write to disk fails the whole group commit. So the record is tried again only after a wait, which doubles
+ * with each failure. After several failures, or if the disk returns another record than was written, the whole store is
+ * rebuilt (store-rebuild.ts).
+ */
+export class RecordRepair {
+  /** Records repaired since the start. */
+  repaired = 0;
+  /** Damaged records that wait, by map key. */
+  private readonly waiting = new Map<string, Damaged>();
+  private readonly failed = new Map<string, FailedWrite>();
+  private isRunning = false;
+  private readonly damageLog: DamageLog;
+
+  constructor(private readonly deps: RecordRepairDeps) {
+    this.damageLog = new DamageLog(deps);
+  }
+
+  /** The number of damaged records that wait. */
+  get pending(): number {
+    return this.waiting.size;
+  }
+
+  stop(): void {
+    this.damageLog.stop();
+  }
+
+  /** A record could not be read. */
+  onDamaged(storageKey: Uint8Array): void {
+    const mapKey = bytesToMapKey(storageKey);
+    const { limits, clock, hybridClock } = this.deps;
+    if (this.waiting.size >= limits.healRowsPendingMax || this.deps.replica.isForgotten(storageKey)) return;
+    const failure = this.failed.get(mapKey);
+    if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
+    if (!this.waiting.has(mapKey)) {
+      this.waiting.set(mapKey, { storageKey, actor: failure?.actor ?? hybridClock.actor });
+      this.damageLog.add(storageKey);
+    }
+    this.next();
+  }
+
+  /** A record was read without damage. This is called for every read, and nearly always returns at once. */
+  onSound(storageKey: Uint8Array): void {
+    if (this.waiting.size === 0 && this.failed.size === 0) return;
+    const mapKey = bytesToMapKey(storageKey);
+    this.waiting.delete(mapKey);
+    this.failed.delete(mapKey);
+  }
+
+  private next(): void {
+    if (this.isRunning) return;
+    const [first] = this.waiting;
+    if (first === undefined) return;
+    this.isRunning = true;
+    const [, damaged] = first;
+    const { entryAges, latticeOf, limits, readiness, ring } = this.deps;
+    const responseAges = new ResponseAges(entryAges, latticeOf(bucketOfRow(damaged.storageKey)));
+    const placement = placementOfRow(damaged.storageKey);
+    const partition = partitionOfRow(damaged.storageKey, ring.partitions);
+    readOthers(this.deps, damaged.storageKey, limits.syncDeadlineMs, (responses, ready) => {
+      // The operator has given up what only the dead members had, and their removal waits for this record.
+      const givenUp = ready.size > 0 ? (ring.topology.dead ?? []) : [];
+      const synced = new Set([...responses.keys(), ...givenUp]);
+      const isCovered = readiness.isCovered(placement, partition, { synced, ready });
+      // If there is no other replica, the record stays an error: "absent" would be wrong.
+      if (responses.size > 0 && isCovered && this.isWaiting(damaged)) this.replace(damaged, responses, responseAges);
+      else this.done(damaged);
+    });
+  }
+
+  private replace(damaged: Damaged, responses: ReadonlyMap<NodeId, RecordResponse>, responseAges: ResponseAges): void {
+    const { replica, latticeOf, hybridClock } = this.deps;
+    const { storageKey, actor } = damaged;
+    const lattice = latticeOf(bucketOfRow(storageKey));
+    let merged = lattice.bottom;
+    for (const { state: bytes, isReady } of responses.values()) {
+      const state = bytes === undefined ? lattice.bottom : lattice.decode(bytes);
+      // An old record of a replica that is not ready: all others may have deleted it, or it is the only copy. That is
+      // clear when the replica is ready.
+      if (!responseAges.admits(state, isReady)) return this.done(damaged);
+      merged = lattice.merge(merged, state);
+    }
+    if (!lattice.blind && actor === hybridClock.actor)
+      hybridClock.renewKeepingReadiness("a damaged row was fetched from the other replicas");
+    const entry =
+      merged === lattice.bottom
+        ? undefined
+        : { storageKey, state: lattice.encode(merged), createdAtUs: responseAges.oldestUs };
+    replica.replaceDamaged(storageKey, entry, (outcome) => {
+      this.onReplaced(damaged, outcome);
+      this.done(damaged);
+    });
+  }
+
+  /** Whether a record still needs its repair. It does not if it was read without damage in the meantime. */
+  private isWaiting(damaged: Damaged): boolean {
+    return this.waiting.get(bytesToMapKey(damaged.storageKey)) === damaged;
+  }
+
+  private onReplaced(damaged: Damaged, outcome: RecordRepairResult): void {
+    if (outcome === "lost") return this.deps.onBroken();
+    if (outcome === "failed") return this.onFailedWrite(damaged);
+    this.failed.delete(bytesToMapKey(damaged.storageKey));
+    this.repaired++;
+    this.damageLog.onReplaced();
+    this.deps.meter.count("murmur_repaired_rows_total");
+  }
+
+  private onFailedWrite({ storageKey, actor }: Damaged): void {
+    const { clock, limits } = this.deps;
+    const mapKey = bytesToMapKey(storageKey);
+    const times = (this.failed.get(mapKey)?.times ?? 0) + 1;
+    const waitMs = Math.min(limits.healRetryMsMax, limits.healRetryMs * 2 ** (times - 1));
+    this.failed.delete(mapKey);
+    if (this.failed.size >= limits.healRowsPendingMax) this.dropOldestFailure();
+    this.failed.set(mapKey, { actor, times, retryAtMs: clock.nowMs() + waitMs });
+    if (times === FAILED_WRITES_MAX) this.deps.onBroken();
+  }
+
+  private dropOldestFailure(): void {
+    const [oldest] = this.failed.keys();
+    if (oldest !== undefined) this.failed.delete(oldest);
+  }
+
+  private done(damaged: Damaged): void {
+    if (this.isWaiting(damaged)) this.waiting.delete(bytesToMapKey(damaged.storageKey));
+    this.isRunning = false;
+    this.next();
+  }
+}
