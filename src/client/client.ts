@@ -30,7 +30,7 @@ import { Contexts } from "./buckets/contexts.js";
 import { checkedUrls, droppedPathsOf } from "./checks/addresses.js";
 import { checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./checks/arguments.js";
 import { checkedBatch } from "./checks/batch-checks.js";
-import { checkedLimits, checkedWindow, knownNodesOf } from "./checks/client-options.js";
+import { checkedLimits, checkedWindow, drainMsOf, knownNodesOf } from "./checks/client-options.js";
 import { checkBucketOptions, checkOptions } from "./checks/option-checks.js";
 import { ClusterClock } from "./cluster/cluster-clock.js";
 import { NodeLimits } from "./cluster/node-limits.js";
@@ -40,7 +40,7 @@ import type { BucketDescription } from "./cluster/ring-view.js";
 import { CallQueue } from "./conditional/call-turns.js";
 import { Locks } from "./conditional/locks.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
-import { Watches } from "./feed/shared-reader.js";
+import { Watches } from "./feed/watches.js";
 import { publish } from "./messaging/publish.js";
 import { Subscriptions } from "./messaging/subscriptions.js";
 import type {
@@ -51,11 +51,12 @@ import type {
   Subscription,
 } from "./messaging/types.js";
 import { learnNow } from "./requests/cluster-call.js";
-import { Drain, drainMsOf } from "./requests/drain.js";
+import type { Admission, Closable } from "./requests/deps.js";
+import { Drain } from "./requests/drain.js";
 import { PlainGets } from "./requests/plain-gets.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
-import type { Admission, ClientDeps, Closable } from "./shared.js";
+import type { ClientDeps } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./time/world.js";
 import { ContendedKeys } from "./transactions/contended-keys.js";
 import { transact } from "./transactions/requests.js";
@@ -77,8 +78,8 @@ import type {
   TypedBatch,
   TypedResult,
 } from "./types/batch-types.js";
+import type { Bucket } from "./types/bucket-types.js";
 import type {
-  Bucket,
   BucketOptions,
   CallOptions,
   ClientStats,
@@ -171,6 +172,7 @@ export type {
   BatchWriteResult,
   SingleBatchResult,
 } from "./types/batch-types.js";
+export type { Bucket } from "./types/bucket-types.js";
 export type {
   BucketType,
   CellType,
@@ -180,14 +182,13 @@ export type {
   ReplicaState,
   WritesMode,
 } from "./types/closed-sets.js";
-export type { EditOptions, HasResult } from "./types/collection-types.js";
+export type { HasResult, MapEdit, MapFields, SetEdit } from "./types/collection-types.js";
 export type { FieldValue, FindOptions, Found, FoundPage, Index, SingleFoundPage } from "./types/index-types.js";
 export type {
   Abort,
   AddManyOptions,
   AddResult,
   BatchFailed,
-  Bucket,
   BucketOptions,
   CallOptions,
   Cell,
@@ -204,6 +205,7 @@ export type {
   DeleteCellsOptions,
   DeletedCells,
   DeleteOptions,
+  EditOptions,
   EntriesOptions,
   Entry,
   ForEachKey,
@@ -219,8 +221,6 @@ export type {
   LevelOptions,
   Lock,
   LockOptions,
-  MapEdit,
-  MapFields,
   MurmurClientOptions,
   Narrowed,
   OneValue,
@@ -232,7 +232,6 @@ export type {
   Schema,
   SchemaIssue,
   SchemaOptions,
-  SetEdit,
   SingleCellPage,
   SingleResult,
   UpdateOptions,

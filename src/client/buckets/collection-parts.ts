@@ -7,7 +7,8 @@
 
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
-import type { GetResult, MapFields } from "../types/options.js";
+import type { MapFields } from "../types/collection-types.js";
+import type { GetResult } from "../types/options.js";
 import { innerValue, readOf } from "../values/values.js";
 
 /** Reads the key. `parameters` is a part of the query, with `&` at its end, or empty for the whole value. */

@@ -9,15 +9,9 @@
 import { decodeContextToken, highestTimeUs } from "../../core/crdt/causal-context.js";
 import { TransientMap } from "../../util/transient-map.js";
 import { badRequest } from "../errors.js";
+import type { Address } from "../types/address.js";
 
 const REGISTER = "register";
-
-/** A key, or a cell of a key. Each has its own context. */
-export interface Address {
-  readonly bucket: string;
-  readonly key: string;
-  readonly sort?: string | undefined;
-}
 
 export class Contexts {
   private readonly byKey = new TransientMap<string, Seen>();

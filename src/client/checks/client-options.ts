@@ -1,17 +1,19 @@
 /**
- * Checks of the options of `new MurmurClient`. Those of the addresses are in addresses.ts.
+ * Checks of the options of `new MurmurClient` and of `close`. Those of the addresses are in addresses.ts.
  */
 
 import { nearestName } from "../../util/text.js";
+import { checkFlag } from "../admin/requests.js";
 import { checkedPin } from "../cluster/cluster-identity.js";
 import { KnownNodes } from "../cluster/nodes.js";
 import { badRequest } from "../errors.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "../limits.js";
 import type { ClientWorld } from "../time/world.js";
-import type { MurmurClientOptions } from "../types/options.js";
+import type { CloseOptions, MurmurClientOptions } from "../types/options.js";
 import { shown } from "../values/json.js";
 import { checkedCa } from "./addresses.js";
-import { type Authorize, authorizeWith, checkedTimer } from "./arguments.js";
+import { type Authorize, authorizeWith, checkedTimeout, checkedTimer } from "./arguments.js";
+import { warnOnce } from "./option-checks.js";
 
 /** Longer waits would look like a stall to callers. */
 const COALESCE_MS_MAX = 1000;
@@ -52,4 +54,17 @@ export function checkedLimits(limits: MurmurClientOptions["limits"] = {}): Clien
     if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
   }
   return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
+}
+
+/** Docker kills a process ten seconds after it has asked it to stop. */
+const DRAIN_MS = 8000;
+
+/** For how long `close` drains; undefined if it does not. As a listener, `close` gets arguments that are no options. */
+export function drainMsOf(options: CloseOptions | undefined): number | undefined {
+  const { drain, timeoutMs = DRAIN_MS, ...others } = options ?? {};
+  for (const name of options?.constructor?.name === "Object" ? Object.keys(others) : []) {
+    warnOnce(`close ignores the unknown option ${JSON.stringify(name)}`, () => "; it takes drain and timeoutMs");
+  }
+  checkFlag("close: drain", drain);
+  return drain ? checkedTimeout(timeoutMs) : undefined;
 }

@@ -13,7 +13,6 @@ import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.
 import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
 import type { SessionOptions } from "../sessions/types.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "../types/batch-types.js";
-import type { EditOptions } from "../types/collection-types.js";
 import type { FindOptions } from "../types/index-types.js";
 import type {
   AddManyOptions,
@@ -26,6 +25,7 @@ import type {
   CreateOptions,
   DeleteCellsOptions,
   DeleteOptions,
+  EditOptions,
   EntriesOptions,
   GetManyOptions,
   GetOptions,

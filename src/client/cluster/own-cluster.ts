@@ -6,22 +6,33 @@
  * by their votes until a majority of them has named one (cluster-vote.ts), and afterwards by where they have moved.
  */
 
+import { asBuffer } from "../../util/bytes.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { warnOnce } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import { badResponse, type ErrorFacts, errorOf } from "../errors.js";
 import type { ClientLimits } from "../limits.js";
-import { parsedResponse } from "../requests/cluster-call.js";
 import { failureOf } from "../requests/retry.js";
 import type { ClientWorld } from "../time/world.js";
 import { areOtherClusters, type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
 import { ClusterVote } from "./cluster-vote.js";
-import type { KnownNodes } from "./nodes.js";
 import type { ClusterFacts } from "./ring-view.js";
 
 /** After the first response, a vote waits this long for the addresses that are silent. */
 const VOTE_MS = 500;
 /** It waits in steps, so that a stall of this process uses up only one, and the other requests can go on after it. */
 const VOTE_STEPS = 5;
+
+/** The addresses that the client knows: see nodes.ts. */
+interface Addresses {
+  /** The addresses in the option `nodes`. */
+  readonly given: readonly Endpoint[];
+  /** The addresses in use, whether given or learned from the cluster. */
+  readonly nodes: readonly Endpoint[];
+  readonly isDestroyed: boolean;
+  /** Drops all that was learned, and replaces the endpoints in `given` with new ones. */
+  forget(): void;
+}
 
 /** What the checks of one address have shown. */
 class Findings {
@@ -59,7 +70,7 @@ export class OwnCluster {
   private checkPath = "/v1/cluster";
 
   constructor(
-    private readonly nodes: KnownNodes,
+    private readonly nodes: Addresses,
     private readonly limits: ClientLimits,
     private readonly world: ClientWorld,
     private readonly pin: ClusterIdentity | undefined,
@@ -280,7 +291,7 @@ export class OwnCluster {
     try {
       const outcome = await endpoint.askOnNewConnection(this.checkPath, this.limits.refreshTimeoutMs);
       const isAnswered = outcome.kind === "answer" && outcome.status === 200;
-      findings.identity = isAnswered ? identityIn(parsedResponse(outcome.body)) : undefined;
+      findings.identity = isAnswered ? identityIn(Object(tryParseJson(asBuffer(outcome.body).toString()))) : undefined;
       if (findings.identity !== undefined) findings.problem = undefined;
       else if (isAnswered) findings.problem = badResponse("the name of its cluster", endpoint.url, false);
       else findings.problem = failureOf(outcome, false, endpoint.url);

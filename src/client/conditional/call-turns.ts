@@ -9,9 +9,9 @@ import { type LatchedKey, Latches } from "../../util/latches.js";
 import { idempotencyKeyOf } from "../checks/arguments.js";
 import { MurmurError } from "../errors.js";
 import type { ClientCall } from "../requests/client-call.js";
+import type { RequestDeps } from "../requests/deps.js";
 import type { CallBounds } from "../requests/operation.js";
 import { backoffMs, isTransient } from "../requests/retry.js";
-import type { ClientDeps } from "../shared.js";
 import { abortable, pause } from "../time/waiting.js";
 import type { TransactionKey } from "../transactions/types.js";
 import { FunctionScope } from "./function-scope.js";
@@ -34,7 +34,7 @@ interface Place {
 
 export class CallQueue extends Latches<Place> {}
 
-type TurnDeps = Pick<ClientDeps, "world" | "limits" | "callQueue">;
+type TurnDeps = Pick<RequestDeps, "world" | "limits"> & { readonly callQueue: CallQueue };
 
 /** Runs a call, with a turn that ends when the call does. */
 export async function withTurn<Result>(

@@ -5,10 +5,10 @@
  * with every run. And a request that it has not awaited may belong to a helper that has done only half of its writes.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { TransactionKey } from "../transactions/types.js";
+import type { Address } from "../types/address.js";
 
 /** Whether a write changes this key or cell. */
-export type Covers = (address: TransactionKey) => boolean;
+export type Covers = (address: Address) => boolean;
 
 /** Two clients may speak to two clusters, so each looks only at its own writes. All parts of a client share this object. */
 interface Client {
@@ -23,8 +23,8 @@ export class FunctionScope {
   /** The requests of the function that are under way. */
   readonly requests = new Set<Promise<unknown>>();
   private readonly writesUnderWay = new Set<Covers>();
-  private reads: TransactionKey[] = [];
-  private written: TransactionKey | undefined;
+  private reads: Address[] = [];
+  private written: Address | undefined;
   private outer = FunctionScope.around();
   private isOpen = true;
 
@@ -72,12 +72,12 @@ export class FunctionScope {
   }
 
   /** The function begins to read a key. A write that has ended before does not spoil that read. */
-  noteRead(address: TransactionKey): void {
+  noteRead(address: Address): void {
     this.reads.push(address);
   }
 
   /** A key that the function has read, and has or may have written afterwards. */
-  get spoiled(): TransactionKey | undefined {
+  get spoiled(): Address | undefined {
     return this.written ?? this.reads.find((read) => [...this.writesUnderWay].some((covers) => covers(read)));
   }
 
@@ -115,7 +115,7 @@ export class FunctionScope {
 
 const NO_SCOPES: readonly FunctionScope[] = [];
 
-export function coveringKeys(written: readonly TransactionKey[]): Covers {
+export function coveringKeys(written: readonly Address[]): Covers {
   return ({ bucket, key, sort }) =>
     written.some((each) => each.key === key && each.bucket === bucket && each.sort === sort);
 }

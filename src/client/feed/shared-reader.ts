@@ -2,65 +2,19 @@
  * The reader that all watches of a client in one bucket share, because a node takes a limited number of readers. It only
  * tells each watch what has changed.
  */
-import type { ChangeResponse } from "../../api/responses.js";
-import { listenForAbort } from "../checks/arguments.js";
 import type { MurmurError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { isExpiry } from "./changes.js";
 import { askForPage, throughOutages, warnOfOutage } from "./pages.js";
-import type { ChangesOptions, WatchOptions } from "./types.js";
-import { Turns } from "./watch-reads.js";
-
-/** One call of `watch`, as the shared reader sees it. */
-export interface Watch {
-  readonly key: string;
-  readonly options: WatchOptions;
-  /** The key may have another state now: after this change of it, or for any reason if there is none. */
-  onChange(change?: ChangeResponse): void;
-  fail(reason: unknown): void;
-}
-
-/** What a watch gets from its reader. */
-export interface Following {
-  /** The time of the nodes, by which values expire, in milliseconds since 1970. The client's own clock may be wrong. */
-  nodesNowMs(): number;
-  leave(): void;
-}
-
-/** The shared readers of a client, by bucket. */
-export class Watches {
-  readonly turns = new Turns();
-  private readonly readers = new Map<string, SharedReader>();
-
-  add(bucket: string, watch: Watch, shared: ClientDeps): Following {
-    const { signal } = watch.options;
-    if (signal?.aborted) throw signal.reason;
-    const known = this.readers.get(bucket);
-    const reader = known === undefined || known.isOver ? new SharedReader(shared, bucket) : known;
-    this.readers.set(bucket, reader);
-    const leave = () => {
-      signal?.removeEventListener("abort", onAbort);
-      reader.remove(watch);
-      if (reader.isOver && this.readers.get(bucket) === reader) this.readers.delete(bucket);
-    };
-    const onAbort = () => {
-      watch.fail(signal?.reason);
-      leave();
-    };
-    listenForAbort(signal, onAbort);
-    reader.add(watch);
-    if (reader !== known) void reader.run();
-    return { leave, nodesNowMs: () => shared.world.nowMs() + reader.clockOffsetMs };
-  }
-}
+import type { ChangesOptions } from "./types.js";
+import type { FeedReader, Watch } from "./watches.js";
 
 type Filter = Pick<ChangesOptions, "key" | "prefix">;
 
-/** Follows the feed of a bucket while it has watches. */
-class SharedReader {
+export class SharedReader implements FeedReader {
   isOver = false;
   /** By how much the clock of the node that has sent the last page is ahead of the client's monotonic one. */
-  clockOffsetMs = 0;
+  private clockOffsetMs = 0;
   private readonly byKey = new Map<string, Set<Watch>>();
   /** Undefined until the feed has begun. A key is read only afterwards, so that no change falls between the two. */
   private cursor: string | undefined;
@@ -72,6 +26,10 @@ class SharedReader {
     private readonly shared: ClientDeps,
     private readonly bucket: string,
   ) {}
+
+  nodesNowMs(): number {
+    return this.shared.world.nowMs() + this.clockOffsetMs;
+  }
 
   add(watch: Watch): void {
     const { key } = watch;

@@ -1,13 +1,11 @@
 /**
- * The requests by which a watch reads its key: at QUORUM, through outages, and in turns with the client's other watches.
+ * The requests by which a watch reads its key: at QUORUM, through outages, and within the limit of watches.ts.
  */
 
 import type { BatchResponse, ChangeResponse } from "../../api/responses.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
 import { askAny, learnNow } from "../requests/cluster-call.js";
 import type { ClientDeps } from "../shared.js";
-import { abortable } from "../time/waiting.js";
-import type { Abort } from "../types/options.js";
 import type { Sort } from "./backlog.js";
 import { askForPage, isInListing, throughOutages } from "./pages.js";
 import type { WatchOptions } from "./types.js";
@@ -16,8 +14,6 @@ import type { WatchOptions } from "./types.js";
 export type State = ChangeResponse & { readonly type?: string | undefined };
 
 const BATCH_CELLS_MAX = 200;
-/** Thousands of watches may begin, or see an expiry, at the same moment. Only so many of them ask at once. */
-const TURNS_MAX = 64;
 
 export class WatchReads {
   constructor(
@@ -101,36 +97,6 @@ export class WatchReads {
 
   private patiently<Result>(request: () => Promise<Result>): Promise<Result> {
     const { shared, bucket, options } = this;
-    return throughOutages(shared, bucket, options, () => shared.watches.turns.run(request, options.signal));
-  }
-}
-
-/** Lets a limited number of requests run at once, and the others in the order of their arrival. */
-export class Turns {
-  private running = 0;
-  private readonly waiting = new Set<() => void>();
-
-  async run<Result>(request: () => Promise<Result>, signal: Abort | undefined): Promise<Result> {
-    if (signal?.aborted) throw signal.reason;
-    if (this.running < TURNS_MAX) this.running++;
-    else await this.handedOver(signal);
-    try {
-      return await request();
-    } finally {
-      const [next] = this.waiting;
-      if (next === undefined) this.running--;
-      else next();
-    }
-  }
-
-  private handedOver(signal: Abort | undefined): Promise<void> {
-    return abortable(signal, (end) => {
-      const onTurn = () => {
-        this.waiting.delete(onTurn);
-        end();
-      };
-      this.waiting.add(onTurn);
-      return () => this.waiting.delete(onTurn);
-    });
+    return throughOutages(shared, bucket, options, () => shared.watches.slots.run(request, options.signal));
   }
 }

@@ -4,6 +4,7 @@
  * The shared reader tells a watch what has changed, and the watch reads that when its caller asks for the next state. Its
  * reads follow one another, so no key or cell goes back.
  */
+
 import type { ChangeResponse } from "../../api/responses.js";
 import { checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
@@ -12,9 +13,10 @@ import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
-import type { Following, Watch } from "./shared-reader.js";
+import { SharedReader } from "./shared-reader.js";
 import type { WatchedChange, WatchOptions } from "./types.js";
 import { type State, WatchReads } from "./watch-reads.js";
+import type { Following, Watch } from "./watches.js";
 
 export function watchKey<Value>(
   shared: ClientDeps,
@@ -54,7 +56,7 @@ class KeyWatch implements Watch {
   async *run<Value>(): AsyncGenerator<WatchedChange<Value>, void, undefined> {
     const { shared, bucket } = this;
     this.isOfRow = this.options.sort === undefined && (await this.reads.hasCells());
-    const following = shared.watches.add(bucket, this, shared);
+    const following = shared.watches.add(bucket, this, () => new SharedReader(shared, bucket));
     try {
       const yielded = new YieldedStates();
       for (;;) {

@@ -14,18 +14,23 @@ import { checkOptions } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../connection/messages.js";
 import { promised } from "../errors.js";
-import type { ClientDeps } from "../shared.js";
 import { isTraced } from "../tracing/channels.js";
 import type { Consistency, GetOptions, GetResult } from "../types/options.js";
 import { GET_HEADERS, levelParameter, resultOf } from "../values/values.js";
+import type { InSession, KeyDeps } from "./key-request.js";
 import { closedDuringCall, type FirstAttempt } from "./operation.js";
+
+/** The request that a plain get has sent before it became an operation. */
+export interface PlainAttempt extends FirstAttempt {
+  readonly inSession: InSession | undefined;
+}
 
 /** What a plain get needs of its bucket. */
 export interface PlainBucket {
   readonly name: string;
-  readonly shared: ClientDeps;
+  readonly shared: KeyDeps;
   /** Makes the get as an operation. */
-  resume(key: string, options: GetOptions, first: FirstAttempt): Promise<GetResult>;
+  resume(key: string, options: GetOptions, first: PlainAttempt): Promise<GetResult>;
 }
 
 const NOT_TRIED: readonly Endpoint[] = [];
@@ -39,7 +44,7 @@ export class PlainGets {
   private timerDueMs = Number.POSITIVE_INFINITY;
   private query: { level: Consistency | undefined; timeoutMs: number; text: string } | undefined;
 
-  constructor(private readonly world: ClientDeps["world"]) {}
+  constructor(private readonly world: KeyDeps["world"]) {}
 
   /** Begins a get, or returns undefined if the get needs an operation from the start. */
   begin(bucket: PlainBucket, key: string, options: GetOptions): Promise<GetResult> | undefined {
@@ -142,7 +147,7 @@ function isLate(replica: Endpoint): boolean {
   return replica.isLate;
 }
 
-interface Plan extends Pick<FirstAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
+interface Plan extends Pick<PlainAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
   readonly level: Consistency | undefined;
   readonly timeoutMs: number | undefined;
 }

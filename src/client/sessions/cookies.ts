@@ -6,7 +6,7 @@
  * keeps the one that arrives last. So a cookie says only that its keys are read at QUORUM, and either of the two will do.
  */
 
-import type { Address } from "../buckets/contexts.js";
+import type { Address } from "../types/address.js";
 import { hashOf, type SeenKeys } from "./seen-keys.js";
 import { encodeGroupToken, groupOf } from "./token.js";
 import type { SessionCookie } from "./types.js";

@@ -3,7 +3,7 @@
  */
 
 import { warnOnce } from "../checks/option-checks.js";
-import type { ClientDeps } from "../shared.js";
+import type { RequestDeps } from "../requests/deps.js";
 import type { Consistency } from "../types/options.js";
 
 const LEARNED_CHECK_MS = 20;
@@ -20,7 +20,7 @@ export function isOne(level: Consistency | undefined): boolean {
 
 /** Warns if the level that a session has chosen by itself is below one that the bucket declares. */
 export function warnIfLowered(
-  shared: ClientDeps,
+  shared: RequestDeps,
   bucket: string,
   use: "read" | "write",
   level: "ONE" | "QUORUM",

@@ -9,10 +9,11 @@ import { ALL_REPLICAS, ALL_REPLICAS_TEXT, hasAllSeen, parseSeen, seenTextOfRegis
 import type { ReceivedResponse } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
 import { countdown } from "../requests/cluster-call.js";
+import type { RequestDeps } from "../requests/deps.js";
+import type { InSession } from "../requests/key-request.js";
 import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../requests/key-request.js";
 import { type CallBounds, isPatient } from "../requests/operation.js";
 import { isTransient } from "../requests/retry.js";
-import type { ClientDeps, InSession } from "../shared.js";
 import type { Consistency } from "../types/options.js";
 import { isOne, isQuorum } from "./levels.js";
 import { needsQuorum, type SessionCall } from "./seen-keys.js";
@@ -32,7 +33,7 @@ export class SessionRequest implements InSession {
     this.onSeen(seenIn(response), isQuorum(this.level), response.headers["murmur-reset"] !== undefined);
   }
 
-  send(shared: ClientDeps, request: KeyRequest, bounds: CallBounds): void {
+  send(shared: RequestDeps, request: KeyRequest, bounds: CallBounds): void {
     const leftMs = countdown(shared, bounds.timeoutMs);
     const rest = (): CallBounds => ({ timeoutMs: leftMs(), signal: bounds.signal, isPatient: isPatient(bounds) });
     if (this.seen === undefined) {
@@ -59,7 +60,7 @@ export class SessionRequest implements InSession {
 
   /** Learns what a quorum has of the key, and sends the request as if the session had seen that. */
   private sendAfterQuorumRead(
-    shared: ClientDeps,
+    shared: RequestDeps,
     request: KeyRequest,
     bounds: CallBounds,
     rest: () => CallBounds,
@@ -78,7 +79,7 @@ export class SessionRequest implements InSession {
 
   /** Without `seen`, the request itself goes to a quorum. */
   private sendWith(
-    shared: ClientDeps,
+    shared: RequestDeps,
     seen: string | undefined,
     request: KeyRequest,
     bounds: CallBounds,
@@ -96,7 +97,7 @@ export class SessionRequest implements InSession {
 }
 
 /** A client that drains still sends the further requests of a call. */
-function asBegun(shared: ClientDeps): ClientDeps {
+function asBegun(shared: RequestDeps): RequestDeps {
   return { ...shared, isBegun: true };
 }
 

@@ -10,8 +10,8 @@
 import { ALL_REPLICAS, ALL_REPLICAS_TEXT, joinSeen, parseSeen, seenText } from "../../core/crdt/seen.js";
 import { hasBit, MalformedBytes, setBit, utf8, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
-import type { Address } from "../buckets/contexts.js";
 import { badRequest } from "../errors.js";
+import type { Address } from "../types/address.js";
 import {
   countFitting,
   decodeToken,

@@ -4,12 +4,14 @@
 
 import { parseDurationMs } from "../../util/text.js";
 import { ClientBucket } from "../buckets/bucket.js";
-import type { Address } from "../buckets/contexts.js";
 import { levelsOf } from "../checks/arguments.js";
 import { checkBucketOptions, checkOptions } from "../checks/option-checks.js";
 import { BadRequestError, badRequest } from "../errors.js";
-import type { ClientDeps, InSession } from "../shared.js";
-import type { Bucket, Consistency, SchemaOptions } from "../types/options.js";
+import type { InSession } from "../requests/key-request.js";
+import type { ClientDeps } from "../shared.js";
+import type { Address } from "../types/address.js";
+import type { Bucket } from "../types/bucket-types.js";
+import type { Consistency, SchemaOptions } from "../types/options.js";
 import { shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { CookieOfWrites } from "./cookies.js";

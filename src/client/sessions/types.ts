@@ -1,7 +1,9 @@
 /**
  * The public types of sessions.
  */
-import type { Bucket, LevelOptions, SchemaOptions } from "../types/options.js";
+
+import type { Bucket } from "../types/bucket-types.js";
+import type { LevelOptions, SchemaOptions } from "../types/options.js";
 
 /** The calls of a bucket that a session covers: those about one key or cell. */
 export const SESSION_CALLS = [

@@ -3,9 +3,9 @@
  */
 import { channel } from "node:diagnostics_channel";
 import { asBuffer } from "../../util/bytes.js";
+import type { BucketLevels } from "../cluster/ring-view.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
-import type { ClientDeps } from "../shared.js";
 import { type Subject, subjectOf } from "./subject.js";
 import type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction } from "./types.js";
 
@@ -38,11 +38,16 @@ export function traceSend<Result>(call: TracedCall | undefined, perform: () => R
   return send.perform() as Result;
 }
 
+interface TraceDeps {
+  readonly knownNodes: { consistencyOf(bucket: string): BucketLevels | undefined };
+  readonly isBackground?: boolean;
+}
+
 export class CallTrace {
   readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
 
   /** `request` is that of the first attempt. */
-  constructor(deps: ClientDeps, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {
+  constructor(deps: TraceDeps, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {
     const { operation, bucket, buckets, index, level, items, keys, isFollowing } = subject;
     const defaults = bucket === undefined ? undefined : deps.knownNodes.consistencyOf(bucket);
     this.call = {

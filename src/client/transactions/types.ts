@@ -2,7 +2,8 @@
  * The public types of transactions. Like those of options.ts, they use no library's types.
  */
 import type { Buckets, InBucket, PutInBucket } from "../types/batch-types.js";
-import type { Abort, Bucket, Expiring, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../types/options.js";
+import type { Bucket } from "../types/bucket-types.js";
+import type { Abort, Expiring, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../types/options.js";
 
 /** A key, or a cell, of a bucket with `writes: agreed`. */
 export interface TransactionKey {

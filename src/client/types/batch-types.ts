@@ -1,18 +1,18 @@
 /**
  * The public types of batches: their items, options and results. Like those of options.ts, they use no library's types.
  */
+
+import type { Bucket } from "./bucket-types.js";
+import type { MapEdit, SetEdit } from "./collection-types.js";
 import type {
   Abort,
   BatchFailed,
-  Bucket,
   Consistency,
   Expiring,
   GetResult,
   LevelOptions,
-  MapEdit,
   Narrowed,
   Plain,
-  SetEdit,
   WriteResult,
 } from "./options.js";
 

@@ -6,7 +6,7 @@
  */
 
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "../feed/types.js";
-import type { EditOptions, HasResult, MapEdit, MapFields, SetEdit, WithValue } from "./collection-types.js";
+import type { HasResult, MapEdit, MapFields, SetEdit } from "./collection-types.js";
 import type { Index } from "./index-types.js";
 import type {
   AddManyOptions,
@@ -22,6 +22,7 @@ import type {
   DeleteCellsOptions,
   DeletedCells,
   DeleteOptions,
+  EditOptions,
   EntriesOptions,
   Entry,
   ForEachKey,
@@ -44,6 +45,7 @@ import type {
   SingleCellPage,
   SingleResult,
   UpdateOptions,
+  WithValue,
   WriteResult,
 } from "./options.js";
 

@@ -325,6 +325,18 @@ export interface ChangeOptions extends CellOptions {
   readonly idempotencyKey?: string | true | undefined;
 }
 
+/** Options of a change of a set or a map. */
+export interface EditOptions<Return = "minimal" | "representation"> extends ChangeOptions {
+  /**
+   * With `minimal`, the result has a `context` but no `value`. That saves most of the work if the set or map is large.
+   * Default: `representation`.
+   */
+  readonly return?: Return | undefined;
+}
+
+/** The options of a change whose result has the new value. */
+export type WithValue = EditOptions<"representation">;
+
 /** The result of a change of a counter, a set or a map. */
 export interface ChangeResult<Value> extends WriteResult {
   /** The value after the change, at the replica that made it. */
@@ -348,9 +360,6 @@ export interface BatchFailed {
 
 /** The result of one increment of `addMany`. `value` is the counter after all increments of its key. */
 export type AddResult = ({ readonly ok: true } & ChangeResult<number>) | BatchFailed;
-
-export type { Bucket } from "./bucket-types.js";
-export type { MapEdit, MapFields, SetEdit } from "./collection-types.js";
 
 /** The result of `count`, `elements` and `fields`. */
 export interface ReadResult<Value> extends InSessionResult {
@@ -509,3 +518,5 @@ export interface DeletedCells {
   /** Give this as `after` to delete more. Undefined when no cell is left. */
   readonly next: string | undefined;
 }
+
+export type { Bucket } from "./bucket-types.js";

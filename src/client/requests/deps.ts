@@ -1,0 +1,55 @@
+/**
+ * The parts of a client that every request needs.
+ */
+
+import type { TokenBucket } from "../../util/token-bucket.js";
+import type { TransientSet } from "../../util/transient-map.js";
+import type { Contexts } from "../buckets/contexts.js";
+import type { Levels } from "../checks/arguments.js";
+import type { ClusterClock } from "../cluster/cluster-clock.js";
+import type { NodeLimits } from "../cluster/node-limits.js";
+import type { KnownNodes } from "../cluster/nodes.js";
+import type { RingLearner } from "../cluster/ring-learner.js";
+import type { ClientLimits } from "../limits.js";
+import type { ClientWorld } from "../time/world.js";
+import type { ClientStats } from "../types/options.js";
+import type { Drain } from "./drain.js";
+
+/** A call under way that ends when the client is closed. */
+export interface Closable {
+  close(): void;
+}
+
+/** Counts the calls under way, and lets new ones in. */
+export interface Admission {
+  /** Throws when the client is closed or has too many calls under way. */
+  admit(): void;
+  readonly underWay: TransientSet<Closable>;
+}
+
+export interface RequestDeps extends Admission {
+  readonly knownNodes: KnownNodes;
+  /** By the origin of a node, the path that its address had. */
+  readonly droppedPaths: ReadonlyMap<string, string>;
+  readonly learner: RingLearner;
+  readonly limits: ClientLimits;
+  readonly nodeLimits: NodeLimits;
+  readonly world: ClientWorld;
+  readonly retries: TokenBucket;
+  readonly hedges: TokenBucket;
+  readonly stats: Record<keyof ClientStats, number>;
+  readonly contexts: Contexts;
+  readonly clock: ClusterClock;
+  /** The timeout of calls that have none. */
+  readonly timeoutMs: number;
+  /** The levels of calls that have none. */
+  readonly levels: Levels;
+  readonly mayHedge: boolean;
+  /** The calls are made for many callers at once, so a trace counts them to none. */
+  readonly isBackground?: boolean;
+  readonly drain: Drain;
+  /** The requests belong to a call that has begun, so a client that drains still sends them. */
+  readonly isBegun?: boolean;
+  /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */
+  readonly feedAdmission: Admission & Pick<RequestDeps, "retries">;
+}
