@@ -1,9 +1,11 @@
 /**
  * What `create`, `compareAndSet`, `update` and locks share: the options of their requests, and the meaning of a refusal.
  */
+
 import { withFields } from "../../util/with-fields.js";
 import { type Levels, levelOf } from "../checks/arguments.js";
 import { MurmurError } from "../errors.js";
+import type { EveryField } from "../types/every-field.js";
 import type { CreateOptions, GetOptions, PutOptions, UpdateOptions } from "../types/options.js";
 
 /** The options of a write that needs this version, in whatever bucket. */
@@ -26,7 +28,9 @@ const MAY_BE_STALE = /^(ONE|TWO|THREE|LOCAL_ONE|LOCAL_QUORUM|[1-9]\d*)$/i;
 export function readingOf(options: UpdateOptions, defaults: Levels): GetOptions {
   const { timeoutMs, signal, sort, hedge, readRepair, mend } = options as GetOptions;
   const level = levelOf("r", options, defaults) ?? "QUORUM";
-  return { r: MAY_BE_STALE.test(String(level)) ? "QUORUM" : level, timeoutMs, signal, sort, hedge, readRepair, mend };
+  const r = MAY_BE_STALE.test(String(level)) ? "QUORUM" : level;
+  const reading = { r, timeoutMs, signal, sort, hedge, readRepair, mend };
+  return reading satisfies EveryField<GetOptions, "consistency" | "w" | "merge" | "single">;
 }
 
 /**

@@ -11,6 +11,7 @@ import { type Circumstances, checkOptions } from "../checks/option-checks.js";
 import { MurmurError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
+import type { EveryField } from "../types/every-field.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
 import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
@@ -24,7 +25,18 @@ export function changesOf<Value>(
     checkChangesOptions(options);
     // Options may be an instance of a class, of which a spread would lack the getters.
     const { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError } = options;
-    return readChanges(shared, bucket, { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError, signal });
+    return readChanges(shared, bucket, {
+      after,
+      prefix,
+      key,
+      limit,
+      reset,
+      follow,
+      timeoutMs,
+      merge,
+      onError,
+      signal,
+    } satisfies EveryField<ChangesOptions>);
   });
 }
 

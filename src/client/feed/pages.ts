@@ -1,6 +1,7 @@
 /**
  * The requests of a reader of a feed. Any node serves any page, so after a failure the same request goes to another one.
  */
+
 import type { ChangePageResponse } from "../../api/responses.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { queryOf } from "../buckets/listing.js";
@@ -10,6 +11,7 @@ import { askAny } from "../requests/cluster-call.js";
 import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { outageMs, pause } from "../time/waiting.js";
+import type { EveryField } from "../types/every-field.js";
 import type { ChangesOptions } from "./types.js";
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
@@ -24,7 +26,9 @@ export async function askForPage(
   const { world, nodeLimits } = shared;
   const waitMs = follow === false ? 0 : WAIT_MS;
   const waitsUntilMs = world.nowMs() + waitMs;
-  const query = queryOf({ after, prefix: prefix || undefined, key, limit, merge });
+  const parameters = { after, prefix: prefix || undefined, key, limit, merge };
+  parameters satisfies EveryField<ChangesOptions, "reset" | "follow" | "timeoutMs" | "signal" | "onError">;
+  const query = queryOf(parameters);
   const path = (leftMs: number) => {
     const wait = Math.max(0, Math.floor(waitsUntilMs - world.nowMs()));
     const timeout = Math.min(leftMs, nodeLimits.timeoutMs(timeoutMs));

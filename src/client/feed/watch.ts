@@ -11,6 +11,7 @@ import { checkOptions } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
+import type { EveryField } from "../types/every-field.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
 import { SharedReader } from "./shared-reader.js";
@@ -30,7 +31,8 @@ export function watchKey<Value>(
     checkKey(key);
     if (sort !== undefined) checkKey(sort, "sort key");
     if (merge !== undefined && merge !== "never") throw badRequest('watch: merge takes only "never"');
-    return new KeyWatch(shared, bucket, key, { sort, signal, timeoutMs, merge, onError }).run<Value>();
+    const copy = { sort, signal, timeoutMs, merge, onError } satisfies EveryField<WatchOptions>;
+    return new KeyWatch(shared, bucket, key, copy).run<Value>();
   });
 }
 

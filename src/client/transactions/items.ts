@@ -8,6 +8,7 @@ import { asBuffer } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../checks/arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
+import type { EveryField } from "../types/every-field.js";
 import type { KeyOrCell } from "../types/options.js";
 import { type Expiry, expiryIn } from "../values/expiry.js";
 import { encodeInPlace } from "../values/values.js";
@@ -69,7 +70,7 @@ function encodeCheck(check: TransactionCheck, place: string, names: readonly str
     ifAbsent: hasNoVersion(check) || check.ifAbsent,
     ifVersion: versionOf(check),
     ifExists: check.ifExists,
-  });
+  } satisfies EveryField<SentCheck, keyof TransactionKey>);
 }
 
 export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
@@ -85,7 +86,7 @@ export function encodeWrite(write: TransactionPut | TransactionDelete, place: st
   if (typeof (isDelete ?? false) !== "boolean") throw badRequest(`${place}.delete takes true or false`);
   if (isDelete === true) {
     if ([value, contentType, ttl, expiresAt].every((field) => field === undefined))
-      return { ...item, delete: true, fence };
+      return { ...item, delete: isDelete, fence } satisfies EveryField<TransactionDelete, keyof TransactionCheck>;
     throw badRequest(`${place}: a delete has no value, contentType or expiry`);
   }
   if (value === undefined) throw badRequest(`${place} has no value; give it one, or delete the key`);
@@ -95,5 +96,5 @@ export function encodeWrite(write: TransactionPut | TransactionDelete, place: st
     contentType: encoded.contentType,
     ttl: expiryIn({ ttl, expiresAt }),
     fence,
-  });
+  } satisfies EveryField<TransactionPut, keyof TransactionCheck | "expiresAt">);
 }
