@@ -336,7 +336,7 @@ test("a refresh checks one given address, and not all at once", async (context) 
     [1, 0, 0],
     [1, 1, 0],
   ]) {
-    await nodes.ownCluster.reviewInTurn();
+    await nodes.ownCluster.reviewNextAddress();
     assert.deepEqual(
       given.map(({ paths }) => paths.length),
       checks,

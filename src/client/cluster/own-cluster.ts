@@ -1,9 +1,14 @@
 /**
- * Keeps a client with its own cluster. An address is no identity: ports are forwarded, and addresses are used again.
+ * Keeps a client from using the wrong cluster. An address may lead to another cluster than it once did, because ports
+ * are forwarded and addresses are used again.
  *
- * Each request names the cluster, and a node of another one refuses it. An address that was learned, or that has refused,
- * gets callers' requests only after it has answered as a member. The given addresses decide which cluster is meant:
- * by their votes until a majority of them has named one (cluster-vote.ts), and afterwards by where they have moved.
+ * Each request names the client's cluster, and a node of another cluster refuses it. Three things build on that:
+ *
+ * - A *check* asks one address for its cluster. An address that the client has learned, or that has refused a request,
+ *   is *trusted* with requests only after a check has shown a member of the client's cluster.
+ * - A *vote* tells a new client which cluster is its own: the one that most given addresses lead to (cluster-vote.ts).
+ * - A *review* checks the given addresses again later. If they have moved to another cluster, the client follows them,
+ *   unless its option `cluster` has *pinned* one.
  */
 
 import { asBuffer } from "../../util/bytes.js";
@@ -20,7 +25,7 @@ import type { ClusterFacts } from "./ring-view.js";
 
 /** After the first response, a vote waits this long for the addresses that are silent. */
 const VOTE_MS = 500;
-/** It waits in steps, so that a stall of this process uses up only one, and the other requests can go on after it. */
+/** The wait is divided into steps, so that a stall of this process uses up one step and not the whole time. */
 const VOTE_STEPS = 5;
 
 /** The addresses that the client knows: see nodes.ts. */
@@ -36,41 +41,46 @@ interface Addresses {
 
 /** What the checks of one address have shown. */
 class Findings {
-  wasMember = false;
-  /** It has got requests before the client knew its cluster, and has not told its own yet. */
-  wasUnguarded = false;
-  /** The cluster of the last response; undefined if the last check got none. */
+  /** The cluster that the last check has found. If it has found none, `problem` says why. */
   identity: ClusterIdentity | undefined;
   problem: ErrorFacts | undefined;
-  /** It has refused a request. If it is a member all the same, then it or its proxy refuses every `Expect`. */
+  /** Whether any check has found a member of the client's cluster. */
+  wasMember = false;
+  /** Whether the address got requests that named no cluster, and no check has shown yet where they went. */
+  wasUnguarded = false;
+  /** Whether the address has refused a request. If it is a member all the same, it or its proxy refuses `Expect`. */
   hasRefused = false;
-  /** Nodes before release 0.6.0 know only that header. */
+  /** Whether requests must name the cluster in `Expect`, the only header that nodes before release 0.6.0 compare. */
   needsExpect = false;
-  underWay: Promise<boolean> | undefined;
+  checking: Promise<boolean> | undefined;
+  /** The number of checks since one has found a member. Each of them doubles the wait for the next. */
   checks = 0;
-  dueMs = 0;
+  nextCheckMs = 0;
 }
 
 export class OwnCluster {
   /** Called when the client has left its cluster for another one, or may have read from another one. */
   onSwitch: (() => void) | undefined;
-  /** Whether writes have to wait for a vote: none has had a result yet, or the last result is a tie. */
+  /** The client's cluster; undefined until a pin, a vote or a node has named it. */
+  private identity: ClusterIdentity | undefined;
+  private readonly findings = new WeakMap<Endpoint, Findings>();
+  private checkPath = "/v1/cluster";
+
+  /** Whether writes have to wait for a vote: no vote has had a result yet, or the last result is a tie. */
   needsVote: boolean;
-  /** Ends the vote under way with the responses so far. */
-  private endVote: (() => void) | undefined;
   private readonly votes: ClusterVote;
   private voting: Promise<ErrorFacts | undefined> | undefined;
   private hasVoted = false;
+  /** Whether the choice of the cluster is final, so that further votes do not count. */
   private isConfirmed: boolean;
+  /** The error for calls while no cluster has a majority. */
   private tie: ErrorFacts | undefined;
-  private identity: ClusterIdentity | undefined;
-  private readonly findings = new WeakMap<Endpoint, Findings>();
+
   private reviewing: Promise<void> | undefined;
-  private turn = 0;
-  private checkPath = "/v1/cluster";
+  private periodicReviews = 0;
 
   constructor(
-    private readonly nodes: Addresses,
+    private readonly addresses: Addresses,
     private readonly limits: ClientLimits,
     private readonly world: ClientWorld,
     private readonly pin: ClusterIdentity | undefined,
@@ -86,14 +96,15 @@ export class OwnCluster {
     return this.identity !== undefined;
   }
 
-  /** Whether a node of the right name has no id yet, as in the first moments of a cluster or of a new disk. */
+  /** Whether an untrusted node may soon be a member: it names the client's cluster, but has not learned the id yet. */
   get expectsMember(): boolean {
-    return this.nodes.nodes.some((endpoint) => {
+    return this.addresses.nodes.some((endpoint) => {
       const { identity } = this.findingsOf(endpoint);
       return !endpoint.isTrusted && identity !== undefined && this.mayBeWiped(identity);
     });
   }
 
+  /** The headers with which a request to this address names the client's cluster. */
   headersFor(endpoint: Endpoint): readonly string[] {
     const { identity } = this;
     const findings = this.findingsOf(endpoint);
@@ -103,91 +114,108 @@ export class OwnCluster {
     return ["Murmur-Cluster", identityText(identity), ...expect];
   }
 
-  /** Takes what a node in use says of its cluster. Throws if that is another one, so that nothing is learned from it. */
+  /** Called before the client learns from a node's description of the cluster. Throws if that is another cluster. */
   accept(facts: ClusterFacts): void {
     const found = identityIn(facts);
     if (found === undefined) return;
     this.identity ??= found;
     this.adoptId(found);
     if (!isSameCluster(this.identity, found)) {
-      for (const endpoint of this.nodes.nodes) void this.check(endpoint);
+      for (const endpoint of this.addresses.nodes) void this.check(endpoint);
       throw errorOf({ code: "unavailable", detail: this.mismatch("a node", found) });
     }
     // With the tag, the responses to checks leave the buckets out.
     if (facts.bucketsTag !== undefined) this.checkPath = `/v1/cluster?known=${encodeURIComponent(facts.bucketsTag)}`;
   }
 
-  /** Asks all given addresses for their cluster, in the background. Resolves with the problem if there is a tie. */
+  /** Holds a vote, or joins the one under way. Resolves with the problem if there is a tie. */
   vote(): Promise<ErrorFacts | undefined> {
     this.voting ??= new Promise((resolve) => {
-      const { given } = this.nodes;
-      const isAway = (endpoint: Endpoint) => this.findingsOf(endpoint).problem?.code === "connection";
-      let cancelWait: (() => void) | undefined;
-      const end = () => {
-        if (this.endVote !== end) return;
-        cancelWait?.();
-        this.endVote = undefined;
+      const { given } = this.addresses;
+      this.collectVotes(() => {
         this.voting = undefined;
         this.hasVoted = true;
         this.countVotes();
-        this.needsVote = this.tie !== undefined || (!this.isKnown && given.every(isAway));
+        const hasReachedNobody = !this.isKnown && given.every((endpoint) => this.isUnreachable(endpoint));
+        this.needsVote = this.tie !== undefined || hasReachedNobody;
         resolve(this.tie);
-      };
-      const wait = (steps: number) => {
-        const next = () => (steps > 1 ? wait(steps - 1) : this.world.soon(end));
-        cancelWait = this.world.afterIdle(VOTE_MS / VOTE_STEPS, next);
-      };
-      const ask = async (endpoint: Endpoint) => {
-        const silentAtMs = this.world.nowMs() + this.limits.refreshTimeoutMs;
-        await this.check(endpoint);
-        // A long stall of this process looks like the silence of an address, so that address is asked once more.
-        if (this.endVote === end && isAway(endpoint) && this.world.nowMs() >= silentAtMs) await this.check(endpoint);
-        if (this.isConfirmed) end();
-        if (this.endVote === end && !isAway(endpoint) && cancelWait === undefined) wait(VOTE_STEPS);
-      };
-      this.endVote = end;
-      void Promise.all(given.map(ask)).then(end);
+      });
     });
     return this.voting;
   }
 
-  /** Goes with the majority of the votes so far. A response that comes late may correct an earlier result. */
+  /**
+   * Checks all given addresses, which casts their votes. Calls `onEnd` once: when a majority agrees, when all checks
+   * have ended, or `VOTE_MS` after the first response.
+   */
+  private collectVotes(onEnd: () => void): void {
+    let isOver = false;
+    let cancelWait: (() => void) | undefined;
+    const end = () => {
+      if (isOver) return;
+      isOver = true;
+      cancelWait?.();
+      onEnd();
+    };
+
+    const endAfter = (steps: number) => {
+      const next = () => (steps > 1 ? endAfter(steps - 1) : this.world.soon(end));
+      cancelWait = this.world.afterIdle(VOTE_MS / VOTE_STEPS, next);
+    };
+
+    const collect = async (endpoint: Endpoint) => {
+      const deadlineMs = this.world.nowMs() + this.limits.refreshTimeoutMs;
+      await this.check(endpoint);
+      // A long stall of this process looks like a timeout of the address, so that address is checked once more.
+      if (!isOver && this.isUnreachable(endpoint) && this.world.nowMs() >= deadlineMs) await this.check(endpoint);
+      if (this.isConfirmed) end();
+      const isFirstResponse = !this.isUnreachable(endpoint) && cancelWait === undefined;
+      if (!isOver && isFirstResponse) endAfter(VOTE_STEPS);
+    };
+    void Promise.all(this.addresses.given.map(collect)).then(end);
+  }
+
+  /** Acts on the majority of the votes so far. A vote that comes late may correct an earlier result. */
   private countVotes(): void {
-    if (this.isConfirmed || this.nodes.isDestroyed) return;
+    if (this.isConfirmed || this.addresses.isDestroyed) return;
     const { winner, isConfirmed, tie } = this.votes.count();
     if (!isConfirmed && !this.hasVoted) return;
     this.isConfirmed = isConfirmed;
     this.tie = tie;
     this.needsVote = !isConfirmed && (this.needsVote || tie !== undefined);
 
-    const { identity } = this;
-    if (identity !== undefined) {
-      if (winner === undefined || !areOtherClusters(identity, winner)) return;
+    if (this.identity === undefined) {
+      if (winner !== undefined || tie !== undefined) this.applyFirstResult(winner);
+    } else if (winner !== undefined && areOtherClusters(this.identity, winner)) {
       warnOnce(this.mismatch("the majority of the given addresses", winner), () => "; the client changes to it");
       this.switchTo(winner);
-    } else if (winner !== undefined || tie !== undefined) {
-      this.identity = winner;
-      for (const endpoint of this.nodes.given) {
-        const findings = this.findingsOf(endpoint);
-        if (winner === undefined || findings.underWay !== undefined) endpoint.distrust();
-        else if (findings.identity === undefined) endpoint.markDown();
-        else this.judge(endpoint, findings);
-      }
     }
   }
 
+  /** Until now, all given addresses were trusted without a check. After a tie, `winner` is undefined and none is. */
+  private applyFirstResult(winner: ClusterIdentity | undefined): void {
+    this.identity = winner;
+    for (const endpoint of this.addresses.given) {
+      const findings = this.findingsOf(endpoint);
+      if (winner === undefined || findings.checking !== undefined) endpoint.distrust();
+      else if (findings.identity === undefined) endpoint.markDown();
+      else this.updateTrust(endpoint, findings);
+    }
+  }
+
+  /** Called when an address has refused a request because of the cluster that the request named. */
   onRefused(endpoint: Endpoint): void {
     if (!this.isKnown) return;
     endpoint.distrust();
     this.findingsOf(endpoint).hasRefused = true;
   }
 
-  /** Checks in the background the addresses that are in doubt, and whose turn has come. */
+  /** Begins the checks that are due: of untrusted addresses, and of given ones that are trusted without proof. */
   tick(nowMs: number): void {
     if (!this.isKnown) return;
-    for (const endpoint of this.nodes.given) {
-      const { wasMember, dueMs } = this.findingsOf(endpoint);
-      if (nowMs < dueMs) continue;
+    for (const endpoint of this.addresses.given) {
+      const { wasMember, nextCheckMs } = this.findingsOf(endpoint);
+      if (nowMs < nextCheckMs) continue;
       if (!endpoint.isTrusted) void this.review();
       else if (!wasMember || this.identity?.id === "") void this.check(endpoint);
     }
@@ -195,39 +223,39 @@ export class OwnCluster {
   }
 
   checkUntrusted(dueByMs: number): void {
-    for (const endpoint of this.nodes.nodes) {
-      if (!endpoint.isTrusted && dueByMs >= this.findingsOf(endpoint).dueMs) void this.check(endpoint);
+    for (const endpoint of this.addresses.nodes) {
+      if (!endpoint.isTrusted && dueByMs >= this.findingsOf(endpoint).nextCheckMs) void this.check(endpoint);
     }
   }
 
-  /** Checks all addresses in doubt at once. Resolves when a node may get requests, or else with the reason why none may. */
+  /** Checks all addresses at once. Resolves as soon as one is trusted, or else with the reason why none is. */
   async findMember(): Promise<ErrorFacts | undefined> {
-    const hasMember = () => this.nodes.nodes.some(({ isTrusted }) => isTrusted);
-    const checks = [this.review(), ...this.nodes.nodes.map((endpoint) => this.check(endpoint))];
+    const hasMember = () => this.addresses.nodes.some(({ isTrusted }) => isTrusted);
+    const checks = [this.review(), ...this.addresses.nodes.map((endpoint) => this.check(endpoint))];
     await isAnyTrue(checks.map((check) => check.then(hasMember)));
     if (hasMember()) return undefined;
     if (this.tie !== undefined) return this.tie;
 
-    // A node that is away may come back as a member, so its problem counts before that of a stranger.
+    // An unreachable node may come back as a member, so its problem is reported first, and the call may be retried.
     const problemsOf = (endpoints: readonly Endpoint[]) =>
       endpoints.flatMap((each) => this.findingsOf(each).problem ?? []);
-    const ofGiven = problemsOf(this.nodes.given);
+    const ofGiven = problemsOf(this.addresses.given);
     const [first] = [
       ...ofGiven.filter(({ code }) => code !== "other-cluster"),
       ...ofGiven,
-      ...problemsOf(this.nodes.nodes),
+      ...problemsOf(this.addresses.nodes),
     ];
     return first ?? { code: "unavailable", detail: "no node has answered as a member of the cluster" };
   }
 
   /**
-   * The periodic review asks one given address, and the others only if that one is no member. If all nodes did that work
-   * at the same moment, a hedged read would find no quick replica.
+   * The periodic review checks one given address, round robin, and the others only if that one is no member. If all
+   * nodes served a check at the same moment, a hedged read would find no quick replica.
    */
-  async reviewInTurn(): Promise<void> {
+  async reviewNextAddress(): Promise<void> {
     if (!this.isKnown) return;
-    const { given } = this.nodes;
-    const isMember = await this.check(given[this.turn++ % given.length] as Endpoint);
+    const { given } = this.addresses;
+    const isMember = await this.check(given[this.periodicReviews++ % given.length] as Endpoint);
     if (!isMember) await this.review();
   }
 
@@ -240,60 +268,65 @@ export class OwnCluster {
   }
 
   private async followGiven(): Promise<void> {
-    const { given, nodes } = this.nodes;
+    const { given, nodes } = this.addresses;
     const hasMember = (endpoints: readonly Endpoint[]) => isAnyTrue(endpoints.map((each) => this.check(each)));
     if (!this.isKnown || (await hasMember(given)) || this.pin !== undefined) return;
 
-    // An address that has always led elsewhere must not take the client away while its own nodes restart.
-    const former = given.filter((endpoint) => this.findingsOf(endpoint).wasMember);
-    const deciding = former.length > 0 ? former : given;
-    const moved = deciding.flatMap((endpoint) => this.findingsOf(endpoint).identity ?? []);
-    const next = moved.find(({ id }) => id) ?? moved[0];
+    // No given address leads to the client's cluster now. Those that once did decide where to go, because an address
+    // that has always been wrong must not take the client away while the right nodes restart.
+    const formerMembers = given.filter((endpoint) => this.findingsOf(endpoint).wasMember);
+    const deciding = formerMembers.length > 0 ? formerMembers : given;
+    const destinations = deciding.flatMap((endpoint) => this.findingsOf(endpoint).identity ?? []);
+    const next = destinations.find(({ id }) => id) ?? destinations[0];
     if (next === undefined) return;
-    const isCertain = 2 * moved.length > deciding.length && !this.mayBeWiped(next);
+
+    // In doubt, the client stays for as long as a learned address still leads to its cluster.
+    const isCertain = 2 * destinations.length > deciding.length && !this.mayBeWiped(next);
     if (!isCertain && (await hasMember(nodes.filter((endpoint) => !given.includes(endpoint))))) return;
-    if (this.nodes.isDestroyed || given !== this.nodes.given) return;
+    const hasSwitchedMeanwhile = given !== this.addresses.given;
+    if (this.addresses.isDestroyed || hasSwitchedMeanwhile) return;
 
     const remedy = "; the client forgets the former cluster and follows, unless its option `cluster` pins one";
     warnOnce(this.mismatch("a given address now", next), () => remedy);
     this.votes.clear();
     this.switchTo(next);
-    await hasMember(this.nodes.given);
+    await hasMember(this.addresses.given);
   }
 
   private switchTo(next: ClusterIdentity): void {
     this.identity = next;
     this.checkPath = "/v1/cluster";
-    this.nodes.forget();
+    this.addresses.forget();
     this.onSwitch?.();
   }
 
-  /** Whether the address answers as a member now. */
+  /** Checks an address, or joins its check under way. Resolves with whether it is a member of the client's cluster. */
   private check(endpoint: Endpoint): Promise<boolean> {
-    if (this.nodes.isDestroyed) return Promise.resolve(false);
+    if (this.addresses.isDestroyed) return Promise.resolve(false);
     const findings = this.findingsOf(endpoint);
-    findings.underWay ??= this.ask(endpoint, findings).then(() => {
+    findings.checking ??= this.fetchIdentity(endpoint, findings).then(() => {
       const { probeMs, probeMsMax } = this.limits;
-      findings.underWay = undefined;
-      findings.dueMs = this.world.nowMs() + Math.min(probeMsMax, probeMs * 2 ** findings.checks++);
-      const isGiven = this.nodes.given.includes(endpoint);
+      findings.checking = undefined;
+      findings.nextCheckMs = this.world.nowMs() + Math.min(probeMsMax, probeMs * 2 ** findings.checks++);
+
+      const isGiven = this.addresses.given.includes(endpoint);
       if (findings.identity !== undefined && (isGiven || endpoint.isTrusted)) this.adoptId(findings.identity);
       if (isGiven) {
         this.votes.cast(endpoint.url, findings.identity, this.identity);
         this.countVotes();
       }
-      return this.judge(endpoint, findings);
+      return this.updateTrust(endpoint, findings);
     });
-    return findings.underWay;
+    return findings.checking;
   }
 
-  private async ask(endpoint: Endpoint, findings: Findings): Promise<void> {
+  private async fetchIdentity(endpoint: Endpoint, findings: Findings): Promise<void> {
     try {
       const outcome = await endpoint.askOnNewConnection(this.checkPath, this.limits.refreshTimeoutMs);
-      const isAnswered = outcome.kind === "answer" && outcome.status === 200;
-      findings.identity = isAnswered ? identityIn(Object(tryParseJson(asBuffer(outcome.body).toString()))) : undefined;
+      const isSuccess = outcome.kind === "answer" && outcome.status === 200;
+      findings.identity = isSuccess ? identityIn(Object(tryParseJson(asBuffer(outcome.body).toString()))) : undefined;
       if (findings.identity !== undefined) findings.problem = undefined;
-      else if (isAnswered) findings.problem = badResponse("the name of its cluster", endpoint.url, false);
+      else if (isSuccess) findings.problem = badResponse("the name of its cluster", endpoint.url, false);
       else findings.problem = failureOf(outcome, false, endpoint.url);
     } catch (cause) {
       findings.identity = undefined;
@@ -301,13 +334,16 @@ export class OwnCluster {
     }
   }
 
-  private judge(endpoint: Endpoint, findings: Findings): boolean {
+  /** Trusts or distrusts an address by its last check. Returns whether that check has found a member. */
+  private updateTrust(endpoint: Endpoint, findings: Findings): boolean {
     const { identity: found } = findings;
     if (found === undefined || this.identity === undefined) return false;
 
     if (isSameCluster(this.identity, found)) {
-      const isOld = found.id === undefined;
-      Object.assign(findings, { wasMember: true, wasUnguarded: false, needsExpect: isOld && !findings.hasRefused });
+      const isOfEarlierRelease = found.id === undefined;
+      findings.wasMember = true;
+      findings.wasUnguarded = false;
+      findings.needsExpect = isOfEarlierRelease && !findings.hasRefused;
       if (found.id !== "") findings.checks = 0;
       endpoint.isTrusted = true;
       return true;
@@ -318,7 +354,7 @@ export class OwnCluster {
     const isOther = areOtherClusters(found, this.identity);
     const detail = isOther ? this.mismatch(endpoint.url, found) : `${endpoint.url} is not known as a member yet`;
     findings.problem = { code: isOther ? "other-cluster" : "unavailable", detail, node: endpoint.url };
-    if (!isOther || !this.nodes.given.includes(endpoint)) return false;
+    if (!isOther || !this.addresses.given.includes(endpoint)) return false;
 
     if (this.pin !== undefined || !findings.wasMember) warnOnce(detail, () => "; it gets no requests");
     // Before the vote, reads and subscriptions may have gone to this address.
@@ -327,22 +363,25 @@ export class OwnCluster {
     return false;
   }
 
-  /** A cluster that was new, or of an earlier release, has told its id. Those that were trusted by name are asked again. */
+  /**
+   * Completes an identity that has only a name, as that of a new cluster or of an earlier release has. All addresses
+   * are then checked again, because they were trusted by that name alone.
+   */
   private adoptId(found: ClusterIdentity): void {
-    if (
-      this.identity?.id ||
-      found.id === undefined ||
-      found.id === this.identity?.id ||
-      found.name !== this.identity?.name
-    )
-      return;
+    const own = this.identity;
+    const isNewId = found.id !== undefined && found.id !== own?.id;
+    if (own?.id || found.name !== own?.name || !isNewId) return;
     this.identity = found;
-    for (const endpoint of this.nodes.nodes) void this.check(endpoint);
+    for (const endpoint of this.addresses.nodes) void this.check(endpoint);
   }
 
   /** A member with a new disk looks like a node of a new cluster, until its peers have reached it. */
   private mayBeWiped({ name, id }: ClusterIdentity): boolean {
     return id === "" && name === this.identity?.name;
+  }
+
+  private isUnreachable(endpoint: Endpoint): boolean {
+    return this.findingsOf(endpoint).problem?.code === "connection";
   }
 
   private mismatch(subject: string, found: ClusterIdentity): string {
@@ -357,6 +396,6 @@ export class OwnCluster {
 }
 
 /** Resolves with the first `true`, so that a silent address delays nothing. */
-function isAnyTrue(responses: readonly Promise<boolean>[]): Promise<boolean> {
-  return Promise.any(responses.map(async (response) => (await response) || Promise.reject())).catch(() => false);
+function isAnyTrue(checks: readonly Promise<boolean>[]): Promise<boolean> {
+  return Promise.any(checks.map(async (check) => (await check) || Promise.reject())).catch(() => false);
 }

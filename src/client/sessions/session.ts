@@ -1,5 +1,10 @@
 /**
- * The class behind `db.session()`. Its buckets are ordinary ones, whose requests also say what the session has seen.
+ * The class behind `db.session()`. A session remembers what its calls have seen of each key (seen-keys.ts), and sends
+ * that with its next request for the key (request.ts), so that no node responds with an older state.
+ *
+ * With `remember: 'all'`, it remembers reads and writes, and both default to the level ONE. With `remember: 'writes'`,
+ * it remembers only writes, and makes them at a quorum. Any read at QUORUM then includes them, so such a session can
+ * also offer listings, and fits into cookies (cookies.ts).
  */
 
 import { parseDurationMs } from "../../util/text.js";
@@ -30,14 +35,14 @@ import {
 
 const TTL_MS_MAX = 365 * 24 * 3_600_000;
 
-/** Batches and transactions refuse these by name: they would leave the session without a sign. */
+/** The buckets of all sessions. Batches and transactions refuse them, because no session covers those calls. */
 export const SESSION_BUCKET_OBJECTS = new WeakSet<object>();
 
 export class ClientSession implements WritesSession {
   private readonly shared: ClientDeps;
-  private readonly keys: SeenKeys;
-  private readonly writes: CookieOfWrites;
-  private readonly isOfWrites: boolean;
+  private readonly seenKeys: SeenKeys;
+  private readonly cookieOfWrites: CookieOfWrites;
+  private readonly remembersOnlyWrites: boolean;
 
   constructor(
     shared: ClientDeps,
@@ -49,82 +54,106 @@ export class ClientSession implements WritesSession {
     const { remember = "all" } = options;
     if (remember !== "all" && remember !== "writes")
       throw badRequest(`session: remember takes 'all' or 'writes', not ${shown(remember)}`);
-    this.isOfWrites = remember === "writes";
+    this.remembersOnlyWrites = remember === "writes";
 
-    const isTooLow = this.isOfWrites && !isQuorum(shared.levels.write);
-    const levels = levelsOf(options, isTooLow ? { read: shared.levels.read } : shared.levels);
+    // A session of writes inherits the client's write level only if that level is a quorum.
+    const inheritsWriteLevel = !this.remembersOnlyWrites || isQuorum(shared.levels.write);
+    const levels = levelsOf(options, inheritsWriteLevel ? shared.levels : { read: shared.levels.read });
     this.shared = { ...shared, levels };
 
     const ttlMs = ttlMsOf(options);
-    const byLevels: SessionKind = isQuorum(levels.read) && isQuorum(levels.write) ? "quorum" : "any";
-    this.keys = new SeenKeys("", ttlMs, () => shared.world.wallMs(), undefined, this.isOfWrites ? "writes" : byLevels);
-    this.writes = new CookieOfWrites(this.keys, ttlMs);
-    for (const token of tokens) this.join(token, this.isOfWrites && Array.isArray(given));
+    const kindByLevels: SessionKind = isQuorum(levels.read) && isQuorum(levels.write) ? "quorum" : "any";
+    const kind = this.remembersOnlyWrites ? "writes" : kindByLevels;
+    this.seenKeys = new SeenKeys("", ttlMs, () => shared.world.wallMs(), undefined, kind);
+    this.cookieOfWrites = new CookieOfWrites(this.seenKeys, ttlMs);
+
+    const areCookies = this.remembersOnlyWrites && Array.isArray(given);
+    for (const token of tokens) {
+      if (areCookies) this.joinCookie(token);
+      else this.seenKeys.join(token);
+    }
   }
 
+  /** Wraps an ordinary bucket in an object that has only the methods for which the session's guarantees hold. */
   bucket<Value, Input>(
     name: string,
     options: Partial<SchemaOptions<Value, Input>> = {},
   ): WritesSessionBucket<Value, Input> {
     checkBucketOptions(options);
-    const shared = { ...this.shared, levels: levelsOf(options, this.shared.levels), session: this.begin };
+    const levels = levelsOf(options, this.shared.levels);
+    const shared = { ...this.shared, levels, session: this.beginRequest };
     const { schema } = options;
-    const whole = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
-    const calls = SESSION_CALLS.map((call) => [call, whole[call].bind(whole)]);
-    const lists = this.isOfWrites
-      ? LIST_CALLS.map((call) => [call, this.listCall(name, call, shared.levels.read)])
-      : [];
-    const bucket = { name, ...Object.fromEntries([...calls, ...lists]) };
+    const ordinary = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
+
+    const keyMethods = SESSION_CALLS.map((call) => [call, ordinary[call].bind(ordinary)]);
+    const listCalls = this.remembersOnlyWrites ? LIST_CALLS : [];
+    const listMethods = listCalls.map((call) => [call, this.listMethod(name, call, levels.read)]);
+    const bucket = { name, ...Object.fromEntries([...keyMethods, ...listMethods]) };
     SESSION_BUCKET_OBJECTS.add(bucket);
     return bucket;
   }
 
   token(): string {
-    return this.keys.token();
+    return this.seenKeys.token();
   }
 
   cookie(): SessionCookie | undefined {
-    if (!this.isOfWrites) throw badRequest("session.cookie needs db.session(tokens, { remember: 'writes' })");
-    return this.writes.cookie();
+    if (!this.remembersOnlyWrites) throw badRequest("session.cookie needs db.session(tokens, { remember: 'writes' })");
+    return this.cookieOfWrites.cookie();
   }
 
-  /** One damaged cookie must neither lock its user out, nor hide the write that it had. */
-  private join(token: string, mayBeDamaged: boolean): void {
+  /**
+   * A browser sends a damaged cookie again and again, so an error would lock its user out. But the cookie may stand for
+   * a write of any key, so the session then reads all keys at QUORUM.
+   */
+  private joinCookie(token: string): void {
     try {
-      this.keys.join(token);
+      this.seenKeys.join(token);
     } catch (error) {
-      if (!mayBeDamaged || !(error instanceof BadRequestError)) throw error;
-      this.keys.join(this.keys.tokenOfAnyWrites());
+      if (!(error instanceof BadRequestError)) throw error;
+      this.seenKeys.join(this.seenKeys.tokenOfAnyWrites());
     }
   }
 
-  /** A quorum has all writes of the session, so a list needs to know nothing of them. */
-  private listCall(name: string, call: (typeof LIST_CALLS)[number], level: Consistency | undefined): unknown {
+  /** Makes a method such as `keys` or `range`. It reads at a quorum by default, which has all the session's writes. */
+  private listMethod(name: string, call: (typeof LIST_CALLS)[number], level: Consistency | undefined): unknown {
     return (...parameters: unknown[]): unknown => {
       const levels = { read: isQuorum(level) ? level : "QUORUM" };
       const bucket: Bucket = new ClientBucket({ ...this.shared, levels }, name, 0);
       const { r, consistency } = Object(parameters.at(-1));
-      if ((r ?? consistency ?? level) === undefined) warnIfLowered(this.shared, name, "read", "QUORUM");
+      const askedLevel = r ?? consistency ?? level;
+      if (askedLevel === undefined) warnIfLowered(this.shared, name, "read", "QUORUM");
       return Reflect.apply(bucket[call], bucket, parameters);
     };
   }
 
-  private readonly begin = (address: Address, isWrite: boolean, named: Consistency | undefined): InSession => {
-    const { shared, isOfWrites } = this;
-    const ownLevel = isWrite && isOfWrites ? "QUORUM" : undefined;
-    if (ownLevel !== undefined && !isQuorum(named ?? ownLevel)) {
+  /** The session's buckets call this for each request. `askedLevel` is the level that the application has chosen. */
+  private readonly beginRequest = (address: Address, isWrite: boolean, askedLevel?: Consistency): InSession => {
+    const { shared, remembersOnlyWrites } = this;
+    const isQuorumWrite = isWrite && remembersOnlyWrites;
+    const level = askedLevel ?? (isQuorumWrite ? "QUORUM" : undefined);
+    if (isQuorumWrite && !isQuorum(level)) {
       throw badRequest(
-        `a session with remember: 'writes' writes at QUORUM, EACH_QUORUM or ALL, not at ${shown(named)}; leave the level out, or write through db.bucket`,
+        `a session with remember: 'writes' writes at QUORUM, EACH_QUORUM or ALL, not at ${shown(level)}; leave the level out, or write through db.bucket`,
       );
     }
 
-    const call = this.keys.begin(address);
-    return new SessionRequest(call, named ?? ownLevel, (seen, isAtQuorum, isReset) => {
-      // A read brings all that it returns to its replicas. A write may bring them only its own change.
-      if (isWrite || !isOfWrites) call.onAnswered(seen, isAtQuorum && (!isWrite || call.isOnQuorum));
-      else if (isReset) call.onAnswered(seen, true);
-      if (isWrite && isOfWrites) this.writes.onWritten(address);
-      if (named === undefined) warnIfLowered(shared, address.bucket, isWrite ? "write" : "read", ownLevel ?? "ONE");
+    const call = this.seenKeys.begin(address);
+    return new SessionRequest(call, level, (seen, isAtQuorum, isReset) => {
+      if (isWrite) {
+        // A write may send only its own change. So a quorum has all that was seen only if it had the earlier state too.
+        call.onAnswered(seen, isAtQuorum && call.isOnQuorum);
+      } else if (!remembersOnlyWrites) {
+        // A read repairs the replicas that it asks, so they have all that it returns.
+        call.onAnswered(seen, isAtQuorum);
+      } else if (isReset) {
+        // No replica has the remembered write any more, so later reads must stop asking for it.
+        call.onAnswered(seen, true);
+      }
+
+      if (isQuorumWrite) this.cookieOfWrites.onWritten(address);
+      if (askedLevel === undefined)
+        warnIfLowered(shared, address.bucket, isWrite ? "write" : "read", isQuorumWrite ? "QUORUM" : "ONE");
       if (isReset) this.options.onReset?.({ ...address, sort: address.sort });
     });
   };
