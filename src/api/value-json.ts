@@ -1,5 +1,5 @@
 /**
- * A stored value as the fields that answers have for it.
+ * A stored value as the fields that responses have for it.
  */
 
 import type { BucketConfig } from "../core/config/cluster.js";
@@ -41,7 +41,7 @@ export function contextText(owner: ContextKey, context: Context): string {
   return asBuffer(encodeContextToken(owner, context)).toString("base64url");
 }
 
-/** The type of a bucket's values, if they are answered as `{"value": …}`. A register may hold the same JSON. */
+/** The type of a bucket's values, if they are returned as `{"value": …}`. A register may hold the same JSON. */
 export function wrappedType({ type, cells = type }: BucketConfig): WrappedType {
   return cells === "counter" || cells === "set" || cells === "map" ? cells : undefined;
 }
@@ -63,7 +63,7 @@ export function expiryText(contents: readonly Content[]): string | undefined {
   return lastMs === undefined ? undefined : new Date(lastMs).toISOString();
 }
 
-/** The content type to answer with. Other nodes may have stored it, and one bad character would break the response. */
+/** The content type to respond with. Other nodes may have stored it, and one bad character would break the response. */
 export function contentTypeToSend(stored: string): string {
   return (isPrintable(stored) && stored.trim()) || UNKNOWN_TYPE;
 }

@@ -7,7 +7,7 @@
  *     await db.close()
  *
  * The client learns the ring from the nodes that it is given, and sends each request directly to a replica of its key.
- * It retries what is safe to retry, sends a slow read to a second node, and avoids nodes that do not answer.
+ * It retries what is safe to retry, sends a slow read to a second node, and avoids nodes that do not respond.
  */
 
 import { TokenBucket } from "../util/token-bucket.js";
@@ -37,7 +37,7 @@ import { NodeLimits } from "./cluster/node-limits.js";
 import { awaitReady } from "./cluster/ready.js";
 import { RingLearner } from "./cluster/ring-learner.js";
 import type { BucketDescription } from "./cluster/ring-view.js";
-import { CallQueue } from "./conditional/call-turns.js";
+import { CallQueue } from "./conditional/call-queue.js";
 import { Locks } from "./conditional/locks.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { Watches } from "./feed/watches.js";

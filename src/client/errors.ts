@@ -27,13 +27,13 @@ export class MurmurError extends Error {
   readonly code: ErrorCode | (string & {});
   /** A sentence that explains the error to people. Its words may change between releases. */
   readonly detail: string;
-  /** The HTTP status, if a node answered. */
+  /** The HTTP status, if a node responded. */
   readonly status: number | undefined;
   /** The consistency level that was not met. */
   readonly level: string | number | undefined;
   /** How many replicas of the key the consistency level needs. */
   readonly required: number | undefined;
-  /** How many replicas answered. */
+  /** How many replicas responded. */
   readonly received: number | undefined;
   /** How many replicas the node believes to be alive. */
   readonly alive: number | undefined;
@@ -61,7 +61,7 @@ export class UnavailableError extends MurmurError {
   override name = "UnavailableError";
 }
 
-/** Too few replicas answered in time. A write may have been applied: see `mayHaveApplied`. */
+/** Too few replicas responded in time. A write may have been applied: see `mayHaveApplied`. */
 export class TimeoutError extends MurmurError {
   override name = "TimeoutError";
 }

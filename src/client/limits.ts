@@ -30,7 +30,7 @@ export const CLIENT_LIMITS = {
    * and goes on over HTTP if the node does not know them.
    */
   framesAfter: 16,
-  /** The largest answer. It has room for the largest value of a node. */
+  /** The largest response. It has room for the largest value of a node. */
   answerBytesMax: 64 * MIB,
 
   /** The most requests that are sent for one call. */
@@ -39,7 +39,9 @@ export const CLIENT_LIMITS = {
   backoffMs: 10,
   /** The highest bound of a wait before a retry. */
   backoffMsMax: 500,
-  /** After a node has answered "unavailable", other nodes are preferred for this time. It may have just started. */
+  /**
+   * After a node has responded with "unavailable", other nodes are preferred for this time. It may have just started.
+   */
   unavailableRestMs: 100,
   /** The budget of retries in percent of all calls, so that they never multiply an overload. */
   retryPercent: 20,
@@ -65,7 +67,7 @@ export const CLIENT_LIMITS = {
   probeMs: 100,
   /** The longest wait before a probe. */
   probeMsMax: 2 * SECOND_MS,
-  /** The time for a probe. It is longer than for a call, because a paused node answers when it continues. */
+  /** The time for a probe. It is longer than for a call, because a paused node responds when it continues. */
   probeTimeoutMs: 10 * SECOND_MS,
 
   /** The time after which the client asks again which nodes and buckets the cluster has. */

@@ -2,7 +2,7 @@
  * The parts of a client that all its calls share: those of every request, and the state of the features above requests.
  */
 
-import type { CallQueue } from "./conditional/call-turns.js";
+import type { CallQueue } from "./conditional/call-queue.js";
 import type { Locks } from "./conditional/locks.js";
 import type { Watches } from "./feed/watches.js";
 import type { Admission } from "./requests/deps.js";

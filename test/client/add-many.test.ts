@@ -97,7 +97,7 @@ test("thousands of counters are sent in several requests, and if one fails, only
 
 test("timeoutMs is for the whole call: later requests get the rest of it, and when nothing is left, no more are sent", async () => {
   await db.close();
-  // The clock moves, but no timer fires: each request that was sent is answered.
+  // The clock moves, but no timer fires: each request that was sent gets a response.
   let nowMs = 0;
   const limits = { sumRequestsMax: 1 };
   db = new MurmurClient({ nodes: cluster.urls, limits }, { ...world, nowMs: () => nowMs });

@@ -1,4 +1,4 @@
-/** create, compareAndSet and update in the client: their conditions, their retries, and what they answer. */
+/** create, compareAndSet and update in the client: their conditions, their retries, and their results. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { afterEach, beforeEach, test } from "node:test";
@@ -14,7 +14,7 @@ let db: MurmurClient;
 /** The version and value of the one key. */
 let version: number;
 let value: string | undefined;
-/** Called before a write is judged. If it returns false, the write is made, but its answer is lost. */
+/** Called before a write is judged. If it returns false, the write is made, but its response is lost. */
 let onWrite: (asked: Asked) => boolean;
 let made: Set<unknown>;
 
@@ -26,9 +26,9 @@ beforeEach(async () => {
   made = new Set();
   for (const node of cluster.nodes) {
     node.instead = (asked, response) => {
-      const isAnswered = asked.method === "GET" || onWrite(asked);
+      const hasResponse = asked.method === "GET" || onWrite(asked);
       const status = asked.method === "GET" ? (value === undefined ? 404 : 200) : change(asked);
-      if (!isAnswered) return response.destroy() !== undefined;
+      if (!hasResponse) return response.destroy() !== undefined;
       const fence = version === 0 ? {} : { "Murmur-Fence": version };
       const headers = { "Murmur-Context": `v${version}`, "Content-Type": "application/json", ...fence };
       if (status === 412) return problem(response, 412, "precondition-failed", {}, headers);
@@ -83,7 +83,7 @@ test("the version of a key without a value is undefined, and compareAndSet then 
   });
 });
 
-test("a put whose answer is lost is sent again with its id, so it cannot replace what came after it", async () => {
+test("a put whose response is lost is sent again with its id, so it cannot replace what came after it", async () => {
   cluster.buckets = [{ bucket: "jobs", type: "register", writes: "agreed", replication: 3 }];
   const jobs = db.bucket("jobs");
   // Until the client has learned the bucket, it does not repeat a put whose outcome is unknown.
@@ -121,7 +121,7 @@ test("update begins again when another client was faster, and writes nothing for
   await assert.rejects(jobs.update("visits", count, { signal: AbortSignal.abort(reason) }), reason);
 });
 
-test("a change whose answer is lost is sent again, and made once", async () => {
+test("a change whose response is lost is sent again, and made once", async () => {
   const jobs = db.bucket("jobs");
   for (const call of [
     () => jobs.create("daily", 1),
@@ -215,7 +215,7 @@ test("in an agreed bucket an undefined version means no value, also in a client'
 test("a first batch has versions in its reads, and conditions for undefined ones, in agreed buckets alone", async () => {
   cluster.buckets = AGREED;
   const found = { status: 200, value: "MQ==", contentType: "application/json", context: "v1" };
-  // As nodes before release 0.2.0, which name no fence. The cluster is known only after the answer.
+  // As nodes before release 0.2.0, which name no fence. The cluster is known only after the response.
   cluster.node("n1").instead = (_asked, response) => reply(response, 200, { results: [found, found, found] });
   const { answer } = cluster;
   cluster.answer = () => {

@@ -23,7 +23,7 @@ afterEach(async () => {
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
-function answerAll(instead: FakeCluster["nodes"][number]["instead"]): void {
+function allRespondWith(instead: FakeCluster["nodes"][number]["instead"]): void {
   for (const node of cluster.nodes) node.instead = instead;
 }
 
@@ -36,7 +36,7 @@ test("each item of a batch has its own result: a value, siblings, not found or a
     { status: 204, context: CONTEXT },
     { status: 504, code: "timeout", detail: "1 of 2", mayHaveApplied: true },
   ];
-  answerAll((_asked, response) => reply(response, 200, { results }));
+  allRespondWith((_asked, response) => reply(response, 200, { results }));
   const { reads, writes } = await db.batch({
     reads: ["a", "b", "c", "d"].map((key) => ({ bucket: "b", key })),
     writes: [
@@ -78,7 +78,7 @@ test("each item of a batch has its own result: a value, siblings, not found or a
 test("writes of a batch have conditions, and one that fails names the version that it has met", async () => {
   const results = [{ status: 412, code: "precondition-failed", detail: "no", context: CONTEXT }, { status: 204 }];
   const bodies: unknown[] = [];
-  answerAll(({ body }, response) => {
+  allRespondWith(({ body }, response) => {
     bodies.push(JSON.parse(String(body)));
     return reply(response, 200, { results });
   });
@@ -109,7 +109,7 @@ test("items of a batch may be cells, and their contexts are kept apart from thos
     { status: 200, value: base64('{"value":1}'), contentType: "application/json", context: CONTEXT },
     { status: 204, context: CONTEXT },
   ];
-  answerAll((_asked, response) => reply(response, 200, { results }));
+  allRespondWith((_asked, response) => reply(response, 200, { results }));
   const cell = (sort: string) => ({ bucket: "rows", key: "k", sort });
   await db.batch({
     reads: [cell("1")],
@@ -125,7 +125,7 @@ test("items of a batch may be cells, and their contexts are kept apart from thos
   assert.equal(body.mend, "never");
   const sorts = [...body.reads, ...body.writes].map(({ sort }) => sort);
   assert.deepEqual(sorts, ["1", "2", "3", "ä b", undefined]);
-  answerAll(() => false);
+  allRespondWith(() => false);
   const contextSentFor = async (key: string) => {
     for (const node of cluster.nodes) node.asked.length = 0;
     await db.bucket("rows").put(key, "text");
@@ -139,10 +139,12 @@ test("items of a batch may be cells, and their contexts are kept apart from thos
 });
 
 test("a call with a long timeout sends nodes no more than the longest timeout that they accept", async () => {
-  answerAll((_asked, response) => reply(response, 200, { results: [{ status: 404, context: CONTEXT }], keys: [] }));
+  allRespondWith((_asked, response) =>
+    reply(response, 200, { results: [{ status: 404, context: CONTEXT }], keys: [] }),
+  );
   await db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs: 300_000 });
   await db.bucket("b").keys({ timeoutMs: 300_000 });
-  answerAll(() => false);
+  allRespondWith(() => false);
   await db.bucket("b").get("k", { timeoutMs: 300_000 });
   const batch = cluster.asked.find(({ method }) => method === "POST");
   assert.equal(JSON.parse(String(batch?.body)).timeoutMs, CLIENT_LIMITS.serverTimeoutMsMax);
@@ -238,7 +240,7 @@ test("Retry-After is kept, and if the call has no time for it, it fails at once"
 });
 
 test("a batch ends at its deadline, when its caller aborts it, or when the client is closed", async () => {
-  answerAll(() => true);
+  allRespondWith(() => true);
   const write = { writes: [{ bucket: "b", key: "k", value: 1 }] };
   const late = db.batch({ ...write, timeoutMs: 200 });
   await eventually(() => cluster.asked.length >= 1);
@@ -257,7 +259,7 @@ test("a batch ends at its deadline, when its caller aborts it, or when the clien
 
 test("cells are deleted page by page, and the error says whether cells may have been deleted", async () => {
   const rows = db.bucket("rows");
-  answerAll((_asked, response) => reply(response, 200, { deleted: 2, next: "b" }));
+  allRespondWith((_asked, response) => reply(response, 200, { deleted: 2, next: "b" }));
   assert.deepEqual(await rows.deleteCells("k", { from: "a b", limit: 2, consistency: "ALL" }), {
     deleted: 2,
     next: "b",
@@ -265,15 +267,15 @@ test("cells are deleted page by page, and the error says whether cells may have 
   const [asked] = cluster.asked;
   assert.deepEqual([asked?.method, asked?.path], ["DELETE", "/v1/buckets/rows/partitions/k"]);
   assert.deepEqual([asked?.query.get("from"), asked?.query.get("limit"), asked?.query.get("w")], ["a b", "2", "ALL"]);
-  answerAll((_asked, response) => reply(response, 200, { deleted: 0, next: null }));
+  allRespondWith((_asked, response) => reply(response, 200, { deleted: 0, next: null }));
   assert.deepEqual(await rows.deleteCells("k"), { deleted: 0, next: undefined });
-  answerAll((_asked, response) => problem(response, 504, "timeout", { mayHaveApplied: true }));
+  allRespondWith((_asked, response) => problem(response, 504, "timeout", { mayHaveApplied: true }));
   await assert.rejects(rows.deleteCells("k"), { name: "TimeoutError", mayHaveApplied: true });
-  answerAll((_asked, response) => reply(response, 200, {}));
+  allRespondWith((_asked, response) => reply(response, 200, {}));
   await assert.rejects(rows.deleteCells("k"), { code: "bad-answer", mayHaveApplied: true });
 });
 
-test("requests that are not valid are refused before they are sent, and answers that are not valid are errors", async () => {
+test("requests that are not valid are refused before they are sent, and responses that are not valid are errors", async () => {
   await assert.rejects(db.batch({ reads: [{ bucket: "b", key: "" }] }), { name: "BadRequestError" });
   await assert.rejects(db.batch({ reads: [{ bucket: "/", key: "k" }] }), { name: "BadRequestError" });
   for (const half of [{ from: "a\ud800" }, { to: "\udc00" }]) {
@@ -290,12 +292,12 @@ test("requests that are not valid are refused before they are sent, and answers 
   });
   await assert.rejects(db.bucket("b").keys({ limit: 0 }), { name: "BadRequestError", message: /limit/ });
   assert.equal(cluster.asked.length, 0);
-  answerAll((_asked, response) => reply(response, 200, {}));
+  allRespondWith((_asked, response) => reply(response, 200, {}));
   const read = { bucket: "b", key: "k" };
   const write = { bucket: "b", key: "k", delete: true } as const;
   await assert.rejects(db.batch({ reads: [read] }), { code: "bad-answer", mayHaveApplied: false });
   await assert.rejects(db.batch({ writes: [write] }), { code: "bad-answer", mayHaveApplied: true });
-  answerAll((_asked, response) =>
+  allRespondWith((_asked, response) =>
     reply(response, 200, { results: [{ status: 200 }, { status: 500, code: "internal" }, { status: 200 }] }),
   );
   const { reads, writes } = await db.batch({ reads: [read], writes: [write, { ...write, key: "l" }] });
@@ -306,17 +308,17 @@ test("requests that are not valid are refused before they are sent, and answers 
     ["bad-answer", true],
   ]);
   for (const text of ["null", '"results"']) {
-    answerAll((_asked, response) => response.end(text) !== undefined);
+    allRespondWith((_asked, response) => response.end(text) !== undefined);
     await assert.rejects(db.batch({ writes: [write] }), { name: "MurmurError", mayHaveApplied: true });
   }
-  answerAll((_asked, response) => reply(response, 200, {}));
+  allRespondWith((_asked, response) => reply(response, 200, {}));
   await assert.rejects(db.bucket("b").keys(), { code: "bad-answer" });
-  answerAll((_asked, response) => problem(response, 400, "bad-request"));
+  allRespondWith((_asked, response) => problem(response, 400, "bad-request"));
   await assert.rejects(db.bucket("b").keys({ after: "x" }), { name: "BadRequestError", message: /as told/ });
 });
 
 test("the options of a batch may be a second argument, and a level under another name is refused", async () => {
-  answerAll((_asked, response) => reply(response, 200, { results: [{ status: 204, context: CONTEXT }] }));
+  allRespondWith((_asked, response) => reply(response, 200, { results: [{ status: 204, context: CONTEXT }] }));
   const writes = [{ bucket: "b", key: "k", value: 1 }];
   await db.batch({ writes, consistency: undefined }, { consistency: "ALL", timeoutMs: 9000 });
   const { w, timeoutMs } = JSON.parse(String(cluster.asked[0]?.body));
@@ -344,7 +346,7 @@ test("values has all values of a key or a cell: none, one or several", async () 
   assert.deepEqual((await carts.get("ada")).values, []);
   await carts.put("ada", "pen");
   assert.deepEqual((await carts.get<string>("ada")).values satisfies readonly string[], ["pen"]);
-  answerAll((_asked, response) => reply(response, 300, { siblings: [pen, ink] }, { "Murmur-Context": CONTEXT }));
+  allRespondWith((_asked, response) => reply(response, 300, { siblings: [pen, ink] }, { "Murmur-Context": CONTEXT }));
   const { values, siblings } = await carts.get<string>("ada");
   assert.deepEqual(
     [values, siblings.map(({ value }) => value.length)],
@@ -354,7 +356,7 @@ test("values has all values of a key or a cell: none, one or several", async () 
     ],
   );
   await assert.rejects(carts.get("ada", { single: true }), { values });
-  answerAll((_asked, response) => reply(response, 200, { cells }));
+  allRespondWith((_asked, response) => reply(response, 200, { cells }));
   const page = await carts.range<string>("ada");
   assert.deepEqual(
     page.cells.map((cell) => cell.values),

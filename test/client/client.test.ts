@@ -73,7 +73,7 @@ async function hedgedRead(...silent: readonly string[]): Promise<void> {
   const read = db.bucket("b").get("k");
   for (const node of silent) {
     await eventually(() => whoFor("k").includes(`${node} GET`));
-    // One round trip later the client has read what the node has answered, if anything.
+    // One round trip later the client has read what the node has sent, if anything.
     await (await fetch(`${cluster.urls[0]}/v1/cluster`)).arrayBuffer();
     // Before the hedge is due, the client looks several times whether the node has stalled.
     const before = hedgesDue();
@@ -162,7 +162,7 @@ test("arguments that are not valid are refused before anything is sent", async (
   assert.equal(cluster.asked.length, 0);
 });
 
-test("until the ring is learned, the given nodes are used in turn", async () => {
+test("until the ring is learned, the given nodes are used round robin", async () => {
   cluster.isKnown = false;
   for (let count = 0; count < 9; count++) await db.bucket("b").get(`k${count}`);
   assert.deepEqual(
@@ -259,7 +259,7 @@ test("retries end when their budget is used up, and after Retry-After they go to
   assert.equal(cluster.asked.length, asked + 1);
 });
 
-test("a read of a silent node is hedged; then other nodes are preferred, for writes too, until the node answers", async () => {
+test("a read of a silent node is hedged; then other nodes are preferred, for writes too, until the node responds", async () => {
   await learned();
   const held: (() => void)[] = [];
   cluster.node("n1").instead = (_asked, response) => held.push(() => problem(response, 503, "unavailable")) > 0;
@@ -361,7 +361,7 @@ test("a write that counts once is sent to another node when the first one seems 
   }
 });
 
-test("a write without an answer is a timeout that may have been applied", async () => {
+test("a write without a response is a timeout that may have been applied", async () => {
   await learned();
   cluster.node("n1").instead = () => true;
   const put = db.bucket("b").put("k", 1, { timeoutMs: 30 });
@@ -518,7 +518,7 @@ test("the ring is learned again after an error", async () => {
   await asksUntil(() => cluster.node("n2").asked.length > 20 && cluster.lookedAt >= 4);
 });
 
-test("when a node sends 503 on an idle connection, the next request goes to another node, and no call gets this answer", async () => {
+test("when a node sends 503 on an idle connection, the next request goes to another node, and no call gets this response", async () => {
   await learned();
   const closed = [...cluster.node("n1").sockets].map((socket) => {
     socket.end("HTTP/1.1 503 draining\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
@@ -529,7 +529,7 @@ test("when a node sends 503 on an idle connection, the next request goes to anot
   assert.deepEqual(who(cluster.asked), ["n2 PUT"]);
 });
 
-test("an answer without a context is an error, because no node has sent it", async () => {
+test("a response without a context is an error, because no node has sent it", async () => {
   for (const node of cluster.nodes) node.instead = (_asked, response) => reply(response, 200, { hello: "there" });
   await assert.rejects(db.bucket("b").get("k"), { name: "MurmurError", code: "status-200" });
 });

@@ -33,12 +33,12 @@ type Deed = FakeNode["instead"];
 const answers: Deed = (_asked, response) =>
   reply(response, 200, { results: [{ status: 404, context: CONTEXT }], keys: [], cells: [] });
 const silent: Deed = () => true;
-/** Does not answer, and lets the client's time pass until the node seems lost, or else until the call's deadline. */
+/** Does not respond, and lets the client's time pass until the node seems lost, or else until the call's deadline. */
 const lost: Deed = () => {
   world.passToNextTimer();
   return true;
 };
-/** Does not answer until the call's deadline has passed. */
+/** Does not respond until the call's deadline has passed. */
 const outlasts: Deed = () => {
   world.pass(TIMEOUT_MS);
   return true;
@@ -74,7 +74,7 @@ test("a node that is silent, breaks connections or stops gets no more batches, p
   }
 });
 
-test("a node that refuses connections gets no more batches; one that answers with errors does", async () => {
+test("a node that refuses connections gets no more batches; one that responds with errors does", async () => {
   bad.instead = (_asked, response) => problem(response, 504, "timeout");
   for (const deadline = new Deadline(); bad.asked.length < 5; deadline.check()) await batch();
   const nodes = cluster.urls.toReversed();
@@ -127,13 +127,13 @@ test("when a node seems lost, its request is sent to another node during the cal
   assert.equal(bad.asked.length, 1);
 });
 
-test("if a node that seemed lost still answers, its answer counts, even after other nodes have refused", async () => {
+test("if a node that seemed lost still responds, its response counts, even after other nodes have refused", async () => {
   const refuses: Deed = (_asked, response) => problem(response, 504, "timeout");
-  let answerFirst = () => false;
+  let respondToFirst = () => false;
   for (const node of cluster.nodes) {
     node.instead = (asked, response) => {
       if (cluster.asked.length > 1) return refuses(asked, response);
-      answerFirst = () => answers(asked, response);
+      respondToFirst = () => answers(asked, response);
       return true;
     };
   }
@@ -143,12 +143,12 @@ test("if a node that seemed lost still answers, its answer counts, even after ot
     world.passToNextTimer();
   }
   await eventually(() => cluster.asked.length === 3);
-  answerFirst();
+  respondToFirst();
   const { reads } = await answered;
   assert.equal(reads.length, 1);
 });
 
-test("after the first answer, no more nodes get the request", async () => {
+test("after the first response, no more nodes get the request", async () => {
   await fresh();
   const held: ServerResponse[] = [];
   for (const node of cluster.nodes) {
@@ -203,7 +203,7 @@ test("after a partition, each owner gets a request for cells once, and each node
   assert.equal(cluster.asked.length, 3);
 });
 
-/** Answers one byte in each 5 ms of the client's time, so that the connection is never silent for long. */
+/** Sends one byte in each 5 ms of the client's time, so that the connection is never silent for long. */
 function drips(response: ServerResponse): true {
   response.writeHead(200, { "Content-Length": 1_000_000 });
   const dripping = setInterval(() => {
@@ -214,7 +214,7 @@ function drips(response: ServerResponse): true {
   return true;
 }
 
-test("a call ends at its deadline, even if an answer has begun", async () => {
+test("a call ends at its deadline, even if a response has begun", async () => {
   for (const node of cluster.nodes) node.instead = (_asked, response) => drips(response);
   const late = db.batch({ writes: [{ bucket: "b", key: "k", value: 1 }], timeoutMs: 50 });
   await assert.rejects(late, { name: "TimeoutError", mayHaveApplied: true, message: /no answer within 50 ms/ });

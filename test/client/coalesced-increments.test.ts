@@ -21,7 +21,7 @@ let db: MurmurClient;
 /** The writes of each batch, in the order of arrival. */
 let batches: Item[][];
 let totals: Map<string, number>;
-/** Answers that a test sends later; undefined: nodes answer at once. */
+/** Responses that a test sends later; undefined: nodes respond at once. */
 let held: (() => void)[] | undefined;
 
 beforeEach(async () => {

@@ -32,7 +32,7 @@ async function isFramed(pool: Pool): Promise<boolean> {
   const outcome = await new Promise<HttpOutcome>((resolve) => {
     sent = pool.send(GET, resolve);
   });
-  assert.equal(outcome.kind, "answer");
+  assert.equal(outcome.kind, "response");
   return !(sent instanceof PendingRequest);
 }
 
@@ -56,9 +56,9 @@ test("a connection with frames gets no request after a pause of the process", as
   pool.destroy();
 });
 
-test("answers name the step once the cluster has changed, over HTTP and in frames", async () => {
+test("responses name the step once the cluster has changed, over HTTP and in frames", async () => {
   const pool = await framedPool();
-  const stepOf = (outcome: HttpOutcome) => outcome.kind === "answer" && outcome.headers["murmur-step"];
+  const stepOf = (outcome: HttpOutcome) => outcome.kind === "response" && outcome.headers["murmur-step"];
   assert.equal(stepOf(await ask(pool, {})), undefined);
   edge.store.topologyVersion = 8;
   assert.equal(stepOf(await ask(pool, {})), "8");
@@ -110,7 +110,7 @@ test("when a connection breaks, the requests that were kept back count as not se
   edge.store.held = undefined;
 });
 
-test("an answer that is too large, or a request, does not end those beside it", async () => {
+test("a response that is too large, or a request, does not end those beside it", async () => {
   const pool = await framedPool({ answerBytesMax: 1000 });
   const path = "/v1/buckets/b/keys/large";
   await ask(pool, { method: "PUT", path, body: new Uint8Array(2000) });
@@ -122,7 +122,7 @@ test("an answer that is too large, or a request, does not end those beside it", 
   ]);
   const reason = "the answer has more than 1000 bytes (answerBytesMax)";
   assert.deepEqual(large, { kind: "broken", wasSent: true, reason });
-  assert.equal(refused.kind === "answer" && refused.status, 431);
-  assert.equal(other.kind === "answer" && other.status, 404);
+  assert.equal(refused.kind === "response" && refused.status, 431);
+  assert.equal(other.kind === "response" && other.status, 404);
   pool.destroy();
 });

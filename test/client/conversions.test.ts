@@ -45,7 +45,7 @@ const owner = { bucket: "b", key: Buffer.from("a") };
 const contextAt = (timeUs: number, actor = 1n) =>
   Buffer.from(encodeContextToken(owner, contextUpTo({ timeUs, actor }))).toString("base64url");
 
-test("the highest context of a key is remembered, whatever the order of answers, and the least recently used key is dropped", () => {
+test("the highest context of a key is remembered, whatever the order of responses, and the least recently used key is dropped", () => {
   const contexts = new Contexts(2, () => "register");
   const seen = (key: string, timeUs: number) => contexts.onSeen({ bucket: "b", key }, contextAt(timeUs));
   const sent = (key: string, given?: string) => contexts.forWrite({ bucket: "b", key }, given);
@@ -67,7 +67,7 @@ test("the highest context of a key is remembered, whatever the order of answers,
   assert.equal(sent("a"), contextAt(20));
 });
 
-test("every error answer becomes an error of the right class, which says whether the write may have been applied", () => {
+test("every error response becomes an error of the right class, which says whether the write may have been applied", () => {
   const table: [
     status: number,
     body: unknown,
@@ -102,7 +102,7 @@ test("every error answer becomes an error of the right class, which says whether
   }
 });
 
-test("an error has the fields of the node's answer, and Retry-After in milliseconds", () => {
+test("an error has the fields of the node's response, and Retry-After in milliseconds", () => {
   const told = {
     code: "timeout",
     detail: "1 of 2",

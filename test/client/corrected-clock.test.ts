@@ -88,7 +88,7 @@ test("a transaction commits, and counts once when a client with another clock re
   }
 });
 
-test("the answer to a write that succeeds corrects the clock too", async (context) => {
+test("the response to a write that succeeds corrects the clock too", async (context) => {
   for (const offsetMs of [-HOUR_MS, HOUR_MS]) {
     const { db, clock } = await clientOff(context, offsetMs);
     const beforeMs = Date.now();

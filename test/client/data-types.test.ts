@@ -8,7 +8,7 @@ import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
-/** The value that the nodes answer. */
+/** The value that the nodes return. */
 let value: unknown;
 
 beforeEach(async () => {
@@ -17,7 +17,9 @@ beforeEach(async () => {
   const types = { visits: "counter", tags: "set", profiles: "map", carts: "siblings" };
   cluster.buckets = Object.entries(types).map(([bucket, type]) => ({ bucket, type, replication: 3 }));
   db = new SimWorld().client({ nodes: cluster.urls });
-  answerAll((_asked, response) => reply(response, 200, { value, context: CONTEXT }, { "Murmur-Context": CONTEXT }));
+  allRespondWith((_asked, response) =>
+    reply(response, 200, { value, context: CONTEXT }, { "Murmur-Context": CONTEXT }),
+  );
 });
 afterEach(async () => {
   await db.close();
@@ -27,7 +29,7 @@ afterEach(async () => {
 /** The requests to all nodes, in the order in which they came. */
 let asked: Asked[];
 
-function answerAll(instead: FakeCluster["nodes"][number]["instead"]): void {
+function allRespondWith(instead: FakeCluster["nodes"][number]["instead"]): void {
   for (const node of cluster.nodes) {
     node.instead = (each, response) => {
       asked.push(each);
@@ -74,7 +76,7 @@ test("counters, sets and maps are read with their types; if the key does not exi
   value = { name: "Ada" };
   assert.deepEqual((await profiles.fields("ada")).value, { name: "Ada" });
   await assert.rejects(profiles.elements("ada"), { message: /this key is not a set/ });
-  answerAll((_asked, response) => problem(response, 404, "not-found", {}, { "Murmur-Context": CONTEXT }));
+  allRespondWith((_asked, response) => problem(response, 404, "not-found", {}, { "Murmur-Context": CONTEXT }));
   assert.deepEqual((await visits.count("gone")).value, 0);
   assert.deepEqual((await tags.elements("gone")).value, []);
   assert.deepEqual((await profiles.fields("gone")).value, {});
@@ -86,17 +88,17 @@ test("an increment that may have been applied is never repeated; one that certai
   value = 1;
   await visits.add("warm", 1);
   const before = asked.length;
-  answerAll((_asked, response) => problem(response, 504, "timeout", { mayHaveApplied: true }));
+  allRespondWith((_asked, response) => problem(response, 504, "timeout", { mayHaveApplied: true }));
   await assert.rejects(visits.add("home", 1), (error) => error instanceof TimeoutError && error.mayHaveApplied);
   assert.equal(asked.length, before + 1);
-  answerAll((_asked, response) => {
+  allRespondWith((_asked, response) => {
     response.destroy();
     return true;
   });
   await assert.rejects(visits.add("home", 1), (error) => error instanceof ConnectionError && error.mayHaveApplied);
   assert.equal(asked.length, before + 2);
   let refusals = 2;
-  answerAll((_asked, response) => {
+  allRespondWith((_asked, response) => {
     if (refusals-- > 0) return problem(response, 503, "unavailable");
     return reply(response, 200, { value, context: CONTEXT }, { "Murmur-Context": CONTEXT });
   });
@@ -104,8 +106,8 @@ test("an increment that may have been applied is never repeated; one that certai
   assert.equal(asked.length, before + 5);
 });
 
-test("if the answer cannot be read, the change may have been applied", async () => {
-  answerAll((_asked, response) => reply(response, 200, {}, { "Murmur-Context": CONTEXT }));
+test("if the response cannot be read, the change may have been applied", async () => {
+  allRespondWith((_asked, response) => reply(response, 200, {}, { "Murmur-Context": CONTEXT }));
   const isOpen = (error: unknown) =>
     (error as MurmurError).code === "bad-answer" && (error as MurmurError).mayHaveApplied;
   await assert.rejects(db.bucket("visits").add("home", 1), isOpen);
@@ -152,7 +154,7 @@ test("contexts are also remembered for cells that are registers, after writes, r
   assert.equal(await sentFor("lines", "other"), undefined);
   for (let count = 0; count < 2; count++) assert.equal(await sentFor("baskets", "written"), undefined);
   const cells = [{ sort: "listed", value: "", contentType: "text/plain", context: CONTEXT }];
-  answerAll((_asked, response) => reply(response, 200, { cells, next: null }, { "Murmur-Context": CONTEXT }));
+  allRespondWith((_asked, response) => reply(response, 200, { cells, next: null }, { "Murmur-Context": CONTEXT }));
   await db.bucket("lines").range("k");
   assert.equal(await sentFor("lines", "listed"), CONTEXT);
 });
@@ -164,7 +166,7 @@ test("a batch may change counters and sets, and its results have the new values"
     { status: 204, context: CONTEXT },
     { status: 409, code: "out-of-range", detail: "too much", mayHaveApplied: false },
   ];
-  answerAll((_asked, response) => reply(response, 200, { results }));
+  allRespondWith((_asked, response) => reply(response, 200, { results }));
   const op = { add: ["a"] };
   const { writes } = await db.batch({
     writes: [

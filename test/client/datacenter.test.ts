@@ -56,7 +56,7 @@ test("an unknown datacenter is an error that names the known ones", async () => 
   });
 });
 
-test("if the answers about cluster and ring do not fit together, the client keeps its nodes", () => {
+test("if the responses about cluster and ring do not fit together, the client keeps its nodes", () => {
   const knownNodes = new KnownNodes(["http://h:1"], REAL_WORLD, CLIENT_LIMITS, "dc1");
   const facts = (datacenter: string, http: number) => ({
     layout: { digest: "d" },

@@ -14,17 +14,19 @@ before(async () => {
 });
 after(() => node.stop());
 
-async function directAnswers(): Promise<number> {
+async function directResponses(): Promise<number> {
   const metrics = await (await fetch(`${node.url}/metrics`)).text();
   return Number(/^murmur_requests_direct_total (\d+)/m.exec(metrics)?.[1]);
 }
 
-/** Repeats the calls until all are answered directly. The first ones go over HTTP, and a busy machine may make one slow. */
+/**
+ * Repeats the calls until all get direct responses. The first ones go over HTTP, and a busy machine may make one slow.
+ */
 function becomeDirect(count: number, calls: () => Promise<void>): Promise<unknown> {
   return eventually(async () => {
-    const before = await directAnswers();
+    const before = await directResponses();
     await calls();
-    return (await directAnswers()) - before === count;
+    return (await directResponses()) - before === count;
   });
 }
 

@@ -32,7 +32,7 @@ test("the wait between two attempts of a batch ends when the caller aborts it, o
   await closed;
 });
 
-test("a call that is answered keeps no timer, even if another node never answers it", async () => {
+test("a call that has its response keeps no timer, even if another node never responds to it", async () => {
   cluster.isKnown = false;
   const db = world.client({ nodes: cluster.urls });
   for (const node of cluster.nodes) node.instead = () => cluster.asked.length === 1;

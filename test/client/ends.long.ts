@@ -13,7 +13,7 @@ const KILL_MS = 20_000;
 let cluster: FakeCluster;
 before(async () => {
   cluster = await FakeCluster.start(2);
-  // Nobody learns the ring, and the first node never answers. The second ends the wait for a vote with a 404.
+  // Nobody learns the ring, and the first node never responds. The second ends the wait for a vote with a 404.
   cluster.answer = (_path, response) => {
     const { headers, socket } = response.req;
     if (headers.connection === "close" && socket.localPort === cluster.node("n2").port) reply(response, 404, {});

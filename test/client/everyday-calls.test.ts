@@ -350,7 +350,7 @@ test("entries retries a read that has failed, and leaves out a key that has gone
   );
 });
 
-test("getMany asks again for the values that an answer had no room for, unless one alone is too large", async (context) => {
+test("getMany asks again for the values that a response had no room for, unless one alone is too large", async (context) => {
   const [cluster, bucket] = await onFakes(context);
   const resultOf = ({ key }: { readonly key: string }, index: number) =>
     index > 1 || key === "huge"

@@ -1,6 +1,6 @@
 /**
- * Fake nodes for tests of the client. They answer HTTP requests as real nodes do, keep their keys in one shared Map, and fail
- * when a test sets `instead`. Each node owns every key; `preference` is their order.
+ * Fake nodes for tests of the client. They respond to HTTP requests as real nodes do, keep their keys in one shared
+ * Map, and fail when a test sets `instead`. Each node owns every key; `preference` is their order.
  */
 import type { ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
@@ -34,7 +34,7 @@ export class FakeNode extends FakeServer<Asked> {
     if (["/v1/cluster", "/v1/ring", "/health/ready"].includes(path)) return this.cluster.answer(path, response);
     if (path === "/v1/frames") return reply(response, 404, {});
     const asked = { node: this.id, ...request };
-    return this.isAnsweredInstead(asked, response) || answerKey(this.cluster.keys, asked, response);
+    return this.isAnsweredInstead(asked, response) || respondForKey(this.cluster.keys, asked, response);
   }
 }
 
@@ -46,7 +46,7 @@ export class FakeCluster {
   digest = "1";
   buckets: { bucket: string; type: string; cells?: string; writes?: string; replication: unknown }[] = [];
   datacenterOf: (id: string) => string = () => "dc1";
-  /** False: the nodes do not answer requests about the cluster. */
+  /** False: the nodes do not respond to requests about the cluster. */
   isKnown = true;
   /** How often the cluster or its ring was fetched. Votes and checks, which have connections of their own, do not count. */
   lookedAt = 0;
@@ -104,7 +104,7 @@ export class FakeCluster {
   }
 }
 
-function answerKey(keys: Map<string, Kept>, asked: Asked, response: ServerResponse): void {
+function respondForKey(keys: Map<string, Kept>, asked: Asked, response: ServerResponse): void {
   const { method, path, headers, body } = asked;
   const timing = 'n1;dur=0.25;desc="self same", n3;start=1.5;desc="first pending"';
   const always = { "Murmur-Context": CONTEXT, "Server-Timing": timing };

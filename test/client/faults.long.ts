@@ -1,4 +1,4 @@
-/** The client while nodes are killed and paused: no call fails, and each answer holds. */
+/** The client while nodes are killed and paused: no call fails, and each response holds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";

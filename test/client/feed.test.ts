@@ -98,7 +98,7 @@ test("siblings, an expiry, and a key of Redis' clients that is not text come who
   }
 });
 
-test("keys that are larger than the answer to a batch are listed and watched", async () => {
+test("keys that are larger than the response to a batch are listed and watched", async () => {
   const carts = node.db.bucket("carts");
   const keys = ["large:1", "large:2"];
   for (const key of keys) for (const letter of "ab") await carts.put(key, letter.repeat(600_000));

@@ -9,7 +9,7 @@ import { FrameParser, packFrames } from "../../src/util/frames.js";
 import { CANCEL, decodeRequest, encodeResponse, type RequestMessage } from "../../src/util/request-frames.js";
 
 const BYTES_MAX = 1e6;
-/** Without it, each answer would say that the node closes the connection. */
+/** Without it, each response would say that the node closes the connection. */
 const agent = new Agent({ keepAlive: true });
 
 /** For tests of connections that only one request uses. */

@@ -12,7 +12,7 @@ export class Gateway {
   readonly paths: string[] = [];
   /** The protocols of the connections that have changed to frames. */
   readonly upgrades: string[] = [];
-  /** Changes the answers of `/v1/cluster`. */
+  /** Changes the responses of `/v1/cluster`. */
   edit = (facts: ClusterFacts): object => facts;
   removedHeader = "expect";
   refusedProtocol = "";

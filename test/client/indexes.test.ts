@@ -160,10 +160,10 @@ test("murmur index creates an index on data, counts the values without an entry,
   assert.match((await run("find", "towns", "byHeight")).stderr, /no-such-index/);
 });
 
-test("the wait for an index goes on when a node answers that has not learned of it yet", async () => {
+test("the wait for an index goes on when a node responds that has not learned of it yet", async () => {
   const answers = [[{ name: "byN", state: "building" }], [], [{ name: "byN", state: "built" }]];
-  const askInTurn = (async () => ({ indexes: answers.shift(), missing: [] })) as unknown as AskClusterLog;
-  assert.equal((await untilBuilt(askInTurn, "orders", "byN")).index.state, "built");
+  const askNext = (async () => ({ indexes: answers.shift(), missing: [] })) as unknown as AskClusterLog;
+  assert.equal((await untilBuilt(askNext, "orders", "byN")).index.state, "built");
 });
 
 test("a query is refused if the bucket has since got a type that cannot have an index", async (t) => {

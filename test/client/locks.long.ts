@@ -81,12 +81,12 @@ test("the example of the outbox runs, and counts each sale once", async () => {
   }
 });
 
-/** The buckets as a process sees them that is killed before its call number `last` is sent, or after it is answered. */
-function dying(last: number, isAnswered: boolean): { process: Pick<MurmurClient, "bucket">; hasDied: () => boolean } {
+/** The buckets as a process sees them that is killed before its call number `last` is sent, or after its response. */
+function dying(last: number, hasResponse: boolean): { process: Pick<MurmurClient, "bucket">; hasDied: () => boolean } {
   let calls = 0;
   const call = async (real: () => Promise<unknown>) => {
     const number = ++calls;
-    const result = number < last || (number === last && isAnswered) ? await real() : undefined;
+    const result = number < last || (number === last && hasResponse) ? await real() : undefined;
     if (number >= last) throw new Error("killed");
     return result;
   };
@@ -105,9 +105,9 @@ test("an outbox loses no event, and an inbox applies each once, at whatever step
   const publish = async (event: { quantity: number }) => void published.push(event);
   const order = (quantity = 0) => ({ state: quantity + 1, event: { quantity: 1 } });
   let deaths = 0;
-  for (const isAnswered of [false, true]) {
+  for (const hasResponse of [false, true]) {
     for (let step = 1; step <= 5; step++) {
-      const { process, hasDied } = dying(step, isAnswered);
+      const { process, hasDied } = dying(step, hasResponse);
       await new Outbox(process, publish).change("18", order).catch(() => {});
       if (hasDied()) deaths++;
       await new Outbox(db, publish).sweep();

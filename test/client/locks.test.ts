@@ -61,19 +61,19 @@ test("a renewed lock stays, and after its release the next one is taken at once,
   }
 });
 
-test("a lost answer loses no lock: neither when it is taken, nor renewed, nor released", async () => {
+test("a lost response loses no lock: neither when it is taken, nor renewed, nor released", async () => {
   const ada = locks.client();
   const bob = locks.client();
-  ada.lostAnswers = 1;
+  ada.lostResponses = 1;
   const held = await locks.until(ada.lock("answers", OPTIONS));
   await assertHeld(bob);
-  ada.lostAnswers = 1;
+  ada.lostResponses = 1;
   await locks.until(held.renew());
   await assertHeld(bob);
-  ada.lostAnswers = 3;
+  ada.lostResponses = 3;
   await assert.rejects(locks.until(held.renew()), { code: "timeout" });
   await locks.until(held.renew());
-  ada.lostAnswers = 1;
+  ada.lostResponses = 1;
   await locks.until(held.release());
   const { token } = await locks.until(bob.lock("answers", { ...OPTIONS, waitMs: 0 }));
   assert.ok(token > held.token);
@@ -224,7 +224,7 @@ test("a candidate sits out an outage, and has its error if its time ends before"
   await assert.rejects(locks.until(client.lock("outage", { ...OPTIONS, waitMs: 5000 })), { code: "connection" });
   await locks.until(held.release());
   client.isCutOff = false;
-  client.lostAnswers = 3;
+  client.lostResponses = 3;
   assert.ok((await locks.until(candidate)).token > held.token);
 });
 

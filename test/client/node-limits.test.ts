@@ -25,7 +25,7 @@ afterEach(async () => {
   await cluster.stop();
 });
 
-/** Answers as a node with these limits in its cluster file. */
+/** Responds as a node with these limits in its cluster file. */
 function answer(asked: Asked, response: ServerResponse): boolean {
   const { method, query, body } = asked;
   const batch = method === "POST" ? JSON.parse(String(body)) : undefined;

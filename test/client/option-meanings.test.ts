@@ -64,7 +64,7 @@ const OPTIONS = {
 };
 type Wish = keyof typeof OPTIONS;
 
-/** These are no options, or need an answer to show their effect: options-on-node.test.ts has `single`. */
+/** These are no options, or need a response to show their effect: options-on-node.test.ts has `single`. */
 const LEFT_OUT =
   "bucket key value delete op reads writes nodes cluster ca headersFor single merge reset follow schema".split(" ");
 

@@ -25,7 +25,7 @@ class Buckets {
 
   constructor(private readonly random: SimRandom) {}
 
-  /** What a process sees that is killed with this chance in each step: from then on, it never gets an answer. */
+  /** What a process sees that is killed with this chance in each step: from then on, it never gets a response. */
   process(killed: number) {
     let isDead = false;
     const turn = () =>

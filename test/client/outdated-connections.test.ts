@@ -29,7 +29,7 @@ async function clientOfOne(context: TestContext) {
   return { cluster, db, first, second, only };
 }
 
-test("a client learns from one answer that its only node was replaced", async (context) => {
+test("a client learns from one response that its only node was replaced", async (context) => {
   const { cluster, db, first, second, only } = await clientOfOne(context);
   cluster.facts = { self: "n1", step: 7, nodes: only(second) };
   first.instead = (_asked, response) => reply(response, 200, {}, { "Murmur-Context": CONTEXT, "Murmur-Step": 7 });

@@ -95,7 +95,7 @@ for (const isOld of [false, true]) {
   });
 }
 
-test("a learned address that never answers gets no call", async (context) => {
+test("a learned address that never responds gets no call", async (context) => {
   let heard = "";
   const silent = createServer((socket) =>
     socket

@@ -73,7 +73,7 @@ test("a circuit breaker opens after three broken connections in a row, or at onc
   const breaker = new CircuitBreaker(limits, LOWEST);
   breaker.onBroken(0);
   breaker.onBroken(1);
-  breaker.onAnswered();
+  breaker.onResponse();
   breaker.onBroken(2);
   breaker.onBroken(3);
   assert.equal(breaker.state, "closed");
@@ -84,7 +84,7 @@ test("a circuit breaker opens after three broken connections in a row, or at onc
   assert.equal(sure.state, "open");
 });
 
-test("an open circuit breaker sends one probe at a time, less and less often, and closes after an answer", () => {
+test("an open circuit breaker sends one probe at a time, less and less often, and closes after a response", () => {
   const breaker = new CircuitBreaker({ failuresMax: 3, probeMs: 100, probeMsMax: 400 }, LOWEST);
   breaker.open(0);
   const probes: number[] = [];
@@ -96,7 +96,7 @@ test("an open circuit breaker sends one probe at a time, less and less often, an
     breaker.onProbeFailed(nowMs);
   }
   assert.deepEqual(probes, [80, 240, 560, 880, 1200, 1520, 1840]);
-  breaker.onAnswered();
+  breaker.onResponse();
   assert.equal(breaker.state, "closed");
   assert.equal(breaker.takeProbe(10_000), false);
   breaker.open(10_000);
@@ -123,7 +123,7 @@ test("owners are preferred to other nodes, and healthy nodes to all others", () 
     const named = (letter: string) => (health: Health, index: number) => ({
       name: `${letter}${index}`,
       health: () => health,
-      isAnswering: () => false,
+      isResponding: () => false,
       callsPending: 0,
     });
     const first = owners.map(named("o"));
@@ -137,10 +137,10 @@ test("owners are preferred to other nodes, and healthy nodes to all others", () 
   }
 });
 
-test("an overdue owner that still answers is preferred to a healthy node that would have to ask it", () => {
-  const node = (health: Health, isAnswering: boolean) => ({
+test("an overdue owner that still responds is preferred to a healthy node that would have to ask it", () => {
+  const node = (health: Health, isResponding: boolean) => ({
     health: () => health,
-    isAnswering: () => isAnswering,
+    isResponding: () => isResponding,
     callsPending: 0,
   });
   const [silent, queueing, owner, other] = [
@@ -160,7 +160,7 @@ test("among healthy nodes, the one with the fewest pending calls is chosen", () 
     name,
     callsPending,
     health: () => health,
-    isAnswering: () => false,
+    isResponding: () => false,
   });
   const all = [named("a", ready, 4000), named("b", ready, 3999), named("c", overdue, 0), named("d", ready, 4000)];
   for (const start of all.keys()) assert.equal(choose([], all, start, [], 0)?.name, "b");

@@ -92,7 +92,7 @@ test("a token that was changed, cut or made up is refused", () => {
   for (const text of damaged) assert.throws(() => open(text), { code: "bad-request", message: /token is not valid/ });
 });
 
-test("whatever the order in which calls end and keys are evicted, a call sends all that earlier ones were answered", () => {
+test("whatever the order in which calls end and keys are evicted, a call sends all that earlier ones have seen", () => {
   const step = fc.record({ key: fc.nat(3), ends: fc.option(fc.nat(5)), actor: fc.bigInt(1n, 40n) });
   const property = fc.property(fc.array(step, { maxLength: 150, size: "max" }), (steps) => {
     const keys = sessions(2).open();
@@ -115,7 +115,7 @@ test("whatever the order in which calls end and keys are evicted, a call sends a
   fc.assert(property, { numRuns: 60 });
 });
 
-test("the context of a register gives the text that a node would have answered", () => {
+test("the context of a register gives the text that a node would have sent", () => {
   for (const context of [EMPTY_CONTEXT, contextUpTo({ timeUs: 2 ** 51 + 1, actor: 2n ** 64n - 3n })]) {
     const text = contextText({ bucket: "b", key: Uint8Array.of(1) }, context);
     assert.equal(seenTextOfRegister(text), seenText(context));

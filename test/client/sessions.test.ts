@@ -92,7 +92,7 @@ test("a bucket of a session keeps its schema and its type", async () => {
   await assert.rejects(users.put("ada", { name: 1 } as never), /the schema of users refuses/);
 });
 
-test("fresh reads and writes of a session take the direct path, and its token has what they were answered", async () => {
+test("fresh reads and writes of a session take the direct path, and its token has what they have seen", async () => {
   await node.db.createBucket("direct");
   let token = "";
   await eventually(async () => {
@@ -130,7 +130,7 @@ test("what a session cannot promise is refused by name", async () => {
   assert.match(await listing.text(), /unknown parameter \\"seen\\"/);
 });
 
-test("over HTTP each answer has the next value of seen, which is no context", async () => {
+test("over HTTP each response has the next value of seen, which is no context", async () => {
   const url = `${node.url}/v1/buckets/b/keys/http`;
   const put = await fetch(`${url}?seen=`, { method: "PUT", body: "mine" });
   const seen = put.headers.get("murmur-seen") as string;

@@ -52,7 +52,7 @@ export class SimWorld implements ClientWorld {
   readonly after = (delayMs: number, fn: () => void): (() => void) => {
     const timer = { dueMs: this.nowMs() + delayMs };
     // A timer without a delay fires by itself. Any other does so only after a long real time, so that a call whose
-    // answer never comes fails with its timeout, and does not hang the test.
+    // response never comes fails with its timeout, and does not hang the test.
     const cancelReal = REAL_WORLD.after(delayMs === 0 ? 0 : PATIENCE_MS, () => this.clock.runUntil(timer.dueMs));
     const cancel = () => {
       this.pending.delete(timer);

@@ -64,8 +64,8 @@ export class SimClient implements LockKeys {
   readonly locks: Locks;
   /** The cluster cannot be reached. */
   isCutOff = false;
-  /** So many answers to the next writes are lost. */
-  lostAnswers = 0;
+  /** So many responses to the next writes are lost. */
+  lostResponses = 0;
   /** Called before each write is sent. */
   onWrite: () => void = () => {};
 
@@ -134,8 +134,8 @@ export class SimClient implements LockKeys {
     this.onWrite();
     const condition =
       version === undefined ? { kind: "absent" as const } : { kind: "versions" as const, versions: [stampOf(version)] };
-    const isLost = this.lostAnswers > 0;
-    if (isLost) this.lostAnswers--;
+    const isLost = this.lostResponses > 0;
+    if (isLost) this.lostResponses--;
     return new Promise((resolve, reject) => {
       const request = { ...PLACE, key: utf8(key), op, condition, context: EMPTY_CONTEXT, takesLatest: true };
       this.node.write(request, (outcome) => {

@@ -12,6 +12,7 @@ import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { Drain } from "../../src/client/requests/drain.js";
 import { begin } from "../../src/client/requests/operation.js";
 import { type PlainBucket, PlainGets } from "../../src/client/requests/plain-gets.js";
+import type { ClientDeps } from "../../src/client/shared.js";
 import { REAL_WORLD } from "../../src/client/time/world.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { TokenBucket } from "../../src/util/token-bucket.js";
@@ -21,7 +22,7 @@ const NODES = ["n1", "n2", "n3"];
 const USUAL_MS = 2;
 const SLOW_START_MS = 80;
 const STALL_MS = 150;
-const ANSWER: HttpOutcome = ordinaryResponse(200, { "murmur-context": "AQ" }, Buffer.alloc(0));
+const RESPONSE: HttpOutcome = ordinaryResponse(200, { "murmur-context": "AQ" }, Buffer.alloc(0));
 
 /** A plain get becomes an operation only when it is late, and must be hedged as if it had always been one. */
 const WAYS = ["operation", "plain get"] as const;
@@ -31,7 +32,7 @@ function testEachWay(name: string, check: (scene: Scene) => void): void {
   for (const way of WAYS) test(`${way}: ${name}`, (context) => check(new Scene(context, way)));
 }
 
-/** The calls of a client, over connections that answer after `latencyOf` on a simulated clock. */
+/** The calls of a client, over connections that respond after `latencyOf` on a simulated clock. */
 class Scene {
   readonly clock = new SimClock();
   readonly stats = { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 };
@@ -40,7 +41,7 @@ class Scene {
   readonly cancelled: string[] = [];
   private plainGets = 0;
   private readonly nodes: KnownNodes;
-  private readonly deps: Parameters<typeof begin>[0];
+  private readonly deps: ClientDeps;
 
   constructor(
     context: TestContext,
@@ -63,7 +64,7 @@ class Scene {
     for (const [index, endpoint] of this.nodes.nodes.entries()) {
       const send: Pool["send"] = (_, done) => {
         const node = NODES[index] as string;
-        const cancel = after(this.latencyOf(node), () => done(ANSWER));
+        const cancel = after(this.latencyOf(node), () => done(RESPONSE));
         const destroy = () => {
           cancel();
           return this.cancelled.push(node) > 0;
@@ -154,14 +155,14 @@ testEachWay("while all nodes stand still, none counts as stalled", (scene) => {
   assert.equal(scene.stats.hedgesSent, 0);
 });
 
-testEachWay("a node that answers other reads has not stalled, even if one of them takes long", (scene) => {
+testEachWay("a node that responds to other reads has not stalled, even if one of them takes long", (scene) => {
   let reads = 0;
   scene.latencyOf = () => (++reads % 10 === 0 ? 40 : USUAL_MS);
   scene.read(300);
   assert.equal(scene.stats.hedgesSent, 0);
 });
 
-testEachWay("a stall is noticed while the machine is so busy that no answer is as quick as usual", (scene) => {
+testEachWay("a stall is noticed while the machine is so busy that no response is as quick as usual", (scene) => {
   const busyMs = 4 * USUAL_MS;
   scene.stall(["n2"], STALL_MS, busyMs);
   assert.ok(scene.read(300) < 5 * busyMs);

@@ -27,7 +27,7 @@ let batches: Batch[];
 let totals: Map<string, number>;
 /** The nodes refuse batches with more items. */
 let itemsMax: number;
-/** True: the test answers each batch itself. */
+/** True: the test responds to each batch itself. */
 let isHeld: boolean;
 /** The error for an item in this batch; undefined: it succeeds. */
 let refusalOf: (item: Item, batch: number) => object | undefined;
@@ -113,7 +113,7 @@ for (const [name, way] of Object.entries(WAYS)) {
       const all = way(keysTo(most * parts));
       for (let answered = 0; answered < parts; answered++) {
         await eventually(() => batches.length === Math.min(parts, answered + LIMITS.sumRequestsMax));
-        // Any other batch that was sent arrives before these answers.
+        // Any other batch that was sent arrives before these responses.
         await Promise.all(cluster.urls.map((url) => fetch(`${url}/health/ready`)));
         assert.equal(batches.length, Math.min(parts, answered + LIMITS.sumRequestsMax));
         batches[answered]?.answer();

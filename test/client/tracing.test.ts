@@ -34,11 +34,11 @@ async function traced(context: TestContext, options?: TracingOptions) {
     await cluster.stop();
   });
   const spans = () => exporter.getFinishedSpans();
-  const answerWith = (instead: (typeof cluster.nodes)[number]["instead"]) => {
+  const respondWith = (instead: (typeof cluster.nodes)[number]["instead"]) => {
     for (const node of cluster.nodes) node.instead = instead;
   };
   const last = () => spans().at(-1) as ReadableSpan;
-  return { cluster, world, db, users: db.bucket("users"), stop, spans, last, answerWith };
+  return { cluster, world, db, users: db.bucket("users"), stop, spans, last, respondWith };
 }
 
 function listen(context: TestContext, event: string, onCall: (call: TracedCall) => void): void {
@@ -83,19 +83,19 @@ test("a request has the ids of its span and of a subscriber, in characters that 
   assert.deepEqual([headers?.traceparent, headers?.["x-request-id"]], [`00-${traceId}-${spanId}-01`, "order??17"]);
 });
 
-test("a retry and a hedge are events of one span, which names the node that has answered", async (context) => {
-  const { cluster, world, users, spans, last, answerWith } = await traced(context);
-  let answerLate: (() => void) | undefined;
-  answerWith((_asked, response) => {
+test("a retry and a hedge are events of one span, which names the node that has responded", async (context) => {
+  const { cluster, world, users, spans, last, respondWith } = await traced(context);
+  let respondLate: (() => void) | undefined;
+  respondWith((_asked, response) => {
     if (cluster.asked.length === 1) return problem(response, 503, "overloaded");
-    answerLate ??= () => reply(response, 200, {}, { "Murmur-Context": "AQ" });
+    respondLate ??= () => reply(response, 200, {}, { "Murmur-Context": "AQ" });
     return true;
   });
   const reading = users.get("ada");
   await eventually(() => cluster.asked.length === 2);
   world.passToNextTimer();
   await eventually(() => cluster.asked.length === 3);
-  answerLate?.();
+  respondLate?.();
   await reading;
   const { attributes, events } = last();
   assert.deepEqual([spans().length, attributes["murmurdb.retries"], attributes["murmurdb.hedges"]], [1, 1, 1]);
@@ -107,12 +107,12 @@ test("a retry and a hedge are events of one span, which names the node that has 
 });
 
 test("each kind of call has its name and level, and shows no key or value", async (context) => {
-  const { db, users, last, answerWith } = await traced(context);
+  const { db, users, last, respondWith } = await traced(context);
   let started = "";
   listen(context, "start", (call) => {
     started = inspect(call, { depth: null });
   });
-  answerWith((_asked, response) => problem(response, 400, "bad-request", { detail: "secret is wrong" }));
+  respondWith((_asked, response) => problem(response, 400, "bad-request", { detail: "secret is wrong" }));
   const item = { bucket: "users", key: "secret" };
   const calls: [name: string, level: string | undefined, call: () => Promise<unknown>][] = [
     ["get users", "ONE", () => users.get("secret", { sort: "secret" })],
@@ -152,9 +152,9 @@ test("each kind of call has its name and level, and shows no key or value", asyn
 });
 
 test("a transaction has a span around the calls of all its runs", async (context) => {
-  const { db, spans, last, answerWith } = await traced(context);
+  const { db, spans, last, respondWith } = await traced(context);
   let commits = 0;
-  answerWith(({ body }, response) => {
+  respondWith(({ body }, response) => {
     if (String(body).includes('"reads"')) return reply(response, 200, { results: [{ status: 404 }] });
     if (commits++ === 0) return problem(response, 412, "precondition-failed", { failed: [] });
     return reply(response, 200, { results: [{ status: 204, context: "AQ" }] });
@@ -174,7 +174,7 @@ test("a transaction has a span around the calls of all its runs", async (context
 });
 
 test("durations go to a provider of metrics that is registered later, without keys", async (context) => {
-  const { users, last, answerWith } = await traced(context, { keys: true });
+  const { users, last, respondWith } = await traced(context, { keys: true });
   await users.get("ada");
   const records: { name: string; unit: string; seconds: number; attributes: object }[] = [];
   const createHistogram = (name: string, { unit }: { unit: string }) => ({
@@ -182,7 +182,7 @@ test("durations go to a provider of metrics that is registered later, without ke
   });
   metrics.setGlobalMeterProvider({ getMeter: () => ({ createHistogram }) } as unknown as MeterProvider);
   context.after(() => metrics.disable());
-  answerWith((_asked, response) => problem(response, 400, "bad-request"));
+  respondWith((_asked, response) => problem(response, 400, "bad-request"));
   await assert.rejects(users.put("ada", 1));
   const attributes = {
     "db.system.name": "murmurdb",
@@ -209,13 +209,13 @@ test("keys and values are recorded if asked for, up to a bound", async (context)
 });
 
 test("timeouts, aborts and failed items are errors, and an unmet condition is none", async (context) => {
-  const { world, db, users, spans, last, answerWith } = await traced(context);
-  answerWith((_asked, response) => problem(response, 412, "precondition-failed"));
+  const { world, db, users, spans, last, respondWith } = await traced(context);
+  respondWith((_asked, response) => problem(response, 412, "precondition-failed"));
   assert.equal(await users.create("ada", 1), false);
-  answerWith((_asked, response) => reply(response, 200, { results: [{ status: 404 }, { status: 503 }] }));
+  respondWith((_asked, response) => reply(response, 200, { results: [{ status: 404 }, { status: 503 }] }));
   await db.batch({ reads: ["a", "b"].map((key) => ({ bucket: "users", key })) });
   assert.deepEqual([last().attributes["db.operation.batch.size"], last().attributes["murmurdb.failed_items"]], [2, 1]);
-  answerWith(() => true);
+  respondWith(() => true);
   await assert.rejects(world.passing(100, users.get("ada", { timeoutMs: 100 })));
   const stopping = new AbortController();
   listen(context, "start", () => stopping.abort(null));
@@ -225,8 +225,8 @@ test("timeouts, aborts and failed items are errors, and an unmet condition is no
 });
 
 test("followed feeds and coalesced increments do not grow the trace of their first caller", async (context) => {
-  const { cluster, world, db, users, spans, answerWith } = await traced(context);
-  answerWith(({ method }, response) => method === "GET" || problem(response, 400, "bad-request"));
+  const { cluster, world, db, users, spans, respondWith } = await traced(context);
+  respondWith(({ method }, response) => method === "GET" || problem(response, 400, "bad-request"));
   await inSpan(async () => {
     await assert.rejects(world.passing(5, db.bucket("views", { coalesceMs: 5 }).add("home", 1)));
     const changes = users.changes();

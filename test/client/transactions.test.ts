@@ -1,4 +1,4 @@
-/** Transactions through the client, the route and `murmur transact`, on a real node; lost answers, on fake ones. */
+/** Transactions through the client, the route and `murmur transact`, on a real node; lost responses, on fake ones. */
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { MurmurClient, type TransactItems, type Transaction } from "../../src/client/client.js";
@@ -71,7 +71,7 @@ describe("transactions on a node", () => {
     assert.ok((await framedAmong(UNDER_WAY_MAX, 1)) < UNDER_WAY_MAX);
   });
 
-  test("transactions and updates of one key take turns, so each function runs about twice", async () => {
+  test("transactions and updates of one key queue, so each function runs about twice", async () => {
     let runs = 0;
     const next = (number = 0) => {
       runs++;
@@ -89,7 +89,7 @@ describe("transactions on a node", () => {
     assert.ok(runs <= 100, `${runs} runs`);
   });
 
-  test("a request that only waits for its turn writes nothing", async () => {
+  test("a request that only waits in the queue writes nothing", async () => {
     const body = { writes: [{ bucket, key: "awaited", value: "MQ==" }], onlyWait: "put" };
     assert.match((await post(body, { "Murmur-Call": "c7 0 12" })).detail, /only waited/);
     assert.match((await post(body, { "Murmur-Call": "c7 -1" })).detail, /^Murmur-Call takes/);
@@ -244,7 +244,7 @@ describe("transactions on a node", () => {
   });
 });
 
-describe("transactions whose answers are lost", () => {
+describe("transactions whose responses are lost", () => {
   const writes = [{ bucket, key: "a", value: 1 }];
 
   async function start(context: TestContext) {
@@ -289,7 +289,7 @@ describe("transactions whose answers are lost", () => {
     );
   });
 
-  test("a refused call stays in the nodes' queue under one name, and runs again when it is its turn", async (context) => {
+  test("a refused call stays in the nodes' queue under one name, and runs again when it is first", async (context) => {
     const { db, node } = await start(context);
     const advice = ["later", "later", "now"];
     node.instead = (_, response) => {

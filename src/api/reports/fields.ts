@@ -1,6 +1,6 @@
 /**
  * The parts of which reports and events are declared. One zod schema gives both the type and the JSON Schema in
- * /openapi.json. Nothing is parsed with it: the compiler checks what a node answers.
+ * /openapi.json. Nothing is parsed with it: the compiler checks what a node sends.
  */
 import { z } from "zod";
 

@@ -183,8 +183,8 @@ class SumRequests {
     this.requests++;
     try {
       let batch = batchFor(left);
-      const refusalIn = (answered: JsonResponse): AttemptFailure | undefined => {
-        const refused = settle(left, batch.resultOf(answered).writes);
+      const refusalIn = (response: JsonResponse): AttemptFailure | undefined => {
+        const refused = settle(left, batch.resultOf(response).writes);
         left = [...refused.keys()];
         if (left.length > 0) batch = batchFor(left);
         return refused.values().next().value;

@@ -104,7 +104,7 @@ function raise(known: Seen, context: string): void {
   known.timeUs = timeUs;
 }
 
-/** The later context by its stamps, because answers may arrive in another order. */
+/** The later context by its stamps, because responses may arrive in another order. */
 function higher(known: string, context: string): string {
   return known === context || (timeUsOf(known) ?? 0) > (timeUsOf(context) ?? 0) ? known : context;
 }

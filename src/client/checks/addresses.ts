@@ -65,7 +65,7 @@ function pathNote(origin: string, path: string): string {
   return `the client ignores the path ${path} of ${origin}${path}, and asks ${origin}/v1/; give each node a host or port of its own`;
 }
 
-/** Names the ignored path as the likely cause, if something else than a node has answered at its origin. */
+/** Names the ignored path as the likely cause, if something else than a node has responded at its origin. */
 export function withPathNote<Facts extends ErrorFacts>(
   facts: Facts,
   outcome: HttpOutcome,
@@ -73,6 +73,6 @@ export function withPathNote<Facts extends ErrorFacts>(
 ): Facts {
   const { node = "" } = facts;
   const path = droppedPaths.get(node);
-  if (path === undefined || outcome.kind !== "answer" || parsedProblem(outcome.body).code !== undefined) return facts;
+  if (path === undefined || outcome.kind !== "response" || parsedProblem(outcome.body).code !== undefined) return facts;
   return { ...facts, detail: `${node} answered ${outcome.status}: ${pathNote(node, path)}` };
 }

@@ -226,7 +226,7 @@ export function authorizeWith(
   if (exposed !== undefined) {
     throw badRequest(`token: it would travel unencrypted to ${exposed}; use https://, or set allowPlainToken: true`);
   }
-  // A function that returns no token is no error of this call: the node answers that it needs one.
+  // A function that returns no token is no error of this call: the node responds that it needs one.
   const header = typeof token === "function" ? () => headerOfReturned(token()) : constant(headerOf(token));
   if (typeof token !== "function" && header().length === 0) {
     throw badRequest("token takes the text of a token, or a function that returns it");

@@ -245,7 +245,7 @@ export class OwnCluster {
       ...ofGiven,
       ...problemsOf(this.addresses.nodes),
     ];
-    return first ?? { code: "unavailable", detail: "no node has answered as a member of the cluster" };
+    return first ?? { code: "unavailable", detail: "no node has response as a member of the cluster" };
   }
 
   /**
@@ -323,7 +323,7 @@ export class OwnCluster {
   private async fetchIdentity(endpoint: Endpoint, findings: Findings): Promise<void> {
     try {
       const outcome = await endpoint.askOnNewConnection(this.checkPath, this.limits.refreshTimeoutMs);
-      const isSuccess = outcome.kind === "answer" && outcome.status === 200;
+      const isSuccess = outcome.kind === "response" && outcome.status === 200;
       findings.identity = isSuccess ? identityIn(Object(tryParseJson(asBuffer(outcome.body).toString()))) : undefined;
       if (findings.identity !== undefined) findings.problem = undefined;
       else if (isSuccess) findings.problem = badResponse("the name of its cluster", endpoint.url, false);

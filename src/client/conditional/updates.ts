@@ -10,7 +10,7 @@ import { spoiledRead } from "../transactions/slips.js";
 import { stayQueued } from "../transactions/stay-queued.js";
 import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
 import { encodeSuccessor, encodeValue } from "../values/values.js";
-import { type CallTurn, withTurn } from "./call-turns.js";
+import { type CallTicket, withTicket } from "./call-queue.js";
 import { conditionOf, ifMet, isUnmet, readingOf } from "./conditional-writes.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
 
@@ -48,7 +48,7 @@ export class Update<Value> {
   async run(change: Change<Value>): Promise<Value | undefined> {
     let written: Value | undefined;
     try {
-      written = await withTurn(this.deps, this.options, (turn) => this.runInTurn(change, turn));
+      written = await withTicket(this.deps, this.options, (ticket) => this.runWithTicket(change, ticket));
     } catch (error) {
       return await this.afterFailure(error);
     }
@@ -61,7 +61,7 @@ export class Update<Value> {
     return written;
   }
 
-  private async runInTurn(change: Change<Value>, turn: CallTurn): Promise<Value | undefined> {
+  private async runWithTicket(change: Change<Value>, ticket: CallTicket): Promise<Value | undefined> {
     const { deps, key, options } = this;
     const { address } = key;
     for (let tries = 1; ; tries++) {
@@ -71,9 +71,9 @@ export class Update<Value> {
         scope.noteRead(address);
         const next = await scope.run(async () => change(read.value));
         if (next === undefined) return undefined;
-        const written = await this.write(next, read, turn);
+        const written = await this.write(next, read, ticket);
         if (written !== undefined) {
-          turn.onCommitted();
+          ticket.onCommitted();
           return written.value;
         }
         if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
@@ -82,19 +82,19 @@ export class Update<Value> {
       }
 
       const wait = { writes: [{ ...address, value: "" }], checks: [], onlyWait: "put" } as const;
-      await FunctionScope.noteRequest(stayQueued(deps, wait, options, turn).then(() => turn.beforeNextRun(tries)));
+      await FunctionScope.noteRequest(stayQueued(deps, wait, options, ticket).then(() => ticket.beforeNextRun(tries)));
     }
   }
 
   /** Returns what this update has written, or undefined if the function has to run again. */
-  private async write(value: Value, read: GetResult<Value>, turn: CallTurn): Promise<{ value: Value } | undefined> {
+  private async write(value: Value, read: GetResult<Value>, ticket: CallTicket): Promise<{ value: Value } | undefined> {
     const { deps, key, options, undecided } = this;
     const { bytes, contentType } =
       options.contentType === undefined ? encodeSuccessor(value, read) : encodeValue(value, options.contentType);
     // All tries of this write have the same idempotency key.
     const idempotencyKey =
       undecided?.idempotencyKey ?? idempotencyKeyOf(options.idempotencyKey ?? true, deps.world.random);
-    if (!(await turn.beforeWrite([key.address], [key.address]))) return undefined;
+    if (!(await ticket.beforeWrite([key.address], [key.address]))) return undefined;
 
     return await new Promise((resolve, reject) => {
       // With two undecided writes, nobody could tell which of them was applied.
@@ -106,7 +106,14 @@ export class Update<Value> {
         return true;
       };
       const condition = conditionOf(read.version);
-      const writing = { ...options, contentType, idempotencyKey, turn, ...condition, onEarlyRefusal: goOnIfUnmet };
+      const writing = {
+        ...options,
+        contentType,
+        idempotencyKey,
+        callTicket: ticket,
+        ...condition,
+        onEarlyRefusal: goOnIfUnmet,
+      };
       const sent = withRetries(deps.world, options.signal, () => key.write(bytes, writing));
       // Unlike `create`, an update that has created its key changes it again when it is repeated.
       const noted = FunctionScope.noteWrite(deps, sent, () => coveringKeys([key.address]));

@@ -10,7 +10,7 @@ export interface HttpRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";
   /** The path with its query. */
   readonly path: string;
-  /** The headers, as names and values in turn. `Host` is added. */
+  /** The headers, as alternating names and values. `Host` is added. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | undefined;
   /** The fields of the path, for a get, put or delete of a register, which may go in a keyed frame. */
@@ -22,7 +22,7 @@ export interface HttpRequest {
 }
 
 export interface ReceivedResponse extends KeyResult {
-  readonly kind: "answer";
+  readonly kind: "response";
   /** A direct response has no headers. */
   readonly headers: IncomingHttpHeaders;
   /** It is a 417 to a request with `Expect`. Whoever sends that has not passed the request on. */
@@ -38,7 +38,7 @@ export function ordinaryResponse(status: number, headers: IncomingHttpHeaders, b
   const context = headers["murmur-context"] as string | undefined;
   const contentType = headers["content-type"];
   const expiresAt = headers["murmur-expires"] as string | undefined;
-  return { kind: "answer", status, step, context, contentType, expiresAt, body, replicas: undefined, headers };
+  return { kind: "response", status, step, context, contentType, expiresAt, body, replicas: undefined, headers };
 }
 
 const NO_HEADERS: IncomingHttpHeaders = {};
@@ -52,7 +52,7 @@ export function directResponse({
   body,
   replicas,
 }: KeyResult): ReceivedResponse {
-  return { kind: "answer", status, step, context, contentType, expiresAt, body, replicas, headers: NO_HEADERS };
+  return { kind: "response", status, step, context, contentType, expiresAt, body, replicas, headers: NO_HEADERS };
 }
 
 /** No response came. `wasSent` is false if no byte of the request can have reached the node. */

@@ -1,11 +1,12 @@
 /**
  * What the servers of a document share without storing it: cursors (the awareness of Yjs) and stateless messages.
  *
- * A server that opens the document says hello, and the others answer with the cursors that they know. A lost message heals
- * by itself, because clients renew their cursors every 15 seconds. A stateless message is sent once, and its failure is reported.
+ * A server that opens the document says hello, and the others respond with the cursors that they know. A lost message
+ * heals by itself, because clients renew their cursors every 15 seconds. A stateless message is sent once, and its
+ * failure is reported.
  *
  * Stateless messages that wait share a batch, but only while all other servers have shown that they read batches. One of release
- * 0.2.0 does not: its hello is empty, and it does not answer ours with `readsBatches`.
+ * 0.2.0 does not: its hello is empty, and it does not respond to ours with `readsBatches`.
  */
 
 import { randomBytes } from "node:crypto";
@@ -52,7 +53,7 @@ export class Presence {
   });
   /** True while the cursors of another server are applied. The origin alone does not tell, since other extensions use it too. */
   private isApplying = false;
-  /** The other servers that got our last hello, and the ids of those that have answered it. */
+  /** The other servers that got our last hello, and the ids of those that have responded to it. */
   private others = Number.POSITIVE_INFINITY;
   private readonly batchReaders = new Set<string>();
   private hasHeardOldServer = false;

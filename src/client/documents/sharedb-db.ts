@@ -109,7 +109,7 @@ export class MurmurShareDB extends ShareDB.DB {
       this.bases.set(snapshot, base);
       return snapshot;
     };
-    answer(read(), callback);
+    passToCallback(read(), callback);
   }
 
   getOps(
@@ -121,7 +121,7 @@ export class MurmurShareDB extends ShareDB.DB {
     callback: Callback<Op[]>,
   ): void {
     const opOf = ({ op: { m, ...op } }: Entry) => (options?.metadata ? { ...op, m } : op);
-    answer(
+    passToCallback(
       this.entries(collection, id, from ?? 0, to ?? Number.POSITIVE_INFINITY).then((all) => all.map(opOf)),
       callback,
     );
@@ -135,14 +135,14 @@ export class MurmurShareDB extends ShareDB.DB {
     _options: unknown,
     callback: Callback<boolean>,
   ): void {
-    answer(this.commitInTurn(collection, id, op, snapshot), callback);
+    passToCallback(this.commitInOrder(collection, id, op, snapshot), callback);
   }
 
   query(
     ...words: [collection: string, query: unknown, fields: unknown, options: unknown, callback: Callback<never>]
   ): void {
     const message = "murmurdb/sharedb does not support queries: fetch or subscribe to documents by their ids";
-    answer(
+    passToCallback(
       Promise.reject(Object.assign(new Error(message), { code: "ERR_DATABASE_METHOD_NOT_IMPLEMENTED" })),
       words[4],
     );
@@ -160,7 +160,7 @@ export class MurmurShareDB extends ShareDB.DB {
   }
 
   /** Commits of one server do not race at the store: one that has lost to another of them is told so without a request. */
-  private async commitInTurn(collection: string, id: string, op: Op, snapshot: Snapshot): Promise<boolean> {
+  private async commitInOrder(collection: string, id: string, op: Op, snapshot: Snapshot): Promise<boolean> {
     const key = this.keyOf(collection, id);
     for (let other = this.committing.get(key); other !== undefined; other = this.committing.get(key)) {
       // Whether the other has won or lost, its version exists afterwards. Only its failure leaves that open.
@@ -260,6 +260,6 @@ function sortOf(v: number): string {
 }
 
 /** Calls back outside of the promise, so that an error of the callback is not taken for a rejection. */
-export function answer<Result>(promise: Promise<Result>, callback: Callback<Result>): void {
+export function passToCallback<Result>(promise: Promise<Result>, callback: Callback<Result>): void {
   callbackify(() => promise)(callback);
 }

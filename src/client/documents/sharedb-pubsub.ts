@@ -13,7 +13,7 @@ import type { Subscription } from "../client.js";
 import { badRequest, type MurmurError } from "../errors.js";
 import { channelOf, oneAtATime, Poller, type PollTimes, pollTimesOf } from "./channels.js";
 import { CALL, isOutage, retryInOutage } from "./retry.js";
-import { answer, MurmurShareDB, type Op } from "./sharedb-db.js";
+import { MurmurShareDB, type Op, passToCallback } from "./sharedb-db.js";
 
 export interface MurmurPubSubOptions {
   readonly db: MurmurShareDB;
@@ -77,8 +77,8 @@ export class MurmurPubSub extends ShareDB.PubSub {
     const subscribed =
       this.subscribing.get(channel) ?? this.join(channel).finally(() => this.subscribing.delete(channel));
     this.subscribing.set(channel, subscribed);
-    answer(subscribed, (error) => {
-      // The client that was answered before this one may have left at once, and ended the subscription.
+    passToCallback(subscribed, (error) => {
+      // The client that got its response before this one may have left at once, and ended the subscription.
       if (error === null && !this.isClosed && !this.channels.has(channel)) this._subscribe(channel, callback);
       else callback(error as never);
     });
@@ -107,7 +107,9 @@ export class MurmurPubSub extends ShareDB.PubSub {
   protected _publish(channels: readonly string[], data: unknown, callback: Callback): void {
     const json = JSON.stringify(data);
     for (const channel of channels) process.nextTick(() => this.deliver(channel, JSON.parse(json)));
-    answer(Promise.all(channels.map((channel) => this.send(channel, json))), (error) => callback(error as never));
+    passToCallback(Promise.all(channels.map((channel) => this.send(channel, json))), (error) =>
+      callback(error as never),
+    );
   }
 
   /** One message at a time for each channel, so that they arrive in order. Those that wait share the next. */

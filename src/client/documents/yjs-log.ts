@@ -28,7 +28,7 @@ const FOLD_BYTES_MAX = 128 * 1024;
 const FOLD_SHARE = 1 / 64;
 /** How long an update is tried before its caller gets the error. */
 const WRITE_MS_MAX = 10_000;
-/** So many writers may fill the key again before one has its turn. More refusals mean that the limits are too low. */
+/** So many writers may fill the key again before a write gets in. More refusals mean that the limits are too low. */
 const REFUSALS_MAX = 20;
 
 const FORMAT = 1;

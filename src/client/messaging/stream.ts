@@ -66,7 +66,7 @@ export class Stream {
     const onOutcome = (outcome: HttpOutcome) => {
       cancel();
       if (this.isOver) return;
-      if (outcome.kind === "answer" && outcome.status < 300) {
+      if (outcome.kind === "response" && outcome.status < 300) {
         if ("stream" in (parsedResponse(outcome.body) ?? {})) return done();
         endpoint.markDown();
       }

@@ -160,12 +160,12 @@ export class Subscriptions {
         this.changing.delete(query);
         this.suspected.add(query);
         this.due.add(query);
-      } else this.onAnswered(query, isAdded, error);
+      } else this.onChangeEnded(query, isAdded, error);
     }
     if (stream === this.stream) this.advance();
   }
 
-  private onAnswered(query: string, isAdded: boolean, error: MurmurError | undefined): void {
+  private onChangeEnded(query: string, isAdded: boolean, error: MurmurError | undefined): void {
     const all = [...(this.wanted.get(query) ?? [])];
     const isMoving = all.some(({ settle }) => settle === undefined);
     // What one node refuses to a subscription that was effective, another may allow.

@@ -206,7 +206,7 @@ class PlainGet implements HttpRequest {
 
   private onOutcome(outcome: HttpOutcome): void {
     if (!this.isOpen) return this.passOn?.(outcome);
-    const isOneOrNone = outcome.kind === "answer" && (outcome.status === 200 || outcome.status === 404);
+    const isOneOrNone = outcome.kind === "response" && (outcome.status === 200 || outcome.status === 404);
     if (!isOneOrNone || outcome.context === undefined) return this.handOver(outcome);
     // A reset calls a function of the user, which may throw.
     if (outcome.headers["murmur-reset"] !== undefined) return this.handOver(outcome);

@@ -29,7 +29,7 @@ import {
 
 /** One call of a session, with what the session had seen of the key when the call began. */
 export interface SessionCall extends Pick<Remembered, "seen" | "isOnQuorum"> {
-  /** Notes what the node has answered in its place, and whether a quorum is known to have that. */
+  /** Notes the `seen` of the response, which replaces the one that was sent, and whether a quorum has it. */
   onAnswered(seen: string, isOnQuorum?: boolean): void;
 }
 
@@ -94,11 +94,11 @@ export class SeenKeys {
     const sent = this.stateOf(hash, before);
     const onAnswered = (seen: string, isOnQuorum = false) => {
       const wasOnQuorum = seen === "" || (sent.isOnQuorum && isSameState(seen, sent.seen));
-      const answered = { seen, isOnQuorum: isOnQuorum || wasOnQuorum, untilMs: 0 };
+      const returned = { seen, isOnQuorum: isOnQuorum || wasOnQuorum, untilMs: 0 };
       const present = this.keys.get(hash);
       // A response includes what its call has sent, but not what other calls have seen meanwhile.
       const isUnchanged = present === before && (before !== undefined || evictions === this.evictions);
-      this.remember(hash, isUnchanged ? answered : joined(this.stateOf(hash, present), answered), present);
+      this.remember(hash, isUnchanged ? returned : joined(this.stateOf(hash, present), returned), present);
     };
     return { seen: sent.seen, isOnQuorum: sent.isOnQuorum, onAnswered };
   }
@@ -228,7 +228,7 @@ function bitOf(hash: number, bits: Uint8Array): number {
   return hash % (8 * bits.length);
 }
 
-/** Two answers `ALL_REPLICAS` may stand for different states. */
+/** Two responses with `ALL_REPLICAS` may stand for different states. */
 function isSameState(a: string, b: string): boolean {
   return a === b && a !== ALL_REPLICAS_TEXT;
 }

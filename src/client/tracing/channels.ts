@@ -80,7 +80,7 @@ export class CallTrace {
     return ids.length === 0 ? request : { ...request, headers: [...request.headers, ...ids] };
   }
 
-  onAnswered(node: string, { status, body }: ReceivedResponse): void {
+  onResponse(node: string, { status, body }: ReceivedResponse): void {
     this.end({ ok: true, node, status, failedItems: this.call.operation === "batch" ? failedIn(body) : undefined });
   }
 

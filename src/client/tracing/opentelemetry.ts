@@ -191,7 +191,7 @@ function errorTypeOf(outcome: Result, error: Partial<MurmurError>, isBackground:
   if (outcome.ok) return outcome.failedItems ? "failed-items" : undefined;
   const type = typeof error.code === "string" ? error.code : (outcome.error instanceof Error && error.name) || "_OTHER";
   if (error.mayHaveApplied) return type;
-  // An unmet condition is an everyday answer to `create`, `update` and locks, and a feed ends only by being stopped.
+  // An unmet condition is an everyday response to `create`, `update` and locks, and a feed ends only by being stopped.
   const isStopped = isBackground && (type === "closed" || type === "AbortError");
   return type === "precondition-failed" || isStopped ? undefined : type;
 }

@@ -57,9 +57,9 @@ export interface TracedAttempt {
 export interface TracedOutcome {
   /** False: the call has failed with `error`. */
   readonly ok: boolean;
-  /** The address of the node that has answered, or that was asked last. */
+  /** The address of the node that has responded, or that was asked last. */
   readonly node: string | undefined;
-  /** The HTTP status, if a node has answered. */
+  /** The HTTP status, if a node has responded. */
   readonly status: number | undefined;
   /** How many items of a batch have failed. A missing key and an unmet condition do not count. */
   readonly failedItems?: number | undefined;

@@ -172,13 +172,13 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
       const isSmall = keys.length <= SMALL_BATCH_ITEMS_MAX && shared.underWay.size <= FRAMED_CALLS_MAX;
       return { method: "POST", path: "/v1/transaction", headers: all, body: bytes, isSmall };
     };
-    const take: ClientCall["take"] = (answered, { url: node }, mayHaveApplied) => {
-      const { status, body: bytes } = answered;
-      if (!mayHaveApplied) beginning?.correct(clockMsOf(answered), shared.world.nowMs());
+    const take: ClientCall["take"] = (received, { url: node }, mayHaveApplied) => {
+      const { status, body: bytes } = received;
+      if (!mayHaveApplied) beginning?.correct(clockMsOf(received), shared.world.nowMs());
       if (status === 404) {
         const detail = `${node} does not know transactions: upgrade all nodes to the release of this client`;
         const facts = { code: "unavailable", detail, status, node, mayHaveApplied };
-        throw new UnavailableError(withPathNote(facts, answered, shared.droppedPaths));
+        throw new UnavailableError(withPathNote(facts, received, shared.droppedPaths));
       }
       const response: OutcomeResponse = parsedResponse(bytes) ?? {};
       if (sent.attempts === 1 && response.code === "unavailable" && response.mayHaveApplied === false) {
@@ -186,7 +186,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
         beginning?.renew(shared.world.nowMs());
       }
       const isUnmet = response.code === "precondition-failed" && Array.isArray(response.failed);
-      if (isUnmet && "writes" in body && answered.headers["murmur-turn"] !== undefined)
+      if (isUnmet && "writes" in body && received.headers["murmur-turn"] !== undefined)
         shared.contendedKeys.add(body.writes, shared.world.nowMs());
       if (isUnmet && isWrite && sent.attempts > 1 && response.remembered !== true) {
         const detail = "the first attempt was refused, but a later one may have committed";
@@ -194,7 +194,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
       }
       const isResult = isUnmet || (status === 200 && response.results?.length === resultCount);
       if (isResult) resolve(response);
-      return writeRefusalOfOldNode(answered, node) ?? isResult;
+      return writeRefusalOfOldNode(received, node) ?? isResult;
     };
 
     const replicas = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];

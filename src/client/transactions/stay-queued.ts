@@ -3,7 +3,7 @@
  */
 
 import { utf8 } from "../../util/bytes.js";
-import type { CallTurn } from "../conditional/call-turns.js";
+import type { CallTicket } from "../conditional/call-queue.js";
 import { promised } from "../errors.js";
 import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
 import { begin, type CallBounds } from "../requests/operation.js";
@@ -11,7 +11,7 @@ import type { ClientDeps } from "../shared.js";
 import { withSentTtls } from "../values/expiry.js";
 import type { SentItems } from "./items.js";
 
-/** After so many requests the function runs again, turn or not. So `runsMax` bounds the whole call. */
+/** After so many requests the function runs again, even if it is still queued. So `runsMax` bounds the whole call. */
 const WAITS_MAX = 30;
 /** A node may hold its response back for this long, or for the share of the timeout that any request gets. */
 const HELD_MS = 2000;
@@ -21,9 +21,14 @@ interface Wait extends SentItems {
   readonly onlyWait: "transaction" | "put";
 }
 
-export async function stayQueued(shared: ClientDeps, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
+export async function stayQueued(
+  shared: ClientDeps,
+  wait: Wait,
+  bounds: CallBounds,
+  ticket: CallTicket,
+): Promise<void> {
   try {
-    for (let waits = 0; waits < WAITS_MAX && turn.isQueued; waits++) await waitOnce(shared, wait, bounds, turn);
+    for (let waits = 0; waits < WAITS_MAX && ticket.isQueued; waits++) await waitOnce(shared, wait, bounds, ticket);
   } catch {
     // The next run meets the same trouble, and reports it.
   }
@@ -32,7 +37,7 @@ export async function stayQueued(shared: ClientDeps, wait: Wait, bounds: CallBou
 /**
  * Any response ends the wait. A node of an earlier release refuses the field `onlyWait`, and so writes nothing either.
  */
-function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
+function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, ticket: CallTicket): Promise<void> {
   return promised((resolve, onFailed) => {
     const request: ClientCall["request"] = (timeoutMs) => {
       const body = utf8(JSON.stringify({ ...wait, writes: withSentTtls(wait.writes).writes, timeoutMs }));
@@ -51,6 +56,6 @@ function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, turn: Call
         : shared.knownNodes.replicasOf(single.bucket, single.key);
     const what = { ...BULK_CALL, replicas, beginsAtReplica: replicas.length > 0, isWrite: false, isIdempotent: true };
     const waitsUntilMs = shared.world.nowMs() + HELD_MS;
-    begin(shared, turn.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
+    begin(shared, ticket.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
   });
 }

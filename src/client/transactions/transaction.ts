@@ -6,7 +6,7 @@
 import { withFields } from "../../util/with-fields.js";
 import { bucketNameOf } from "../buckets/bucket-objects.js";
 import { checkFields } from "../checks/arguments.js";
-import { type CallTurn, withTurn } from "../conditional/call-turns.js";
+import { type CallTicket, withTicket } from "../conditional/call-queue.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { CallBounds } from "../requests/operation.js";
@@ -57,11 +57,11 @@ async function runUntilCommitted<Result>(
   if (typeof runsMax !== "number" || !(runsMax >= 1))
     throw badRequest(`runsMax is a number from 1, not ${shown(runsMax)}`);
   if (signal?.aborted) throw signal.reason;
-  return await withTurn(shared, options, async (turn) => {
+  return await withTicket(shared, options, async (ticket) => {
     let expected: readonly TransactionKey[] = [];
     for (;;) {
       const runs = ++count.runs;
-      const run = new Run(shared, { timeoutMs, signal }, turn, runs >= runsMax);
+      const run = new Run(shared, { timeoutMs, signal }, ticket, runs >= runsMax);
       // If the outcome of the commit is unknown, this throws, and the function does not run again.
       const outcome = await run.perform(work, expected);
       if (outcome?.status === "rejected") throw outcome.reason;
@@ -71,7 +71,7 @@ async function runUntilCommitted<Result>(
         throw new MurmurError({ code: "conflict", detail });
       }
       expected = run.keysRead();
-      await turn.beforeNextRun(runs);
+      await ticket.beforeNextRun(runs);
     }
   });
 }
@@ -101,7 +101,7 @@ class Run implements Transaction {
   constructor(
     private readonly shared: ClientDeps,
     private readonly bounds: CallBounds,
-    private readonly turn: CallTurn,
+    private readonly ticket: CallTicket,
     private readonly isLast: boolean,
   ) {
     // The function must see its own write outside the transaction, also of a key that was fetched before it began.
@@ -242,17 +242,17 @@ class Run implements Transaction {
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
     const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
     const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
-    const { shared, bounds, turn, isLast } = this;
+    const { shared, bounds, ticket, isLast } = this;
     // That a run is outdated is a guess, which must not end the call.
-    if (writes.length > 0 && !(await turn.beforeWrite(this.keysRead(), writes)) && !isLast) return false;
-    const inTurn = { ...bounds, turn };
-    const committed = commit(shared, { writes, checks }, inTurn);
+    if (writes.length > 0 && !(await ticket.beforeWrite(this.keysRead(), writes)) && !isLast) return false;
+    const queued = { ...bounds, callTicket: ticket };
+    const committed = commit(shared, { writes, checks }, queued);
     // This transaction may itself run in the function of another.
     const { ok } = await FunctionScope.noteWrite(shared, committed, (result) =>
       coveringKeys(result?.ok === false ? [] : writes),
     );
-    if (ok) turn.onCommitted();
-    else if (!isLast) await stayQueued(shared, { writes, checks, onlyWait: "transaction" }, bounds, turn);
+    if (ok) ticket.onCommitted();
+    else if (!isLast) await stayQueued(shared, { writes, checks, onlyWait: "transaction" }, bounds, ticket);
     return ok;
   }
 

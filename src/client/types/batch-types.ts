@@ -34,7 +34,7 @@ export interface BatchPut extends BatchRead, Expiring {
   readonly contentType?: string | undefined;
   /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. With `none` it never does. */
   readonly ttl?: "none" | (string & {}) | number | undefined;
-  /** The `context` of an earlier response: this write replaces or removes what that answer has seen. */
+  /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
   /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
@@ -54,7 +54,7 @@ export interface BatchPut extends BatchRead, Expiring {
 export interface BatchDelete extends BatchRead {
   /** Marks this item as a delete. */
   readonly delete: true;
-  /** The `context` of an earlier response: this write replaces or removes what that answer has seen. */
+  /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
   /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
@@ -72,7 +72,7 @@ export interface BatchDelete extends BatchRead {
 export interface BatchChange extends BatchRead {
   /** What `add`, `editSet` or `editMap` take: `{ add: 1 }`, `{ add: ['red'] }`, `{ set: { name: 'Ada' } }`. */
   readonly op: { readonly add: number } | SetEdit | MapEdit;
-  /** The `context` of an earlier response: this write replaces or removes what that answer has seen. */
+  /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
   /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;

@@ -10,14 +10,14 @@ import type { ConsistencyLevel, ReplicaRole, ReplicaState } from "./closed-sets.
 import type { MapFields } from "./collection-types.js";
 
 /**
- * How many replicas must answer: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
+ * How many replicas must respond: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
  * for writes also `ANY`, in upper or lower case; or a number. Default: the consistency level of the bucket.
  */
 export type Consistency = ConsistencyLevel | (string & {}) | number;
 
 /** The consistency levels of a call. As options of a client or a bucket, they are the default of its calls. */
 export interface LevelOptions {
-  /** How many replicas must answer, such as `QUORUM`. Default: the level of the bucket. */
+  /** How many replicas must respond, such as `QUORUM`. Default: the level of the bucket. */
   readonly consistency?: Consistency | undefined;
   /** The consistency level of reads alone, as over HTTP. Writes ignore it. */
   readonly r?: Consistency | undefined;
@@ -179,7 +179,7 @@ export type ForEachKey<Keys extends KeyList, Result> = { -readonly [At in keyof 
 
 /** Options of `delete`. */
 export interface DeleteOptions extends CellOptions {
-  /** The `context` of an earlier response: this write replaces what that answer has seen. */
+  /** The `context` of an earlier response: this write replaces what that response has seen. */
   readonly context?: string | undefined;
   /**
    * Makes this write idempotent: give a text that identifies it, or `true` for a random one. The write then counts once,
@@ -369,7 +369,7 @@ export interface ReadResult<Value> extends InSessionResult {
   readonly value: Value;
   /** Opaque text. Give it to a later change that should remove only what was read here. */
   readonly context: string;
-  /** The replicas that the node asked for this read, and how they answered. */
+  /** The replicas that the node asked for this read, and how they responded. */
   readonly replicas: readonly Replica[];
 }
 
@@ -418,7 +418,7 @@ export interface Replica {
   readonly node: string;
   /** When the replica was called, in milliseconds since the start of the request. */
   readonly askedMs: number;
-  /** How many milliseconds the replica took to answer. Undefined if it had not answered yet. */
+  /** How many milliseconds the replica took to respond. Undefined if it had not responded yet. */
   readonly ms: number | undefined;
   /** The part that the replica had in the request: `first`, `hedge`, `self` or `late`. */
   readonly role: ReplicaRole | (string & {});
@@ -444,7 +444,7 @@ export interface GetResult<Value = unknown> extends InSessionResult {
   readonly version?: string;
   /** When the value expires, or the last of its siblings. Undefined if it does not. */
   readonly expiresAt?: Date;
-  /** The replicas that the node asked for this read, and how they answered. */
+  /** The replicas that the node asked for this read, and how they responded. */
   readonly replicas: readonly Replica[];
 }
 

@@ -71,13 +71,13 @@ const servers = [new Served(), new Served(), new Served()];
 await Promise.all(servers.map((server) => server.start()));
 const typists = Array.from({ length: 10 }, () => new Typist(NAME));
 const may = { type: true, connect: true };
-let turn = 0;
+let rotation = 0;
 
 /** Connects as a load balancer would. Some keystrokes are pasted lines, so that the document is folded often. */
 const typing = setInterval(() => {
   const urls = servers.flatMap(({ url }) => url ?? []);
   for (const typist of may.connect ? typists : []) {
-    if (typist.state === "away" && urls.length > 0) typist.connect(urls[turn++ % urls.length] as string);
+    if (typist.state === "away" && urls.length > 0) typist.connect(urls[rotation++ % urls.length] as string);
   }
   if (!may.type) return;
   const { text } = typists[below(typists.length)] as Typist;

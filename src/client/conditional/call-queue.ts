@@ -1,9 +1,9 @@
 /**
- * Lets the calls of `transaction` and `update` take turns if they have a key in common that one of them writes.
+ * Lets the calls of `transaction` and `update` queue if they have a key in common that one of them writes.
  *
- * The keys are known only when a function has run, so a call takes its turn before its first write, and keeps it to its
- * end. If a call before it has changed what it read, it runs again without a request. So the nodes see one call of this
- * client at a time, and let it take turns with those of other clients (core/agreement/tickets/).
+ * The keys are known only when a function has run, so a call takes its place before its first write, and keeps it to
+ * its end. If a call before it has changed what it read, it runs again without a request. So the nodes see one call of
+ * this client at a time, and queue it with those of other clients (core/agreement/tickets/).
  */
 import { type LatchedKey, Latches } from "../../util/latches.js";
 import { idempotencyKeyOf } from "../checks/arguments.js";
@@ -29,32 +29,32 @@ interface UsedKey extends LatchedKey {
 interface Place {
   readonly keys: readonly UsedKey[];
   isOutdated: boolean;
-  wake: (hasTurn: boolean) => void;
+  wake: (isFirst: boolean) => void;
 }
 
 export class CallQueue extends Latches<Place> {}
 
-type TurnDeps = Pick<RequestDeps, "world" | "limits"> & { readonly callQueue: CallQueue };
+type TicketDeps = Pick<RequestDeps, "world" | "limits"> & { readonly callQueue: CallQueue };
 
-/** Runs a call, with a turn that ends when the call does. */
-export async function withTurn<Result>(
-  deps: TurnDeps,
+/** Runs a call, with a ticket that is given up when the call ends. */
+export async function withTicket<Result>(
+  deps: TicketDeps,
   { signal }: CallBounds,
-  call: (turn: CallTurn) => Promise<Result>,
+  call: (ticket: CallTicket) => Promise<Result>,
 ): Promise<Result> {
-  const turn = new CallTurn(deps, signal);
+  const ticket = new CallTicket(deps, signal);
   try {
-    return await call(turn);
+    return await call(ticket);
   } catch (error) {
     // In an outage, each call would otherwise wait for the timeouts of all before it.
-    if (error instanceof MurmurError && isTransient(error)) turn.dismissOthers();
+    if (error instanceof MurmurError && isTransient(error)) ticket.dismissOthers();
     throw error;
   } finally {
-    turn.leave();
+    ticket.leave();
   }
 }
 
-export class CallTurn {
+export class CallTicket {
   /** A call in the function of another must not wait for that one. */
   private readonly isNested = FunctionScope.around().length > 0;
   private place: Place | undefined;
@@ -68,13 +68,13 @@ export class CallTurn {
   private cancelLapse: (() => void) | undefined;
 
   constructor(
-    private readonly deps: TurnDeps,
+    private readonly deps: TicketDeps,
     private readonly signal: CallBounds["signal"],
   ) {
     this.runBeganMs = deps.world.nowMs();
   }
 
-  /** Waits for the turn. Returns false if the write would be refused, because this client has changed what was read. */
+  /** Waits to be first. Returns false if the write would be refused, because this client has changed what was read. */
   async beforeWrite(read: readonly TransactionKey[], written: readonly TransactionKey[]): Promise<boolean> {
     const keys = usedKeys(read, written);
     this.cancelLapse?.();
@@ -116,7 +116,7 @@ export class CallTurn {
     return ["Murmur-Call", [this.name, ...times].join(" ")];
   }
 
-  /** Whether a node had to answer before the call's turn had come. */
+  /** Whether a node had to respond before the call was first in that node's queue. */
   get isQueued(): boolean {
     return this.advice === "later";
   }
@@ -128,7 +128,7 @@ export class CallTurn {
     }
   }
 
-  /** Unless it is this call's turn, a random wait lets one client after the other try. */
+  /** Unless this call is first in the queue, a random wait lets one client after the other try. */
   async beforeNextRun(runs: number): Promise<void> {
     const { world, limits } = this.deps;
     if (this.advice !== "now") await pause(world, backoffMs(runs, limits, world.random), this.signal);
@@ -139,7 +139,7 @@ export class CallTurn {
     this.cancelLapse = world.after(RUN_SLACK_MS + 2 * this.runMs, () => this.dismissOthers());
   }
 
-  /** Gives up the turn, and lets all calls that wait for its keys go ahead at once. */
+  /** Leaves the queue, and lets all calls that wait for its keys go ahead at once. */
   dismissOthers(): void {
     this.leave(this.deps.callQueue.waitingFor(this.place?.keys ?? []));
   }
