@@ -39,7 +39,7 @@ test("no file of the client uses the global timers", () => {
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".ts"));
   const uses = files.flatMap((name) => {
     const text = readFileSync(new URL(name, folder), "utf8");
-    const imported = /import \{([^}]*)\} from "[./]+real-timers\.js"/.exec(text)?.[1] ?? "";
+    const imported = /import \{([^}]*)\} from "[./]+(?:time\/)?real-timers\.js"/.exec(text)?.[1] ?? "";
     const called = text.match(/(?<![.\w])(set|clear)(Timeout|Interval|Immediate)(?=\()/g) ?? [];
     return called.filter((timer) => !imported.includes(timer)).map((timer) => `${name}: ${timer}`);
   });
