@@ -45,6 +45,12 @@ export function failure(sentence: string): CommandFailure {
   return new CommandFailure(EXIT.failure, sentence);
 }
 
+/** Whether a request has failed because the cluster cannot serve it at present, so that a retry may succeed. */
+export function isOutage(error: unknown): error is CommandFailure {
+  if (!(error instanceof CommandFailure)) return false;
+  return error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable;
+}
+
 /** Catches the failure of a request that a command can do without. A bug is thrown on. */
 export function ignoreFailure(error: unknown): undefined {
   if (!(error instanceof CommandFailure)) throw error;

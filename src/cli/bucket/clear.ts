@@ -8,6 +8,7 @@
 import { createInterface } from "node:readline";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { BatchResponse, DeletedResponse, KeyPageResponse } from "../../api/responses.js";
+import { pagesFrom } from "../../client/buckets/pages.js";
 import { fixedCountOf, type Replication, replicationFactor } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { partitionPath } from "../../util/network.js";
@@ -16,7 +17,6 @@ import { checkBucket } from "../arguments.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type ClusterOptions, failureOf, openCluster, repeatablePost } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
-import { pagesFrom } from "../connection/paging.js";
 import { backOff, PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";

@@ -4,8 +4,7 @@
 import type { DroppedBucket } from "../../api/reports/layout-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { checkBucket } from "../arguments.js";
-import { dropQueryFor } from "../cluster-log/generations.js";
-import { openClusterLog } from "../cluster-log/requests.js";
+import { dropQueryFor, openClusterLog } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { printJson, say, shown } from "../output/terminal.js";
@@ -17,7 +16,7 @@ export async function dropBucket(
 ): Promise<ExitCode> {
   checkBucket(name);
   const ask = await openClusterLog(options);
-  const dropQuery = await dropQueryFor(ask, name, ({ generation }) => generation);
+  const dropQuery = await dropQueryFor(ask, name, "bucket");
   if (!options.yes) {
     const { cluster } = await ask<ClusterStatus>("GET", "/v1/cluster");
     await confirm(`Drop the bucket ${name} of the cluster ${shown(cluster)} with all its keys, for good?`);

@@ -5,8 +5,7 @@
 import type { ChangedBucket } from "../../api/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../api/reports/layout-reports.js";
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
-import { dropQueryFor } from "../cluster-log/generations.js";
-import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
+import { type AskClusterLog, dropQueryFor, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type ClusterOptions, type ClusterRequest, subjectOfFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
@@ -41,7 +40,7 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   }
   const name = await bucketNamed(given, options);
   const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
-  const dropQuery = isOn === false ? await dropQueryFor(ask, name, ({ feed }) => feed) : undefined;
+  const dropQuery = isOn === false ? await dropQueryFor(ask, name, "feed") : undefined;
   const set = hasSettings ? await changeSettings(ask, name, query, isOn) : undefined;
   const isNamed = (setting: Changeable) =>
     options[setting] !== undefined || reset === "all" || reset?.split(",").includes(setting);

@@ -10,7 +10,7 @@ import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js"
 import { PageGrowth } from "../../util/page-growth.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, isOutage, onStopSignals, usage } from "../exit.js";
 import { valueMembers } from "../export/exported.js";
 import { invocation } from "../invocation.js";
 import { jsonLine } from "../output/one-line.js";
@@ -75,9 +75,8 @@ class PageReader {
         this.growth.onPage(page);
         return page;
       } catch (error) {
-        if (!(error instanceof CommandFailure)) throw error;
-        const isOutage = error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable;
-        if (!isOutage || !this.hasReachedCluster || (!this.options.follow && attempt >= ATTEMPTS_MAX)) throw error;
+        const mayRetry = this.hasReachedCluster && (this.options.follow || attempt < ATTEMPTS_MAX);
+        if (!isOutage(error) || !mayRetry) throw error;
         if (attempt === 2) say(`${error.message}; trying again`);
         await sleep(RETRY_MS);
       }

@@ -1,6 +1,8 @@
 /**
  * Requests that read or change the cluster log.
  */
+import type { Generations } from "../../api/reports/layout-reports.js";
+import { type DropTarget, dropParameters } from "../../client/admin/generations.js";
 import { problemSubjectOf } from "../../client/requests/earlier-releases.js";
 import { parsedProblem } from "../../client/requests/foreign-responses.js";
 import {
@@ -40,4 +42,20 @@ export async function openClusterLog(options: ClusterOptions, timeoutMs = RESPON
     );
   };
   return Object.assign(ask, { timeoutMs });
+}
+
+/** Like the client's `dropQuery`, but the query is made when the drop is sent: the user may take long to confirm it. */
+export async function dropQueryFor(
+  ask: AskClusterLog,
+  bucket: string,
+  target: DropTarget,
+): Promise<() => ClusterRequest["query"]> {
+  try {
+    const generations = await ask<Generations>("GET", `/v1/generations/${bucket}`);
+    const readMs = performance.now();
+    return () => dropParameters(generations, target, performance.now() - readMs + ask.timeoutMs);
+  } catch (error) {
+    if (error instanceof EarlierRelease) return () => ({});
+    throw error;
+  }
 }

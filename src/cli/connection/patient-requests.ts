@@ -6,9 +6,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KeyPageResponse } from "../../api/responses.js";
 import { equalJitterMs } from "../../util/backoff.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { isOutage } from "../exit.js";
 import { type Cluster, type ClusterRequest, successOf } from "./cluster.js";
-import { SizedRequests } from "./paging.js";
+import { SizedRequests } from "./sized-requests.js";
 
 const ATTEMPTS_MAX = 8;
 const BACKOFF = { backoffMs: 100, backoffMsMax: Number.POSITIVE_INFINITY };
@@ -27,10 +27,7 @@ export class PatientRequests {
         const response = await this.sized.ask(request, limitName);
         return successOf<Body>(response);
       } catch (error) {
-        const isTransient =
-          error instanceof CommandFailure &&
-          (error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable);
-        if (!isTransient || attempt >= ATTEMPTS_MAX) throw error;
+        if (!isOutage(error) || attempt >= ATTEMPTS_MAX) throw error;
         await backOff(attempt);
       }
     }

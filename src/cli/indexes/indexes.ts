@@ -7,8 +7,7 @@ import type { ChangedIndex, IndexesReport, IndexReport } from "../../api/reports
 import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../../core/config/index-definition.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
-import { dropQueryFor } from "../cluster-log/generations.js";
-import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
+import { type AskClusterLog, dropQueryFor, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
@@ -128,11 +127,7 @@ export async function dropIndex(bucket: string, name: string, options: ClusterOp
   checkBucket(bucket);
   checkIndexName(name);
   const ask = await openClusterLog(options);
-  const dropQuery = await dropQueryFor(
-    ask,
-    bucket,
-    ({ indexes }) => indexes.find((index) => index.name === name)?.generation,
-  );
+  const dropQuery = await dropQueryFor(ask, bucket, { index: name });
   const dropped = await ask<ChangedIndex>("DELETE", `/v1/indexes/${bucket}/${name}`, dropQuery());
   if (options.json) printJson(dropped);
   else say(`the index ${name} of ${bucket} is dropped; the nodes delete its entries in the background`);

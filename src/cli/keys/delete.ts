@@ -3,10 +3,10 @@
  */
 
 import type { DeletedResponse } from "../../api/responses.js";
+import { pagesFrom } from "../../client/buckets/pages.js";
 import { keyPath, partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type Cluster, problemFailure } from "../connection/cluster.js";
-import { pagesFrom } from "../connection/paging.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { textOfWord } from "../output/one-line.js";
 import { counted, printJson, say, shown } from "../output/terminal.js";

@@ -19,7 +19,7 @@ import {
   repeatablePost,
   successOf,
 } from "../connection/cluster.js";
-import { SizedRequests } from "../connection/paging.js";
+import { SizedRequests } from "../connection/sized-requests.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one-line.js";

@@ -6,11 +6,11 @@
 import { isUtf8 } from "node:buffer";
 import { isBucketName } from "../../api/address.js";
 import type { CellPageResponse, CellResponse } from "../../api/responses.js";
+import { pagesFrom } from "../../client/buckets/pages.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterRequest } from "../connection/cluster.js";
-import { pagesFrom } from "../connection/paging.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../output/one-line.js";

@@ -5,9 +5,10 @@
  */
 
 import { once } from "node:events";
+import { pagesFrom } from "../../client/buckets/pages.js";
 import { countOf } from "../arguments.js";
 import { type Cluster, type ClusterRequest, type ClusterResponse, successOf } from "../connection/cluster.js";
-import { pagesFrom, SizedRequests } from "../connection/paging.js";
+import { SizedRequests } from "../connection/sized-requests.js";
 import { CommandFailure, EXIT, type ExitCode, failure } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { say } from "../output/terminal.js";

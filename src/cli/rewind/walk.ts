@@ -2,10 +2,11 @@
  * Walks through backups and the listing of a live bucket side by side. All are in the order of rows, so the walk
  * needs only a page of each in memory.
  */
+
+import { pagesFrom } from "../../client/buckets/pages.js";
 import { encodeRow, orderedToken } from "../../core/replica/rows.js";
 import { compareBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
-import { pagesFrom } from "../connection/paging.js";
 import type { Write } from "../export/exported.js";
 import type { Address, BucketReader } from "../export/from-cluster.js";
 import type { ExportSource } from "../export/source.js";

@@ -86,7 +86,7 @@ export async function alterBucket(deps: ClientDeps, name: string, options: Alter
   checkBucket(name);
   const { feed, reset = [] } = options;
   const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
-  const ofFeed = feed === false ? await dropQuery(call, name, (generations) => generations.feed) : {};
+  const ofFeed = feed === false ? await dropQuery(call, name, "feed") : {};
   const responses: AdminResult[] = [];
   if (Object.values(query).some((value) => value !== undefined)) {
     const checks = feed === undefined ? {} : { checkFeed: feed ? "on" : "off" };
@@ -102,7 +102,7 @@ export async function alterBucket(deps: ClientDeps, name: string, options: Alter
 export async function dropBucket(deps: ClientDeps, name: string, options: AdminOptions): Promise<AdminResult> {
   const call = new AdminCall(deps, "dropBucket", name, options);
   checkBucket(name);
-  const query = await dropQuery(call, name, ({ generation }) => generation);
+  const query = await dropQuery(call, name, "bucket");
   try {
     const { dropped } = await call.ask<{ dropped: boolean }>("DELETE", `/v1/buckets/${name}`, "dropped", query);
     await call.learn();

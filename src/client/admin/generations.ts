@@ -6,19 +6,28 @@ import type { Generations } from "../../api/reports/layout-reports.js";
 import { MurmurError } from "../errors.js";
 import type { AdminCall, Query } from "./requests.js";
 
+/** What a drop removes: a whole bucket, its feed, or one of its indexes. */
+export type DropTarget = "bucket" | "feed" | { readonly index: string };
+
 /**
- * Reads a generation of a bucket or of one of its features, and returns the query of its drop. That is empty if a node of
- * an earlier release has answered, which knows no such parameters.
+ * The query of a drop that must take place within `withinMs` of the read of `generations`. The deadline is by the
+ * node's clock, so the clock of this machine does not matter.
  */
-export async function dropQuery(
-  call: AdminCall,
-  bucket: string,
-  generationIn: (generations: Generations) => number | undefined,
-): Promise<Query> {
+export function dropParameters(generations: Generations, target: DropTarget, withinMs: number): Record<string, string> {
+  const deadline = Math.floor(generations.clockMs + withinMs);
+  return { generation: String(generationOf(generations, target) ?? 0), deadline: String(deadline) };
+}
+
+function generationOf({ generation, feed, indexes }: Generations, target: DropTarget): number | undefined {
+  if (target === "bucket") return generation;
+  return target === "feed" ? feed : indexes.find(({ name }) => name === target.index)?.generation;
+}
+
+/** Reads the generations of a bucket, and returns the query of a drop. Earlier releases know none of its parameters. */
+export async function dropQuery(call: AdminCall, bucket: string, target: DropTarget): Promise<Query> {
   try {
     const generations = await call.ask<Generations>("GET", `/v1/generations/${bucket}`, "generation", {}, true);
-    // The deadline is by the node's clock, so that of this machine does not matter.
-    return { generation: generationIn(generations) ?? 0, deadline: Math.floor(generations.clockMs + call.leftMs()) };
+    return dropParameters(generations, target, call.leftMs());
   } catch (error) {
     if (error instanceof MurmurError && error.code === "not-found") return {};
     throw error;

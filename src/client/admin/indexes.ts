@@ -91,11 +91,7 @@ export async function dropIndex(
   const call = new AdminCall(deps, "dropIndex", bucket, options);
   checkBucket(bucket);
   checkIndexName(call.name, name);
-  const query = await dropQuery(
-    call,
-    bucket,
-    ({ indexes }) => indexes.find((index) => index.name === name)?.generation,
-  );
+  const query = await dropQuery(call, bucket, { index: name });
   try {
     await call.ask<AdminResult>("DELETE", `/v1/indexes/${bucket}/${name}`, "changed", query);
     return { changed: true };

@@ -54,13 +54,16 @@ export async function getMany<Value>(
   });
 }
 
+/** The options of `getMany` that each of its batches gets unchanged. A copy that lacks one does not compile. */
+type EachBatchSetting = Record<Exclude<keyof GetManyOptions, "timeoutMs" | "w">, unknown>;
+
 async function readInBatches<Value>(
   shared: ClientDeps,
   addresses: readonly BatchRead[],
   options: GetManyOptions,
 ): Promise<GetManyResult<Value>[]> {
   const { consistency, r, hedge, readRepair, mend, merge, single, signal } = options;
-  const settings = { consistency, r, hedge, readRepair, mend, merge, single, signal };
+  const settings = { consistency, r, hedge, readRepair, mend, merge, single, signal } satisfies EachBatchSetting;
   const leftMs = countdown(shared, options.timeoutMs);
   const results = new Array<GetManyResult<Value>>(addresses.length);
   const unread = [...addresses.keys()];

@@ -1,24 +1,11 @@
 /**
- * Work that needs several requests: following the pages of a response, and keeping each request within a node's limit.
+ * Keeps the items of each request within a node's limit, which the CLI learns from the node's refusal.
  */
 
 import { type Cluster, type ClusterRequest, type ClusterResponse, limitFromRefusal } from "./cluster.js";
 
 /** The most items of one request, unless a node's limit is lower. */
 const ITEMS_MAX = 1000;
-
-/** Yields the pages from `first` on. Each is requested only when the one before it has been dealt with. */
-export async function* pagesFrom<Page extends { readonly next: string | null }>(
-  first: string | undefined,
-  ask: (from: string | undefined) => Promise<Page>,
-): AsyncGenerator<Page> {
-  let from = first;
-  do {
-    const page = await ask(from);
-    yield page;
-    from = page.next ?? undefined;
-  } while (from !== undefined);
-}
 
 export class SizedRequests {
   /** It becomes lower when a node refuses so many items. */
