@@ -2,6 +2,7 @@
  * How commands are declared, and the options that several of them have.
  */
 import { Argument, type Command, Option } from "commander";
+import { PASSED_OPTIONS, passedNames } from "../api/passed-options.js";
 import { dashedKey, textOfWord } from "./output/one-line.js";
 
 /** The function with which a command reports its exit code. */
@@ -35,8 +36,6 @@ export const IF_VERSION = () =>
     "--if-version <context>",
     "only if the key is still in the version with this context, in a bucket with writes: agreed",
   );
-export const FENCE = () =>
-  new Option("--fence <token>", "only if the key has seen no higher fencing token, in such a bucket");
 const LEVELS = "ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM, EACH_QUORUM or a number";
 export const READ_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ${LEVELS}`);
 export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ANY, ${LEVELS}`);
@@ -50,6 +49,29 @@ export const ARCHIVE = () =>
 
 export const TOKEN_FILE = () =>
   new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");
+
+/** The options of `murmur delete` that need a single key or cell. */
+export const OF_ONE_DELETE = [
+  "sort",
+  "context",
+  "idempotencyKey",
+  "trace",
+  "ifVersion",
+  ...passedNames(PASSED_OPTIONS.delete),
+  "sessionFile",
+] as const;
+
+/** How a user writes an option: `--if-version` for `ifVersion`. */
+export function flagOf(name: string): string {
+  return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+/** Adds the options that the CLI passes on to a node unchanged. */
+export function withPassedOptions(command: Command, operation: keyof typeof PASSED_OPTIONS): Command {
+  for (const [name, { placeholder, help }] of Object.entries(PASSED_OPTIONS[operation]))
+    command.option(`${flagOf(name)} <${placeholder}>`, help);
+  return command;
+}
 
 /** Every command that talks to nodes can present a token. */
 export function withTokenOption(command: Command): void {

@@ -8,6 +8,7 @@ import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
+import { PASSED_OPTIONS } from "../../api/passed-options.js";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
@@ -25,6 +26,7 @@ import { authority, isLocalUrl, mayHaveSecret, withoutSecrets } from "../../util
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
+import { flagOf } from "../options.js";
 import { commandLine, say, shown } from "../output/terminal.js";
 import { EXPECTATION_FAILED, ExpectedCluster, OtherCluster } from "./expected-cluster.js";
 import { isForeign, proxyRefusal } from "./foreign.js";
@@ -397,7 +399,8 @@ function withTokenRemedy(code: string, detail: string): string {
   return "this cluster needs a token: name its file with --token-file, or set MURMUR_TOKEN";
 }
 
-const SAME_NAMES = ["timeout", "ttl", "hedge", "merge", "stamp", "fence", "sort", "from", "to", "after", "limit"];
+const PASSED_NAMES = Object.values(PASSED_OPTIONS).flatMap(Object.keys);
+const SAME_NAMES = ["timeout", "ttl", "hedge", "stamp", "sort", "from", "to", "after", "limit", ...PASSED_NAMES];
 /** The options of the command line, by the parameters and headers that they become. */
 const OPTIONS: ReadonlyMap<string, string> = new Map([
   ["r", "--consistency"],
@@ -405,7 +408,7 @@ const OPTIONS: ReadonlyMap<string, string> = new Map([
   ["seen", "session"],
   ["If-None-Match", "--if-absent"],
   ["If-Match", "--if-version"],
-  ...SAME_NAMES.map((name) => [name, `--${name}`] as const),
+  ...SAME_NAMES.map((name) => [name, flagOf(name)] as const),
 ]);
 
 /** Names the option where a refusal begins with its parameter. The reads of a batch all have the command's options. */

@@ -7,13 +7,13 @@
  */
 
 import { jsonAt, tryParseJson } from "../../util/exact-json.js";
-import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import { type Cluster, jsonOf, problemFailure } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { counted, print, say, shellWord } from "../output/terminal.js";
-import { changeHeaders, openForKey, traceHeader, type WriteOptions } from "./get-put.js";
+import { openForKey, traceHeader, type WriteOptions } from "./get-put.js";
+import { keyRequest } from "./key-request.js";
 import { askAboutKey, factsOf } from "./session-file.js";
 
 interface EditOptions extends WriteOptions {
@@ -101,17 +101,9 @@ async function update(
 ): Promise<Updated & { readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const isMinimal = options.return === "minimal";
-  const response = await askAboutKey(cluster, bucket, key, options, {
-    method: "POST",
-    path: keyPath(bucket, key),
-    query: { w: options.consistency, timeout: options.timeout, sort: options.sort },
-    headers: {
-      "Content-Type": "application/json",
-      ...changeHeaders(options),
-      ...(isMinimal && { Prefer: "return=minimal" }),
-    },
-    body: Buffer.from(json),
-  });
+  const headers = { "Content-Type": "application/json", ...(isMinimal && { Prefer: "return=minimal" }) };
+  const request = keyRequest("POST", bucket, key, options, headers);
+  const response = await askAboutKey(cluster, bucket, key, options, { ...request, body: Buffer.from(json) });
   if (options.trace) traceHeader(`change ${name}`, response);
   if (response.status === 400) await expectType(type, cluster, bucket);
   if (response.status !== 200 && !(isMinimal && response.status === 204)) throw problemFailure(response);

@@ -3,12 +3,12 @@
  */
 
 import { jsonAt } from "../../util/exact-json.js";
-import { keyPath } from "../../util/network.js";
 import { successOf } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { print, say, shown } from "../output/terminal.js";
 import { openForKey, type ReadOptions } from "./get-put.js";
+import { keyRequest } from "./key-request.js";
 import { askAboutKey, factsOf } from "./session-file.js";
 
 /** Prints `true` or `false` for each element. The exit code says whether the set has all of them. */
@@ -24,9 +24,9 @@ export async function has(
     items.map((item) => ["has", item]),
     options,
   );
-  const responses = JSON.parse(json as string) as boolean[];
-  if (!options.json) for (const response of responses) print(String(response));
-  return responses.includes(false) ? EXIT.notFound : EXIT.ok;
+  const results = JSON.parse(json as string) as boolean[];
+  if (!options.json) for (const result of results) print(String(result));
+  return results.includes(false) ? EXIT.notFound : EXIT.ok;
 }
 
 export async function size(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
@@ -58,11 +58,8 @@ async function readPart(
 ): Promise<{ readonly json: string | undefined; readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const question = parameters.map(([parameter, value]) => `${parameter}=${encodeURIComponent(value)}`).join("&");
-  const response = await askAboutKey(cluster, bucket, key, options, {
-    method: "GET",
-    path: `${keyPath(bucket, key)}?${question}`,
-    query: { r: options.consistency, timeout: options.timeout, sort: options.sort },
-  });
+  const { path, ...request } = keyRequest("GET", bucket, key, options);
+  const response = await askAboutKey(cluster, bucket, key, options, { ...request, path: `${path}?${question}` });
   const { found, value } = successOf<{ found: boolean; value?: unknown }>(response);
   const json = value === undefined ? undefined : inJsonLine(jsonAt(response.body.toString(), ["value"]));
   const rest = jsonLine(factsOf(response)).slice(1);

@@ -3,12 +3,13 @@
  */
 
 import { type Command, Option } from "commander";
+import { PASSED_OPTIONS, passedNames } from "../../api/passed-options.js";
 import {
   declare,
-  FENCE,
   IF_VERSION,
   JSON_VALUES,
   KEY,
+  OF_ONE_DELETE,
   type OnExit,
   READ_LEVEL,
   SESSION_FILE,
@@ -18,6 +19,7 @@ import {
   WRITE_LEVEL,
   withClusterOptions,
   withListOptions,
+  withPassedOptions,
   withWriteOptions,
 } from "../options.js";
 import { textOfWord } from "../output/one-line.js";
@@ -50,13 +52,13 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
       "--hedge <policy>",
       "when to call one more replica, such as p95, 10ms, tied or never (default: the bucket's policy)",
     )
-    .addOption(SORT())
-    .option("--merge <when>", "never: print siblings as they are, even if the bucket has a merge function")
+    .addOption(SORT());
+  withPassedOptions(get, "read")
     .addOption(SESSION_FILE())
     .addOption(TRACE())
     .addOption(
       new Option("--replicas", "show what each replica holds, with timestamp and writer, and repair nothing").conflicts(
-        ["consistency", "hedge", "merge", "sessionFile", "trace"],
+        ["consistency", "hedge", ...passedNames(PASSED_OPTIONS.read), "sessionFile", "trace"],
       ),
     );
   withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
@@ -133,8 +135,8 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
     .addOption(
       new Option("--if-absent", "only if the key has no value, in a bucket with writes: agreed").conflicts("ifVersion"),
     )
-    .addOption(IF_VERSION())
-    .addOption(FENCE());
+    .addOption(IF_VERSION());
+  withPassedOptions(put, "put");
   withWriteOptions(put).action(async (bucket, key, value, options) =>
     onExit(await (await import("./get-put.js")).put(bucket, key, value, options)),
   );
@@ -150,10 +152,10 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
       new Option(
         "--cells",
         "delete all cells of the key page by page, or those that --from, --to and --prefix select",
-      ).conflicts(["sort", "context", "idempotencyKey", "sessionFile", "trace", "ifVersion", "fence"]),
+      ).conflicts([...OF_ONE_DELETE]),
     )
-    .addOption(IF_VERSION())
-    .addOption(FENCE());
+    .addOption(IF_VERSION());
+  withPassedOptions(remove, "delete");
   withWriteOptions(withCellOptions(remove)).action(async (bucket, keys, options) =>
     onExit(await (await import("./delete.js")).remove(bucket, keys, options)),
   );

@@ -4,29 +4,20 @@
 
 import type { DeletedResponse } from "../../api/responses.js";
 import { pagesFrom } from "../../client/buckets/pages.js";
-import { keyPath, partitionPath } from "../../util/network.js";
+import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type Cluster, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { flagOf, OF_ONE_DELETE } from "../options.js";
 import { textOfWord } from "../output/one-line.js";
 import { counted, printJson, say, shown } from "../output/terminal.js";
 import type { CellOptions } from "./clear.js";
-import {
-  changeHeaders,
-  conditionHeaders,
-  type KeyOptions,
-  needsContext,
-  openForKey,
-  openForKeys,
-  reportWrite,
-  type WriteOptions,
-} from "./get-put.js";
+import { type KeyOptions, needsContext, openForKey, openForKeys, reportWrite, type WriteOptions } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
+import { keyRequest, type QueryOptions } from "./key-request.js";
 import { askAboutKey } from "./session-file.js";
 
-interface DeleteOptions extends WriteOptions, CellOptions {
-  readonly cells?: boolean;
-}
+type DeleteOptions = WriteOptions & CellOptions & QueryOptions<"DELETE"> & { readonly cells?: boolean };
 
 /** Deletes the keys in `words`. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export function remove(bucket: string, words: readonly string[], options: DeleteOptions): Promise<ExitCode> {
@@ -41,12 +32,7 @@ export function remove(bucket: string, words: readonly string[], options: Delete
 
 async function removeOne(bucket: string, key: string, options: WriteOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
-  const response = await askAboutKey(cluster, bucket, key, options, {
-    method: "DELETE",
-    path: keyPath(bucket, key),
-    query: { w: options.consistency, timeout: options.timeout, fence: options.fence, sort: options.sort },
-    headers: { ...changeHeaders(options), ...conditionHeaders(options) },
-  });
+  const response = await askAboutKey(cluster, bucket, key, options, keyRequest("DELETE", bucket, key, options));
   return reportWrite(
     response,
     `delete ${name}`,
@@ -56,24 +42,12 @@ async function removeOne(bucket: string, key: string, options: WriteOptions): Pr
   );
 }
 
-/** Options that are about one key, and how a user writes them. */
-const OF_ONE_KEY = {
-  sort: "--sort",
-  context: "--context",
-  idempotencyKey: "--idempotency-key",
-  trace: "--trace",
-  ifVersion: "--if-version",
-  fence: "--fence",
-  sessionFile: "--session-file",
-} as const;
 const KEYS_AT_ONCE = 32;
 
 async function removeMany(bucket: string, words: readonly string[], options: DeleteOptions): Promise<ExitCode> {
   checkBucket(bucket);
-  for (const [name, option] of Object.entries(OF_ONE_KEY)) {
-    if (options[name as keyof typeof OF_ONE_KEY] !== undefined)
-      throw usage(`${option} is about one key: give only one`);
-  }
+  const ofOneKey = OF_ONE_DELETE.find((name) => options[name] !== undefined);
+  if (ofOneKey !== undefined) throw usage(`${flagOf(ofOneKey)} is about one key: give only one`);
   const cluster = await openForKeys(options);
   const removeEach = options.cells ? removeCells : removeKey;
   let deleted = 0;
@@ -94,8 +68,7 @@ async function removeMany(bucket: string, words: readonly string[], options: Del
 }
 
 async function removeKey(cluster: Cluster, bucket: string, key: string, options: KeyOptions): Promise<void> {
-  const { consistency: w, timeout } = options;
-  const response = await cluster.ask({ method: "DELETE", path: keyPath(bucket, key), query: { w, timeout } });
+  const response = await cluster.ask(keyRequest("DELETE", bucket, key, options));
   if (response.status >= 300) throw problemFailure(response);
 }
 

@@ -7,7 +7,6 @@
 import { isUtf8 } from "node:buffer";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
 import type { BatchResponse, ItemResponse } from "../../api/responses.js";
-import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import {
@@ -26,6 +25,7 @@ import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one
 import { print, printJson, say, shown } from "../output/terminal.js";
 import { isTextType, openForKeys, type ReadOptions } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
+import { keyQuery, keyRequest } from "./key-request.js";
 
 /** The status of a value that did not fit into the response of the batch. */
 const TOO_LARGE = 413;
@@ -83,10 +83,10 @@ async function readBatch(
 }
 
 function batchOf(bucket: string, keys: readonly string[], options: ReadOptions): ClusterRequest {
-  const { consistency: r, hedge, merge, timeout } = options;
+  const { timeout, ...settings } = keyQuery("GET", options);
   const timeoutMs = timeout === undefined ? undefined : parseDurationMs(timeout);
   const reads = keys.map((key) => ({ bucket, key }));
-  return repeatablePost("/v1/batch", { timeoutMs, partial: true, r, hedge, merge, reads });
+  return repeatablePost("/v1/batch", { timeoutMs, partial: true, ...settings, reads });
 }
 
 function resultsOf(response: ClusterResponse, count: number): readonly ItemResponse[] {
@@ -97,14 +97,7 @@ function resultsOf(response: ClusterResponse, count: number): readonly ItemRespo
 }
 
 async function readOne(cluster: Cluster, bucket: string, key: string, options: ReadOptions): Promise<ItemResponse> {
-  const { consistency: r, timeout, hedge, merge } = options;
-  const headers = { Accept: ENVELOPE_TYPE };
-  const response = await cluster.ask({
-    method: "GET",
-    path: keyPath(bucket, key),
-    query: { r, timeout, hedge, merge },
-    headers,
-  });
+  const response = await cluster.ask(keyRequest("GET", bucket, key, options, { Accept: ENVELOPE_TYPE }));
   return { ...(jsonOf(response) as Omit<ItemResponse, "status">), status: response.status };
 }
 

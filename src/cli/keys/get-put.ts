@@ -8,9 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
 import type { EnvelopeResponse, ProblemResponse } from "../../api/responses.js";
-import { bareVersion } from "../../util/etag.js";
 import { tryParseJson } from "../../util/exact-json.js";
-import { keyPath } from "../../util/network.js";
 import { checkBucket, checkKey, timeoutMsIn } from "../arguments.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import {
@@ -26,6 +24,7 @@ import { invocation } from "../invocation.js";
 import { visible, wordFor } from "../output/one-line.js";
 import { drawTrace, roleAndStateText, serverTimingLines, type TraceLine } from "../output/request-trace.js";
 import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
+import { type HeaderOptions, headerValue, keyRequest, type QueryOptions } from "./key-request.js";
 import { askAboutKey, factsOf } from "./session-file.js";
 import { printSiblings } from "./siblings.js";
 
@@ -40,29 +39,13 @@ interface CellOptions extends KeyOptions {
   readonly sessionFile?: string;
 }
 
-export interface ReadOptions extends CellOptions {
-  readonly hedge?: string;
-  readonly merge?: string;
-  readonly replicas?: boolean;
-}
-
-interface ChangeHeaders {
-  readonly context?: string | undefined;
-  readonly idempotencyKey?: string | undefined;
-}
-
-export interface WriteOptions extends CellOptions, ChangeHeaders {
-  readonly ifVersion?: string;
-  readonly fence?: string;
-}
+export type ReadOptions = CellOptions & QueryOptions<"GET"> & { readonly replicas?: boolean };
+export type WriteOptions = CellOptions & HeaderOptions;
 
 interface PutOptions extends WriteOptions {
   readonly file?: string;
   readonly asJson?: boolean;
   readonly contentType?: string;
-  readonly ttl?: string;
-  readonly stamp?: string;
-  readonly ifAbsent?: boolean;
 }
 
 export async function get(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
@@ -91,18 +74,8 @@ export async function readEnvelope(
   key: string,
   options: ReadOptions,
 ): Promise<EnvelopeResponse> {
-  const response = await askAboutKey(cluster, bucket, key, options, {
-    method: "GET",
-    path: keyPath(bucket, key),
-    query: {
-      r: options.consistency,
-      timeout: options.timeout,
-      hedge: options.hedge,
-      merge: options.merge,
-      sort: options.sort,
-    },
-    headers: { Accept: ENVELOPE_TYPE },
-  });
+  const request = keyRequest("GET", bucket, key, options, { Accept: ENVELOPE_TYPE });
+  const response = await askAboutKey(cluster, bucket, key, options, request);
   const title = `get ${bucket}/${shown(key)}`;
   if (response.status !== 200 && response.status !== 300 && !isNotFound(response)) {
     if (options.trace) traceHeader(title, response);
@@ -141,30 +114,15 @@ export async function put(
   bucket: string,
   key: string,
   value: string | undefined,
-  options: PutOptions,
+  options: PutOptions & QueryOptions<"PUT">,
 ): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const body = await valueBytes(value, options.file);
   const contentType = options.contentType ?? contentTypeOf(body, options.asJson);
   if (value !== undefined && options.contentType === undefined) warnOfBrokenJson(value);
-  const response = await askAboutKey(cluster, bucket, key, options, {
-    method: "PUT",
-    path: keyPath(bucket, key),
-    query: {
-      w: options.consistency,
-      timeout: options.timeout,
-      ttl: options.ttl,
-      stamp: options.stamp,
-      fence: options.fence,
-      sort: options.sort,
-    },
-    headers: {
-      "Content-Type": headerValue("--content-type", contentType),
-      ...changeHeaders(options),
-      ...conditionHeaders(options),
-    },
-    body,
-  });
+  const headers = { "Content-Type": headerValue("--content-type", contentType) };
+  const request = keyRequest("PUT", bucket, key, options, headers);
+  const response = await askAboutKey(cluster, bucket, key, options, { ...request, body });
   const sentence = `${name}: stored ${counted(body.length, "byte")} of ${contentType}`;
   return reportWrite(response, `put ${name}`, sentence, options, () => needsContext(cluster, bucket, options));
 }
@@ -207,7 +165,7 @@ export async function reportWrite(
  * Whether to print the new causal context. A user who works with contexts needs the next one. So does each writer of
  * siblings: without it, a write adds one more sibling.
  */
-export async function needsContext(cluster: Cluster, bucket: string, options: PutOptions): Promise<boolean> {
+export async function needsContext(cluster: Cluster, bucket: string, options: WriteOptions): Promise<boolean> {
   if ((options.context ?? options.ifVersion ?? options.ifAbsent) !== undefined) return true;
   const { type, cells } = (await fetchBucketSettings(cluster, bucket).catch(() => undefined)) ?? {};
   return (cells ?? type) === "siblings";
@@ -308,23 +266,4 @@ function warnOfBrokenJson(value: string): void {
     "warning: the value looks like JSON but is not, so it is sent as text. If your shell has taken its quotes, as " +
       "those of Windows do, use --file or murmur shell. If you mean text, add --content-type text/plain",
   );
-}
-
-/** The headers of a write that is done only under a condition. */
-export function conditionHeaders({ ifAbsent, ifVersion }: PutOptions): Record<string, string> {
-  if (ifAbsent === true) return { "If-None-Match": "*" };
-  return ifVersion === undefined ? {} : { "If-Match": `"${headerValue("--if-version", bareVersion(ifVersion))}"` };
-}
-
-/** The headers of a write: its causal context and its idempotency key. */
-export function changeHeaders({ context, idempotencyKey }: ChangeHeaders): Record<string, string> {
-  const headers: Record<string, string> = {};
-  if (context !== undefined) headers["Murmur-Context"] = headerValue("--context", context);
-  if (idempotencyKey !== undefined) headers["Idempotency-Key"] = headerValue("--idempotency-key", idempotencyKey);
-  return headers;
-}
-
-export function headerValue(option: string, value: string): string {
-  if (/^[\x20-\x7e]+$/.test(value)) return value;
-  throw usage(`${option}: expected printable ASCII, found ${JSON.stringify(value)}`);
 }

@@ -14,23 +14,14 @@ import type { EnvelopeResponse, ValueResponse } from "../../api/responses.js";
 import { headersByName } from "../../client/connection/messages.js";
 import { type Expiry, sentTtl } from "../../client/values/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
-import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import type { Cluster } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { wordFor } from "../output/one-line.js";
 import { commandLine, printJson, say } from "../output/terminal.js";
-import {
-  changeHeaders,
-  contentTypeOf,
-  headerValue,
-  openForKey,
-  readEnvelope,
-  reportWrite,
-  sayHowToResolve,
-  type WriteOptions,
-} from "./get-put.js";
+import { contentTypeOf, openForKey, readEnvelope, reportWrite, sayHowToResolve, type WriteOptions } from "./get-put.js";
+import { headerValue, keyRequest } from "./key-request.js";
 import { askAboutKey } from "./session-file.js";
 import { printSiblings } from "./siblings.js";
 
@@ -59,18 +50,11 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const chosen = chosenValue(siblings, options);
   if (chosen === undefined) return undecided(bucket, key, envelope, options);
   const { ttl, headers: ofTtl } = sentTtl(await expiryFor(cluster, bucket, chosen));
-  const response = await askAboutKey(cluster, bucket, key, options, {
-    method: "PUT",
-    path: keyPath(bucket, key),
-    query: { w: options.consistency, timeout: options.timeout, sort: options.sort, ttl },
-    headers: {
-      "Content-Type": chosen.contentType,
-      ...headersByName(ofTtl),
-      ...changeHeaders({ ...options, context: options.context ?? envelope.context }),
-    },
-    body: chosen.value,
-  });
-  const isOlder = (options.context ?? envelope.context) !== envelope.context;
+  const context = options.context ?? envelope.context;
+  const headers = { "Content-Type": chosen.contentType, ...headersByName(ofTtl) };
+  const request = keyRequest("PUT", bucket, key, { ...options, ttl, context }, headers);
+  const response = await askAboutKey(cluster, bucket, key, options, { ...request, body: chosen.value });
+  const isOlder = context !== envelope.context;
   const replaced = isOlder ? "only what that context covers" : `${siblings.length} siblings`;
   const sentence = `${name}: ${chosen.what} replaces ${replaced}; values written in the meantime are kept`;
   return reportWrite(response, `resolve ${name}`, sentence, options, () => true);
