@@ -1,8 +1,9 @@
 /**
- * The cluster that `murmur bench --fault` starts for itself, and the faults of one of its replicas.
+ * `murmur bench --fault` must not disturb the user's real cluster. So it starts a temporary cluster on this machine,
+ * and makes one node of that cluster slow.
  *
- * It has the settings of the user's cluster file, and the defaults of production where that says nothing. It never has
- * the file's hosts, ports, data or security, so it cannot meet the user's real cluster.
+ * The temporary cluster takes its replication, consistency levels, hedging and limits from the user's cluster file. It
+ * has its own ports and data, and none of the file's security settings.
  */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -20,7 +21,7 @@ import type { Fault } from "./settings.js";
 /** More nodes on one machine would measure how they wait for its cores. */
 const NODES_MAX = 5;
 const STALL_MS = 150;
-/** A stall ends this long before its turn does, so that the next side does not get its backlog. */
+/** A stall ends at least this long before its slot, so that its backlog does not count against the next slot. */
 const RECOVERY_MS = 200;
 const LATE = { percent: 1.5, delayMs: 100 };
 
@@ -36,7 +37,11 @@ export const FAULT_TEXTS: Readonly<Record<Fault, string>> = {
 export function loadBenchConfig(path: string | undefined): ClusterConfig {
   const loaded = path === undefined ? undefined : loadClusterFile(path);
   if (loaded !== undefined && !Array.isArray(loaded)) return loaded;
-  if (path === undefined || loaded?.some(({ key }) => !/^(security|data)\b/.test(key))) return loadConfig(path);
+  const hasOtherMistakes = loaded?.some(({ key }) => !/^(security|data)\b/.test(key));
+  // `loadConfig` gives the default cluster if there is no file, and otherwise reports the mistakes.
+  if (path === undefined || hasOtherMistakes) return loadConfig(path);
+
+  // Only nodes on this machine may go without security, so the nodes get local addresses, which are never opened.
   const { security: _security, data: _data, ...file } = parse(readFileSync(path, "utf8"), { merge: true });
   const nodes = (file.nodes as NodeConfig[]).map(({ id, rack, datacenter }, index) => {
     return { id, rack, datacenter, host: "127.0.0.1", http: 10_000 + 2 * index, peer: 10_001 + 2 * index };
@@ -45,14 +50,14 @@ export function loadBenchConfig(path: string | undefined): ClusterConfig {
   return Array.isArray(local) ? loadConfig(path) : local;
 }
 
-/** The options of a cluster that is as near to the user's as one machine allows. All its buckets are like this one. */
+/** The options of a cluster that is as near to the user's as one machine allows. All buckets are like `bucket`. */
 export function optionsLike(config: ClusterConfig, bucket: string): ClusterOptions {
   const { replication, consistency, hedge, ttlMs, isAgreed } = config.buckets.get(bucket) ?? config.defaults;
-  const nodes = someOf(config.nodes, replication);
+  const nodes = spreadNodes(config.nodes, replication);
   const defaults = { ...(ttlMs && { ttl: durationText(ttlMs) }), ...(isAgreed && { writes: "agreed" }) };
   return {
     nodes: nodes.map(({ id, rack, datacenter }) => ({ id, rack, datacenter })),
-    replication: fitted(replication, nodes),
+    replication: cappedReplication(replication, nodes),
     partitions: config.partitions,
     durability: config.durability,
     limits: config.limits,
@@ -63,9 +68,10 @@ export function optionsLike(config: ClusterConfig, bucket: string): ClusterOptio
 }
 
 /** Chooses at most NODES_MAX nodes that have replicas, from as many datacenters and racks as possible. */
-function someOf(all: readonly NodeConfig[], replication: Replication): NodeConfig[] {
+function spreadNodes(all: readonly NodeConfig[], replication: Replication): NodeConfig[] {
   const left = all.filter(({ datacenter }) => typeof replication === "number" || replication[datacenter]);
   const chosen: NodeConfig[] = [];
+  // The next node is from the datacenter with the fewest chosen nodes, and there from the rack with the fewest.
   const crowding = ({ datacenter, rack }: NodeConfig) => {
     const near = chosen.filter((node) => node.datacenter === datacenter);
     return near.length * NODES_MAX + near.filter((node) => node.rack === rack).length;
@@ -76,7 +82,8 @@ function someOf(all: readonly NodeConfig[], replication: Replication): NodeConfi
   return all.filter((node) => chosen.includes(node));
 }
 
-function fitted(replication: Replication, nodes: readonly NodeConfig[]): Replication {
+/** Lowers the number of replicas to the number of the chosen nodes, in each datacenter. */
+function cappedReplication(replication: Replication, nodes: readonly NodeConfig[]): Replication {
   if (typeof replication === "number") return Math.min(replication, nodes.length);
   const nodesIn = (name: string) => nodes.filter(({ datacenter }) => datacenter === name).length;
   const counts = Object.entries(replication).map(([name, count]) => [name, Math.min(count, nodesIn(name))] as const);
@@ -95,13 +102,16 @@ export async function startOwn(options: ClusterOptions): Promise<TestCluster> {
 }
 
 /**
- * Disturbs the last node until `signal` ends it. Called when the schedule begins, so that each turn has one whole stall.
- * A stall is SIGSTOP and SIGCONT: a long garbage collection or a busy host looks the same.
+ * Disturbs the last node until `signal` aborts. A stall pauses its process, as a long garbage collection would.
+ *
+ * The bench measures one hedging policy in each slot of a second. Each slot gets one stall at a random time, so all
+ * policies meet the same fault. For that, this function must be called when the first slot begins.
  */
 export async function disturb(cluster: TestCluster, fault: Fault, signal: AbortSignal): Promise<void> {
   const id = cluster.nodes.at(-1)?.id as string;
   if (fault === "late") await cluster.slow(id, LATE);
   if (fault !== "stall") return;
+
   const beganMs = performance.now();
   const wait = (durationMs: number) => sleep(Math.max(0, durationMs), undefined, { signal }).catch(() => {});
   // A turn that has passed while this process was held up gets no stall afterwards.
