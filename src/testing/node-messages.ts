@@ -27,7 +27,7 @@ export interface View {
   readonly state: "up" | "down";
   /** How many of the node's partitions are not ready yet; undefined while that is unknown. */
   readonly rebuilding?: number;
-  /** How long the node has left pings unanswered, in milliseconds. Releases before 0.6.0 do not say it. */
+  /** How long the node has left pings without a reply, in milliseconds. Releases before 0.6.0 do not say it. */
   readonly unansweredMs?: number;
 }
 

@@ -165,7 +165,7 @@ export class TestCluster implements AsyncDisposable {
     await this.testNode(id).drain();
   }
 
-  /** Pauses the process of a node (SIGSTOP). It stays connected, but does not answer. */
+  /** Pauses the process of a node (SIGSTOP). It stays connected, but does not respond. */
   async pause(id: string): Promise<void> {
     this.testNode(id).pause();
   }

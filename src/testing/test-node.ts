@@ -195,7 +195,7 @@ export class TestNode implements ClusterNode {
     else if (this.state === "paused") void this.forked?.command(command);
   }
 
-  /** What this node says of all nodes; empty if it ends before it answers. */
+  /** What this node says of all nodes; empty if it ends before it responds. */
   look(): Promise<readonly View[]> {
     return this.ask({ kind: "look" });
   }

@@ -1,4 +1,4 @@
-/** What `murmur backup` makes of a node's answers about its hold. cluster/bank.long.ts has real nodes. */
+/** What `murmur backup` makes of a node's responses about its hold. cluster/bank.long.ts has real nodes. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -10,15 +10,18 @@ import { RequiredAbilities } from "../../src/core/replica/required-abilities.js"
 import { connect, lockDirectory } from "../../src/server/storage/open.js";
 import { Machine } from "./backup-machine.js";
 
-type Answer = readonly [status: number, body: object];
+type FakeResponse = readonly [status: number, body: object];
 
-const held = (id: string, more: object = {}): Answer => [200, { id, failures: [], held: false, awaited: [], ...more }];
+const held = (id: string, more: object = {}): FakeResponse => [
+  200,
+  { id, failures: [], held: false, awaited: [], ...more },
+];
 
-/** A machine whose store has seen transactions, and whose node gives these answers in turn. */
-async function machineWith(context: TestContext, answers: Answer[]): Promise<Machine> {
+/** A machine whose store has seen transactions, and whose node gives these responses one after another. */
+async function machineWith(context: TestContext, responses: FakeResponse[]): Promise<Machine> {
   // The command names its cluster in the header Expect.
   const server = createServer().on("checkExpectation", (_request, response) => {
-    const [status, body] = answers.shift() ?? [500, {}];
+    const [status, body] = responses.shift() ?? [500, {}];
     response.writeHead(status, { connection: "close" }).end(JSON.stringify(body));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -34,18 +37,18 @@ async function machineWith(context: TestContext, answers: Answer[]): Promise<Mac
   return machine;
 }
 
-const NO_TOKEN: Answer = [401, { code: "unauthorized" }];
-const NO_ROUTE: Answer = [404, { code: "not-found" }];
-const WITHOUT_HOLD: readonly [what: string, answers: Answer[], reason: RegExp][] = [
+const NO_TOKEN: FakeResponse = [401, { code: "unauthorized" }];
+const NO_ROUTE: FakeResponse = [404, { code: "not-found" }];
+const WITHOUT_HOLD: readonly [what: string, responses: FakeResponse[], reason: RegExp][] = [
   ["without a token", [NO_TOKEN, NO_TOKEN], /needs a token: .*--token-file/],
   ["at an earlier release", [NO_ROUTE, NO_ROUTE], /runs an earlier release/],
   ["whose hold was broken", [held("a"), held("b")], /the hold ran out/],
   ["that loses a member", [held("a"), held("b", { failures: ["n2 is late"] })], /n2 is late/],
 ];
 
-for (const [what, answers, reason] of WITHOUT_HOLD) {
+for (const [what, responses, reason] of WITHOUT_HOLD) {
   test(`a backup ${what} succeeds, and records why it had no hold`, async (context) => {
-    const machine = await machineWith(context, answers);
+    const machine = await machineWith(context, responses);
     const { stdout, stderr } = await machine.run("backup", "--json");
     const { ok, format, hold } = JSON.parse(stdout);
     assert.deepEqual([ok, format, hold.id], [true, 5, null]);

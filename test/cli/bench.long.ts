@@ -42,7 +42,7 @@ async function metric(beginning: string): Promise<number> {
   return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
 }
 
-/** A fake node. `onRead` may answer the reads of keys in its place; the first one is the command's trial. */
+/** A fake node. `onRead` may serve the reads of keys in its place; the first one is the command's trial. */
 async function fakeNode(context: TestContext, onRead = (_count: number, _response: ServerResponse) => false) {
   const node = await FakeNode.start();
   context.after(() => node.stop());
@@ -64,7 +64,7 @@ test("--session reads and writes in sessions at ONE, and refuses what they canno
   assert.match((await murmur(["bench", "--session", "--node", "localhost:1"])).stderr, /needs MurmurClient/);
 });
 
-test("in sessions, a read tells the node what the write of its key was answered", async (context) => {
+test("in sessions, a read tells the node what the write of its key has returned", async (context) => {
   const node = await FakeNode.start();
   const plan = { urls: [node.url], bucket: "b", timeoutMs: 30_000, inSessions: true };
   const sender = new ClientSender(plan as Partial<LoadPlan> as LoadPlan, undefined);
@@ -175,7 +175,7 @@ test("the options go into the requests; errors are counted by their code, and ma
   assert.deepEqual([read?.query.get("r"), read?.query.get("hedge")], ["TWO", "max(p95,2ms)"]);
 });
 
-test("requests go on while no answer comes, from the warm-up into both policies", async (context) => {
+test("requests go on while no response comes, from the warm-up into both policies", async (context) => {
   const held: ServerResponse[] = [];
   // Two seconds of warm-up have about 200 reads, and so have the two that count.
   const node = await fakeNode(context, (count, response) => {

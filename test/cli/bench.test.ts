@@ -1,5 +1,5 @@
 /**
- * What `murmur bench` decides without a cluster: its turns, the settings of its own cluster, its verdict, and its page.
+ * What `murmur bench` decides without a cluster: its slots, the settings of its own cluster, its verdict, and its page.
  *
  * bench-rounds.json has 40 seconds of real reads with one policy, on a busy machine: for each second the buckets of its
  * histogram with their counts. The quicker four fifths of all reads are in one bucket.
@@ -13,7 +13,7 @@ import { REASONS } from "../../bench/shared/refusals.js";
 import type { Measurement } from "../../src/cli/bench/measure.js";
 import { optionsLike } from "../../src/cli/bench/own-cluster.js";
 import { resultHtml } from "../../src/cli/bench/page.js";
-import { type BenchOptions, settingsOf, turnsOf, withFittedRate } from "../../src/cli/bench/settings.js";
+import { type BenchOptions, settingsOf, slotsOf, withFittedRate } from "../../src/cli/bench/settings.js";
 import { resultText } from "../../src/cli/bench/text.js";
 import { judged } from "../../src/cli/bench/verdict.js";
 import { buildProgram } from "../../src/cli/program.js";
@@ -139,9 +139,9 @@ test("only the cores that the process may use count for the idle time", () => {
   assert.deepEqual(machineTimeIn(stat, ""), { all: 300, idle: 225, stolen: 10 });
 });
 
-test("the defaults give p99.9 enough reads, and a comparison with a fault takes under 90 seconds of turns", () => {
+test("the defaults give p99.9 enough reads, and a comparison with a fault takes under 90 seconds of slots", () => {
   assert.ok(COMPARING.rate * COMPARING.seconds > 1.5 * samplesFor(0.999));
-  assert.ok(turnsOf(COMPARING, new SeededRandom(1)).length + COMPARING.warmUpSeconds < 90);
+  assert.ok(slotsOf(COMPARING, new SeededRandom(1)).length + COMPARING.warmUpSeconds < 90);
 });
 
 test("only a comparison on its own cluster fits its rate, and given options hold", () => {
@@ -157,9 +157,9 @@ test("only a comparison on its own cluster fits its rate, and given options hold
   assert.equal(secondsAt(300, { seconds: "20" }), 20);
 });
 
-test("a fitted run says why it has its rate, and at a low rate has one turn of the floor in each round", () => {
+test("a fitted run says why it has its rate, and at a low rate has one slot of the floor in each round", () => {
   const settings = withFittedRate(COMPARING, 150);
-  const counted = turnsOf(settings, new SeededRandom(1)).filter(({ round }) => round !== undefined);
+  const counted = slotsOf(settings, new SeededRandom(1)).filter(({ round }) => round !== undefined);
   assert.deepEqual(
     [0, 1, 2].map((index) => counted.filter(({ side }) => side === index).length),
     [70, 70, 40],
@@ -181,14 +181,14 @@ test("a run is kept from the docs for a busy machine or an overload, but never f
 
 test("each policy warms up and gets its seconds, none is always first, and a running cluster gets no gap", () => {
   for (const fault of ["stall", undefined] as const) {
-    const turns = turnsOf({ ...COMPARING, fault, seconds: 100 }, new SeededRandom(1));
+    const slots = slotsOf({ ...COMPARING, fault, seconds: 100 }, new SeededRandom(1));
     for (const policy of [0, 1]) {
-      const own = turns.filter(({ side }) => side === policy);
+      const own = slots.filter(({ side }) => side === policy);
       assert.deepEqual([own[0]?.round, own.filter(({ round }) => round !== undefined).length], [undefined, 100]);
     }
-    const counted = turns.filter(({ side, round }) => side < 2 && round !== undefined);
+    const counted = slots.filter(({ side, round }) => side < 2 && round !== undefined);
     assert.equal(new Set(counted.filter((_, index) => index % 2 === 0).map(({ side }) => side)).size, 2);
-    if (fault === undefined) assert.match(turns.map(({ side }) => side).join(""), /^2+[01]+2+$/);
+    if (fault === undefined) assert.match(slots.map(({ side }) => side).join(""), /^2+[01]+2+$/);
   }
 });
 

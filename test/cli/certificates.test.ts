@@ -34,13 +34,13 @@ test("TLS takes both sides' certificates, and refuses an expired one and another
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
-  const answerFor = async (own: Issued) => {
+  const responseFor = async (own: Issued) => {
     const socket = connect({ port, host: "127.0.0.1", ca: authority.cert, ...own });
-    const [answer] = await once(socket, "data");
-    return String(answer);
+    const [response] = await once(socket, "data");
+    return String(response);
   };
-  assert.equal(await answerFor(await newNodeCertificate(authority, { ...names, id: "n2" })), "ok");
-  assert.equal(await answerFor(await newNodeCertificate(authority, names, Date.now() - 1000 * DAY_MS)), "refused");
-  assert.equal(await answerFor(await newNodeCertificate(await newAuthority("shop"), names)), "refused");
+  assert.equal(await responseFor(await newNodeCertificate(authority, { ...names, id: "n2" })), "ok");
+  assert.equal(await responseFor(await newNodeCertificate(authority, names, Date.now() - 1000 * DAY_MS)), "refused");
+  assert.equal(await responseFor(await newNodeCertificate(await newAuthority("shop"), names)), "refused");
   server.close();
 });

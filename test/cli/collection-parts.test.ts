@@ -42,7 +42,7 @@ test("the client asks for elements, sizes and fields", async () => {
   await assert.rejects(tags.has("small", [1 as never]), /an element is a string, not number/);
 });
 
-test("reads of a part and of the whole, at the same time, each get their own answer", async () => {
+test("reads of a part and of the whole, at the same time, each get their own response", async () => {
   const tags = node.db.bucket("tags");
   const both = () => [tags.size("large"), tags.elements("large").then(({ value }) => value.length)];
   assert.deepEqual(await Promise.all([...both(), ...both(), ...both()]), new Array(6).fill(1002));
@@ -75,7 +75,7 @@ test("a minimal change has a context and no value", async () => {
   assert.equal(await tags.size("minimal"), 2);
 });
 
-test("HTTP answers a part as JSON, and refuses two different parts", async () => {
+test("HTTP returns a part as JSON, and refuses two different parts", async () => {
   assert.deepEqual(await ask("tags/keys/small?has=red&has=blue"), [200, '{"found":true,"value":[true,false]}']);
   assert.deepEqual(await ask("tags/keys/missing?size=true"), [200, '{"found":false,"value":0}']);
   assert.deepEqual(await ask("profiles/keys/ada?field=name"), [200, '{"found":true,"value":"Ada"}']);

@@ -9,6 +9,7 @@ import { once } from "node:events";
 import { appendFileSync, closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, test } from "node:test";
+import { PARAMETERS } from "../../src/api/parameters.js";
 import { configCheck } from "../../src/cli/config/check.js";
 import { openCluster } from "../../src/cli/connection/cluster.js";
 import { buildProgram } from "../../src/cli/program.js";
@@ -53,6 +54,17 @@ describe("keys", () => {
     const got = await murmur(["get", "users", "ada", "--consistency", "ONE", "--timeout", "500ms", "--node", node.url]);
     assert.deepEqual(got, { code: 0, stdout: '{"name":"Ada"}', stderr: "" });
     assert.equal(String(node.last.query), "r=ONE&timeout=500ms");
+  });
+
+  test("each option that is named like a parameter of its request reaches the node", async () => {
+    const { commands } = buildProgram({ exitCode: 0, json: false });
+    const operations = { get: "read", put: "put", delete: "delete", add: "post" } as const;
+    for (const [name, operation] of Object.entries(operations)) {
+      const { options } = commands.find((command) => command.name() === name) ?? assert.fail(name);
+      const sent = options.filter((option) => PARAMETERS[operation].has(option.attributeName()));
+      await murmur([name, "users", "ada", ...sent.map(({ long }) => `${long}=30s`), "--node", node.url]);
+      assert.deepEqual([...node.last.query].sort(), sent.map((option) => [option.attributeName(), "30s"]).sort(), name);
+    }
   });
 
   test("a folder on stdin and an argument that is not UTF-8 are refused", async (context) => {
@@ -203,7 +215,7 @@ describe("failures", () => {
     });
   }
 
-  test("when a node is down the next one is tried; when no node answers it is exit code 5", async () => {
+  test("when a node is down the next one is tried; when no node responds it is exit code 5", async () => {
     const gone = await FakeNode.start();
     const goneUrl = gone.url;
     const config = clusterFile(folder, [gone.port, node.port]);
@@ -216,7 +228,7 @@ describe("failures", () => {
     assert.equal(stderr, `murmur: no node answers: ${goneUrl} (refused); is the cluster up? murmur up starts one\n`);
   });
 
-  test("a write without an answer may have been applied, and is not sent again", async () => {
+  test("a write without a response may have been applied, and is not sent again", async () => {
     node.instead = (_asked, response) => response.destroy() !== undefined;
     const config = clusterFile(folder, [node.port, node.port + 1]);
     const { code, stderr } = await murmur(["put", "users", "ada", "x", "--config", config]);

@@ -52,7 +52,7 @@ describe("murmur conflicts with fake nodes", () => {
     assert.ok(asked.includes("/v1/conflicts null 20"));
   });
 
-  test("--json names the nodes that did not answer; --bucket and --limit are sent to the nodes", async () => {
+  test("--json names the nodes that did not respond; --bucket and --limit are sent to the nodes", async () => {
     const words = ["conflicts", "--json", "--bucket", "users", "--limit", "2", "--config", three.file];
     const { code, stdout } = await murmur(words);
     const report = JSON.parse(stdout);

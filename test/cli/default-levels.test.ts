@@ -24,12 +24,12 @@ async function nodeWith(context: TestContext, settings: object, datacenters = "a
     http: fake.port,
   }));
   const defaults = { type: "register", replication: nodes.length };
-  const answers: Readonly<Record<string, object>> = {
+  const bodies: Readonly<Record<string, object>> = {
     "/v1/cluster": { cluster: "demo", nodes, defaults, buckets: [{ bucket: "b", ...defaults, ...settings }] },
     "/v1/ring": { placements: [{ owners: [nodes.map(({ node }) => node)] }] },
     "/v1/buckets/b/keys": { keys: [], next: null },
   };
-  fake.instead = ({ path }, response) => path in answers && reply(response, 200, answers[path] as object);
+  fake.instead = ({ path }, response) => path in bodies && reply(response, 200, bodies[path] as object);
   const run = async (line: string): Promise<string> => {
     const { code, stderr } = await murmur([...line.split(" "), "--node", fake.url], '{"id":"a"}\n');
     assert.equal(code, 0, stderr);

@@ -61,7 +61,7 @@ async function valuesOf(bucket: string, ...more: string[]): Promise<string[]> {
   return rows.map(({ value }) => value).sort();
 }
 
-test("a value that did not fit into an answer, or whose owners were slow, is read again", async () => {
+test("a value that did not fit into a response, or whose owners were slow, is read again", async () => {
   statuses = { a: [413], d: [504] };
   assert.deepEqual(await valuesOf("users"), KEYS);
 });

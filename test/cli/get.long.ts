@@ -141,7 +141,7 @@ test("a value that does not fit into the batch is read alone, and so is one that
   assert.equal(node.last.query.get("hedge"), "never");
 });
 
-test("a refused batch, an invalid answer and wrong arguments end the command", async () => {
+test("a refused batch, an invalid response and wrong arguments end the command", async () => {
   const bad = ["x".repeat(1025), "ok"];
   assert.match((await get(["ok", ...bad])).stderr, /the key has 1025 bytes; the limit is 1024/);
   assert.match((await get(["-"], `ok\n${bad.join("\n")}`)).stderr, /line 2 of stdin: the key has 1025 bytes/);
@@ -158,7 +158,7 @@ test("a refused batch, an invalid answer and wrong arguments end the command", a
   assert.equal((await get(["a", "b"])).code, 2);
 });
 
-test("a batch of reads without an answer is sent to the next node", async () => {
+test("a batch of reads without a response is sent to the next node", async () => {
   const silent = await FakeNode.start();
   silent.instead = (_asked, response) => {
     response.destroy();

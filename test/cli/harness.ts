@@ -116,9 +116,9 @@ export class FakeNode extends FakeServer {
   readonly keys = new Map<string, Kept>();
   /** The result of a write of a batch that is not stored; undefined: it is stored. */
   onBatchItem: (item: BatchItem) => { readonly status: number; readonly code?: string } | undefined = () => undefined;
-  /** The answer of its health checks. */
-  health: { readonly status: number; readonly answer: object } = { status: 200, answer: { ready: true } };
-  /** The buckets in the answer of `/v1/cluster`, which `instead` then does not see. Undefined: `instead` sees it. */
+  /** The response of its health checks. */
+  health: { readonly status: number; readonly body: object } = { status: 200, body: { ready: true } };
+  /** The buckets in the response of `/v1/cluster`, which `instead` then does not see. Undefined: `instead` sees it. */
   buckets: readonly { readonly bucket: string; readonly type: string }[] | undefined;
   /** The name of its cluster. Undefined: it accepts every name. */
   cluster: string | undefined;
@@ -142,7 +142,7 @@ export class FakeNode extends FakeServer {
 
   protected onAsked(asked: Asked, response: ServerResponse): unknown {
     const { path, headers } = asked;
-    if (path.startsWith("/health/")) return reply(response, this.health.status, this.health.answer);
+    if (path.startsWith("/health/")) return reply(response, this.health.status, this.health.body);
     if (path === "/v1/cluster" && this.buckets !== undefined) {
       return reply(response, 200, { buckets: this.buckets, defaults: { type: "register" } });
     }
@@ -151,10 +151,10 @@ export class FakeNode extends FakeServer {
     // Its members have never changed, so commands go by the cluster file.
     if (path === "/v1/members") return reply(response, 404, {});
     if (path === "/" && this.cluster !== undefined) return reply(response, 200, { cluster: this.cluster });
-    return this.isAnsweredInstead(asked, response) || this.answer(asked, response);
+    return this.isAnsweredInstead(asked, response) || this.respond(asked, response);
   }
 
-  /** Stores each put of a batch as if it had come alone. `onBatchItem` may answer in its place. */
+  /** Stores each put of a batch as if it had come alone. `onBatchItem` may respond in its place. */
   private batch({ body }: Asked, response: ServerResponse): void {
     const { writes } = JSON.parse(String(body)) as { writes: readonly BatchItem[] };
     const results = writes.map((item) => {
@@ -168,7 +168,7 @@ export class FakeNode extends FakeServer {
     reply(response, 200, { results, missing: [] });
   }
 
-  private answer(asked: Asked, response: ServerResponse): void {
+  private respond(asked: Asked, response: ServerResponse): void {
     if (asked.path === "/v1/batch") return this.batch(asked, response);
     const [, bucket = "", form, name = ""] = KEY_PATH.exec(asked.path) ?? [];
     if (form === undefined) {

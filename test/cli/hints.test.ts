@@ -47,13 +47,13 @@ describe("murmur hints with fake nodes", () => {
     assert.match(one.stderr, /^no hints: /);
   });
 
-  test("--json prints the answers of all nodes as a list", async () => {
+  test("--json prints the responses of all nodes as a list", async () => {
     const { stdout } = await murmur(["hints", "--config", three.file, "--json"]);
     const expected = [...reports, { node: "n3", failure: "overloaded: 2 of 3 needed" }];
     assert.deepEqual(JSON.parse(stdout), JSON.parse(JSON.stringify(expected)));
   });
 
-  test("--wait makes each node deliver its hints, and fails when hints are left or a node does not answer", async () => {
+  test("--wait makes each node deliver its hints, and fails when hints are left or a node does not respond", async () => {
     const [first, second] = three.nodes.map(({ url }) => url) as [string, string];
     const done = await murmur(["hints", "--wait", "--node", first]);
     assert.deepEqual([done.code, done.stdout], [0, "n1: 1,200 hints delivered\n"]);

@@ -15,7 +15,7 @@ const REFUSALS = 3;
 
 interface Scene {
   readonly batches: number;
-  /** The batch that the node stores and answers only after `refused` has got through. */
+  /** The batch that the node stores and acknowledges only after `refused` has got through. */
   readonly slow?: number;
   /** The batch that the node refuses at first. */
   readonly refused: number;
@@ -43,13 +43,14 @@ async function imported(context: TestContext, { batches, slow, refused, twice = 
   node.instead = ({ body }, response) => {
     const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
     const { batch } = JSON.parse(atob(writes[0]?.value as string)) as { batch: number };
-    const answer = (result: object) => reply(response, 200, { results: writes.map(() => result) });
+    const respond = (result: object) => reply(response, 200, { results: writes.map(() => result) });
     const store = () => {
       for (const { key } of writes) stored.set(key, batch);
-      answer({ status: 204 });
+      respond({ status: 204 });
     };
     if (tries <= REFUSALS) furthest = Math.max(furthest, batch);
-    if (batch === refused && ++tries <= REFUSALS) return answer({ status: 504, code: "timeout", mayHaveApplied: true });
+    if (batch === refused && ++tries <= REFUSALS)
+      return respond({ status: 504, code: "timeout", mayHaveApplied: true });
     if (batch === slow && tries <= REFUSALS) held.push(store);
     else store();
     if (tries > REFUSALS) for (const release of held.splice(0)) release();
@@ -81,7 +82,7 @@ test("no more records are under way than --concurrency allows", async (context) 
   assert.equal(furthest, 2);
 });
 
-test("at most 16,384 records are sent from the first one without an answer on", SLOW, async (context) => {
+test("at most 16,384 records are sent from the first one without a response on", SLOW, async (context) => {
   const last = 16_384 / BATCH_RECORDS;
   const { furthest } = await imported(context, { batches: last + 2, slow: 1, refused: last, concurrency: 4096 });
   assert.equal(furthest, last);

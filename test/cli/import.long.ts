@@ -106,7 +106,7 @@ test("a batch that is refused as a whole is taken apart, until the record that i
   assert.match(stderr, /whole\.ndjson:7: bad-request/);
 });
 
-test("a record is sent again when its answer is incomplete", async () => {
+test("a record is sent again when its response is incomplete", async () => {
   node.instead = (_asked, response) => {
     if (node.asked.length > 1) return false;
     response.writeHead(200, { "Content-Length": 100 }).write("abc", () => response.destroy());
@@ -150,10 +150,10 @@ test("when a node dies during the import, the other nodes get its records", asyn
 });
 
 test("a silent node does not hold up the records that the others get", async (context) => {
-  const unanswered: ServerResponse[] = [];
+  const withheld: ServerResponse[] = [];
   const silent = await FakeNode.start();
   silent.buckets = [];
-  silent.instead = (_asked, response) => unanswered.push(response) > 0;
+  silent.instead = (_asked, response) => withheld.push(response) > 0;
   const sender = new Sender({ urls: [node.url, silent.url], expected: undefined }, "ONE", new AbortController().signal);
   context.after(() => {
     sender.close();
@@ -163,11 +163,11 @@ test("a silent node does not hold up the records that the others get", async (co
   const work = async () => {
     for (const deadline = new Deadline(); stored < 40; deadline.check()) {
       assert.deepEqual(await sender.store([{ bucket: "users", key: "ada", value: "x" }]), [undefined]);
-      if (++stored === 40) for (const response of unanswered) response.end('{"results":[{"status":204}]}');
+      if (++stored === 40) for (const response of withheld) response.end('{"results":[{"status":204}]}');
     }
   };
   await Promise.all([work(), work(), work(), work()]);
-  assert.ok(unanswered.length < 4, `${unanswered.length}`);
+  assert.ok(withheld.length < 4, `${withheld.length}`);
 });
 
 test("a record is replaced by a later one with the same key, and the command says so", async () => {
@@ -220,18 +220,18 @@ test("a write that would count twice has an idempotency key, the same with the s
   const words = ["import", file, "--bucket", "visits", "--key", "page", "--concurrency", "4", "--node", node.url];
   const sums = new Map<string, Set<string>>();
   let checkpointed: string | undefined;
-  let isAnswering = false;
+  let isResponding = false;
   const first = start(words);
   node.onBatchItem = ({ idempotencyKey = "", key, op }) => {
     checkpointed ??= readFileSync(`${file}.murmur-import`, "utf8");
     const known = sums.get(idempotencyKey) ?? new Set();
     sums.set(idempotencyKey, known.add(`${key} ${JSON.stringify(op)}`));
-    if (isAnswering || sums.size <= 3) return undefined;
+    if (isResponding || sums.size <= 3) return undefined;
     if (!first.process.killed) first.process.kill("SIGINT");
     return { status: 504, code: "timeout" };
   };
   assert.equal((await first.ended).code, 1);
-  isAnswering = true;
+  isResponding = true;
   // With another concurrency the batches must stay the same, or a sum would come again under another name.
   const resumed = await murmur([...words, "--resume", "--json", "--concurrency", "6"]);
   assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records], [0, 12]);

@@ -49,7 +49,7 @@ describe("murmur latency with fake nodes", () => {
     assert.equal(code, 1, "n3 does not answer");
   });
 
-  test("--json prints the answers of all nodes as a list", async () => {
+  test("--json prints the responses of all nodes as a list", async () => {
     const { code, stdout } = await murmur(["latency", "--config", three.file, "--json"]);
     const expected = [...reports, { node: "n3", failure: "overloaded: 2 of 3 needed" }];
     assert.deepEqual([code, JSON.parse(stdout)], [1, JSON.parse(JSON.stringify(expected))]);
@@ -57,7 +57,7 @@ describe("murmur latency with fake nodes", () => {
     assert.deepEqual(JSON.parse(one.stdout), [JSON.parse(JSON.stringify(reports[1]))]);
   });
 
-  test("fails only when no node answers", async () => {
+  test("fails only when no node responds", async () => {
     const gone = await FakeNode.start();
     const config = clusterFile(temporaryFolder(), [gone.port]);
     await gone.stop();

@@ -20,8 +20,8 @@ describe("the commands of operators with three fake nodes", () => {
     assert.deepEqual([well.code, well.stdout], [0, "n1  ready\nn2  ready\nn3  ready\n"]);
     const [first, second, third] = three.nodes as [(typeof three.nodes)[0], (typeof three.nodes)[0], { url: string }];
     const waitsFor = "13 of 614 partitions are here; the others are being fetched";
-    first.health = { status: 503, answer: { ready: false, draining: false, waitsFor } };
-    second.health = { status: 503, answer: { code: "draining", detail: "this node is stopping" } };
+    first.health = { status: 503, body: { ready: false, draining: false, waitsFor } };
+    second.health = { status: 503, body: { code: "draining", detail: "this node is stopping" } };
     const ill = await murmur(health);
     assert.deepEqual(
       [ill.code, ill.stdout],
@@ -37,7 +37,7 @@ describe("the commands of operators with three fake nodes", () => {
   });
 });
 
-test("health fails when a node does not answer, and has an exit code of its own when none does", async () => {
+test("health fails when a node does not respond, and has an exit code of its own when none does", async () => {
   const three = await startThree(() => false);
   await three.nodes[2]?.stop();
   const some = await murmur(["health", "--config", three.file]);
@@ -139,7 +139,7 @@ test("drain stops a real node in order, and what it stored is there after the ne
           () => true,
           () => false,
         ),
-      (answers) => !answers,
+      (responds) => !responds,
     );
     setTimeout(() => slow.end("lue"), 1000);
     const drained = await stopping;

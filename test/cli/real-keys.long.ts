@@ -79,7 +79,7 @@ test("get --replicas shows the copies of every type", async () => {
   ] as const) {
     assert.equal((await run(write)).code, 0, write);
     const look = () => run(`get ${read} --replicas`);
-    // An agreed change reaches the rows a moment after its answer.
+    // An agreed change reaches the records a moment after its response.
     const { stdout } = await eventually(look, ({ stderr, stdout }) => {
       return stderr.endsWith("all replicas hold the same\n") && !stdout.includes("(nothing)");
     });

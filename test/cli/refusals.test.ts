@@ -40,14 +40,14 @@ describe("refused requests", () => {
   test("when all nodes refuse, the reason of the first is reported", async () => {
     first.instead = (_asked, response) => problem(response, 503, "clock-skew");
     second.instead = (_asked, response) => problem(response, 503, "draining");
-    const answer = await cluster.ask(put);
-    assert.equal(answer.url, first.url);
-    assert.equal(problemFailure(answer).exitCode, 4);
+    const response = await cluster.ask(put);
+    assert.equal(response.url, first.url);
+    assert.equal(problemFailure(response).exitCode, 4);
     const half = new Cluster([first.url, "http://127.0.0.1:1"], 5000);
     assert.equal((await half.ask(put)).url, first.url);
   });
 
-  test("any other refusal is the answer, and no other node is tried", async () => {
+  test("any other refusal is the response, and no other node is tried", async () => {
     for (const [status, code] of [
       [503, "unavailable"],
       [503, "overloaded"],

@@ -56,7 +56,7 @@ describe("murmur repair with fake nodes", () => {
     assert.ok(asked.includes("POST /v1/repair?"));
   });
 
-  test("fails when damage is left, a comparison did not finish, or a node does not answer", async () => {
+  test("fails when damage is left, a comparison did not finish, or a node does not respond", async () => {
     const whole = [reportOf("n1"), reportOf("n2"), reportOf("n3")] as const;
     const damaged = await run([reportOf("n1", { found: { ...FOUND, row: 2 }, damagedRows: 1 }), whole[1], whole[2]]);
     assert.equal(damaged.code, 1);

@@ -193,7 +193,7 @@ test("each update of a counter, set or map is one POST, and its result is printe
   assert.deepEqual(JSON.parse(traced.stdout), { ok: true, value: { m: {} }, context: "Y29u", node: node.url });
 });
 
-test("an increment without an answer is not sent again", async () => {
+test("an increment without a response is not sent again", async () => {
   node.instead = (_asked, response) => {
     response.destroy();
     return true;

@@ -79,7 +79,7 @@ describe("the cluster", () => {
     assert.equal(code, 0, "all are up and ready");
     assert.match(stdout, /^The disk of n2 is full.*\nThe versions are mixed, with 0\.1\.0 on n1 beside 0\.2\.0/);
     assert.match(stdout, /\nUP +n1 .* \? +0\.1\.0\nUP +n2 .* FULL +0\.2\.0\n/);
-    other.health = { status: 200, answer: { ready: true, disk: "full" } };
+    other.health = { status: 200, body: { ready: true, disk: "full" } };
     assert.match((await murmur(["health", "--node", other.url])).stdout, /ready \(its disk is full/);
   });
 

@@ -40,7 +40,7 @@ describe("murmur top with fake nodes", () => {
     assert.equal(code, 1, "n3 does not answer");
   });
 
-  test("--json names the nodes that did not answer, and --limit bounds the number of keys", async () => {
+  test("--json names the nodes that did not respond, and --limit bounds the number of keys", async () => {
     const { code, stdout } = await murmur(["top", "--once", "--json", "--limit", "1", "--config", three.file]);
     const { at, ...report } = JSON.parse(stdout);
     assert.ok(at > 0);

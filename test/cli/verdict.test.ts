@@ -8,7 +8,7 @@ const NOW_MS = Date.UTC(2027, 0, 1);
 const IDS = ["n1", "n2", "n3", "n4"];
 const PLACEMENTS = [{ replication: 3, owners: IDS.map((left) => IDS.filter((id) => id !== left)) }];
 
-/** What nodes report beyond a healthy node's facts. `misses`: whom it sees as down. `silent`: it does not answer. */
+/** What nodes report beyond a healthy node's facts. `misses`: whom it sees as down. `silent`: it does not respond. */
 type Changes = Readonly<Record<string, (Partial<NodeReport> & { readonly misses?: readonly string[] }) | "silent">>;
 
 function verdict(changes: Changes, down: readonly string[] = []): Verdict {

@@ -133,7 +133,7 @@ describe("under Wine", { skip: !hasWine && "Wine is not installed" }, () => {
     await murmur("backup", "..\\backups");
   });
 
-  test("a killed node is reported, the others answer, and it starts again with its data", async () => {
+  test("a killed node is reported, the others respond, and it starts again with its data", async () => {
     const [, pid] = /n3 .* pid (\d+)/.exec(up.output()) ?? [];
     await ended(wine(NODE, "-e", `process.kill(${pid})`));
     await shows(up, /n3 has stopped by itself/);

@@ -22,16 +22,22 @@ afterEach(async () => {
 });
 after(() => cluster.stop());
 
-interface Answered {
+interface PutResult {
   readonly status: number;
-  /** The code of the problem, if the answer is one. */
+  /** The code of the problem, if the response is one. */
   readonly code: string | undefined;
 }
 
 /** For requests that must fail. */
 const BRIEF = "200ms";
 
-async function put(id: string, level: string, key = "k", value = "x", timeout = `${PATIENCE_MS}ms`): Promise<Answered> {
+async function put(
+  id: string,
+  level: string,
+  key = "k",
+  value = "x",
+  timeout = `${PATIENCE_MS}ms`,
+): Promise<PutResult> {
   const url = `${cluster.node(id).url}/v1/buckets/b/keys/${key}?w=${level}&timeout=${timeout}`;
   const response = await fetch(url, { method: "PUT", body: value });
   const text = await response.text();
@@ -53,11 +59,11 @@ async function get(id: string, level: string, key = "k"): Promise<string> {
 
 /** At first such a write times out. Once the node has noticed that too few others are up, it refuses the write. */
 async function refuses(id: string, level: string): Promise<void> {
-  const answered = await eventually(
+  const result = await eventually(
     () => put(id, level, "refused", "x", BRIEF),
     ({ status }) => status !== 504,
   );
-  assert.deepEqual(answered, { status: 503, code: "unavailable" });
+  assert.deepEqual(result, { status: 503, code: "unavailable" });
 }
 
 test("a cluster that was just started takes writes at ALL, through every node", async () => {
@@ -101,7 +107,7 @@ test("a cut stays when its node is restarted", async () => {
   await fails("n1", "QUORUM", "refused");
 });
 
-test("a paused node does not answer, and continues where it was", async () => {
+test("a paused node does not respond, and continues where it was", async () => {
   await cluster.pause("n2");
   assert.equal(cluster.node("n2").state, "paused");
   await fails("n1", "ALL");
@@ -158,7 +164,7 @@ test("a wiped node has no data, and has all of it again after heal", async () =>
   await eachOf(keys, 8, async (key) => assert.equal(await get("n2", "ONE", key), key));
 });
 
-test("a slow node answers late, other nodes do not, and heal ends it", async () => {
+test("a slow node responds late, other nodes do not, and heal ends it", async () => {
   await cluster.slow("n3", { percent: 100, delayMs: 60_000 });
   await fails("n1", "ALL");
   await accepts("n1", "TWO");
@@ -166,7 +172,7 @@ test("a slow node answers late, other nodes do not, and heal ends it", async () 
   await accepts("n1", "ALL");
 });
 
-test("a node that is slow at times answers some requests in time and others not", async () => {
+test("a node that is slow at times serves some requests in time and others not", async () => {
   await cluster.slow("n3", { percent: 50, delayMs: 60_000 });
   const outcomes = new Set<boolean>();
   await eventually(

@@ -77,8 +77,8 @@ test("under any combination of faults, no write that was acknowledged at QUORUM 
   assert.ok(kept.size > ROUNDS, `only ${kept.size} writes were acknowledged`);
   await eachOf([...kept], WRITERS, async (key) => {
     const read = async () => {
-      const answer = await fetch(keyUrl(cluster, key, "r=ALL&timeout=20s"));
-      return [answer.status, await answer.text()] as const;
+      const response = await fetch(keyUrl(cluster, key, "r=ALL&timeout=20s"));
+      return [response.status, await response.text()] as const;
     };
     // ALL is refused while a busy node counts as down.
     assert.deepEqual(await eventually(read, ([, text]) => !text.includes('"unavailable"')), [200, key]);

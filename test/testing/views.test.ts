@@ -37,7 +37,7 @@ test("all nodes must be ready only if the cluster has no faults", () => {
   assert.deepEqual(lackingViews(views, all, true), ["n1 does not see n2 as ready", "n2 does not see n2 as ready"]);
 });
 
-test("a node that is up must have answered the pings from before the end of the fault", () => {
+test("a node that is up must have replied to the pings from before the end of the fault", () => {
   const views = viewsOf([UP, { ...UP, unansweredMs: 900 }], [{ ...UP, unansweredMs: 5 }, UP]);
   assert.deepEqual(lackingViews(views, all, true, 20), ["n2 has not answered n1 yet"]);
 });

@@ -12,7 +12,7 @@ import { startCluster } from "../patient-cluster.js";
 import { openTab, skip, startBrowser, type Tab, WIDE } from "./browser.js";
 
 const MARKUP = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
-/** Browsers log each answer with such a status. */
+/** Browsers log each response with such a status. */
 const status = (...codes: readonly (number | string)[]) => new RegExp(`status of (${codes.join("|")})`);
 
 interface Scene extends Tab {
@@ -356,7 +356,9 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
-  async "a value that joins siblings lasts as the longest, and a change without an answer is not called failed"(scene) {
+  async "a value that joins siblings lasts as the longest, and a change without a response is not called failed"(
+    scene,
+  ) {
     const { page, db, go, sees, press, assertQuiet } = scene;
     const carts = db.bucket("carts");
     for (const [key, ttls] of Object.entries({ mia: ["1h", "3h", "2h"], ben: ["1h", "none", "2h"] })) {
@@ -607,7 +609,7 @@ async function changeOverview({ page }: Scene, change: (overview: Overview) => O
   await page.reload();
 }
 
-/** Lets the node seem to answer with a longer list: its first item, once with each of these changes. */
+/** Lets the node seem to respond with a longer list: its first item, once with each of these changes. */
 async function multiply({ page, ask }: Scene, path: string, list: string, changes: readonly object[]): Promise<void> {
   const report = (await (await ask("GET", path)).json()) as Record<string, object[]>;
   const json = { ...report, [list]: changes.map((change) => ({ ...report[list]?.[0], ...change })) };

@@ -149,7 +149,7 @@ describe("the playground", { skip }, () => {
     await button("Slow n3").waitFor();
   });
 
-  test("a node that is cut off answers with a stale value", async () => {
+  test("a node that is cut off responds with a stale value", async () => {
     await disturb("Cut off n3", "Connect n3");
     await seen(rowOf("n3"), "cut off");
     await send("Write", "QUORUM", /You have written/);

@@ -63,8 +63,8 @@ function sideJson(side: Figures, counts: HedgeCounts | undefined): object {
 }
 
 /**
- * The counts of the whole cluster, for all programs. To read them at each turn would disturb the nodes, so in a comparison
- * all hedges stand with the side that hedges.
+ * The counts of the whole cluster, for all programs. To read them in each slot would disturb the nodes, so in a
+ * comparison all hedges stand with the side that hedges.
  */
 function clusterCountsOf({ clusterCounts, figures }: BenchResult, index: number): HedgeCounts | undefined {
   if (clusterCounts === undefined || figures.length === 1) return clusterCounts;

@@ -4,7 +4,7 @@
 import { randomInt } from "node:crypto";
 import { fitRate, type Trial } from "../../testing/load/fit-rate.js";
 import { idlePercentOf } from "../../testing/load/machine-time.js";
-import { type LoadPlan, type Side, TURN_MS, type Turn } from "../../testing/load/plan.js";
+import { type LoadPlan, type Side, SLOT_MS, type Slot } from "../../testing/load/plan.js";
 import { LoadProcess } from "../../testing/load/process.js";
 import { allErrors, type LoadProgress, type LoadReport } from "../../testing/load/report.js";
 import { between, type HedgeCounts, scrape } from "../../testing/load/scrape.js";
@@ -13,7 +13,7 @@ import type { ClusterOptions } from "../connection/cluster.js";
 import { failure } from "../exit.js";
 import { counted, grouped } from "../output/terminal.js";
 import { disturb } from "./own-cluster.js";
-import { FITTED_RATES, type Settings, turnsOf, withFittedRate } from "./settings.js";
+import { FITTED_RATES, type Settings, slotsOf, withFittedRate } from "./settings.js";
 import { type BenchTarget, ownTarget, runningTarget, type Setup, tryRequests } from "./target.js";
 
 export interface Measurement {
@@ -51,7 +51,7 @@ const START_EXPECTED_MS = 30_000;
 /** Nodes need some milliseconds for their metrics, so these are read before the measurement begins. */
 const SCRAPE_AHEAD_MS = 400;
 /** In the first second of a trial the client connects, so that second does not count. */
-const TRIAL_TURNS: readonly Turn[] = [undefined, 0, 0].map((round) => ({ side: 0, round }));
+const TRIAL_SLOTS: readonly Slot[] = [undefined, 0, 0].map((round) => ({ side: 0, round }));
 
 export async function measure(settings: Settings, options: ClusterOptions, watcher: Watcher): Promise<Measurement> {
   let target: BenchTarget | undefined;
@@ -154,15 +154,15 @@ class Run {
   private async warmNewNodes(): Promise<number | undefined> {
     const seconds = this.settings.warmUpSeconds;
     if (seconds === 0) return undefined;
-    const turns = Array.from({ length: seconds }, (_, second) => {
+    const slots = Array.from({ length: seconds }, (_, second) => {
       return { side: second % this.policies.length, round: second === seconds - 1 ? 0 : undefined };
     });
     const plan: LoadPlan = {
       ...this.base,
       sides: this.policies,
-      turns,
+      slots,
       arrivals: { kind: "closed" },
-      lastingMs: seconds * TURN_MS,
+      lastingMs: seconds * SLOT_MS,
     };
     const reports = await this.run(plan, ({ elapsedMs }) => [elapsedMs / plan.lastingMs, "warming the new nodes up"]);
     return reports.reduce((sum, { answered }) => sum + answered, 0);
@@ -174,9 +174,9 @@ class Run {
       const plan: LoadPlan = {
         ...this.base,
         sides: this.policies.slice(-1),
-        turns: TRIAL_TURNS,
+        slots: TRIAL_SLOTS,
         arrivals: { kind: "poisson", perSecond },
-        lastingMs: TRIAL_TURNS.length * TURN_MS,
+        lastingMs: TRIAL_SLOTS.length * SLOT_MS,
       };
       const phase = `trying ${grouped(perSecond)} a second`;
       const [report] = await this.run(plan, ({ elapsedMs }) => [elapsedMs / plan.lastingMs, phase]);
@@ -186,20 +186,20 @@ class Run {
 
   private async runSchedule(settings: Settings) {
     const { target, policies } = this;
-    const turns = turnsOf(settings, new SeededRandom(this.base.seed).fork("turns"));
+    const slots = slotsOf(settings, new SeededRandom(this.base.seed).fork("slots"));
     const plan: LoadPlan = {
       ...this.base,
       sides: [...policies, { kind: "floor" }],
-      turns,
+      slots,
       arrivals: { kind: "poisson", perSecond: settings.rate },
-      lastingMs: turns.length * TURN_MS,
+      lastingMs: slots.length * SLOT_MS,
       underWayMax: UNDER_WAY_MAX,
     };
-    const countedFromMs = TURN_MS * turns.findIndex(({ side, round }) => round !== undefined && side < policies.length);
+    const countedFromMs = SLOT_MS * slots.findIndex(({ side, round }) => round !== undefined && side < policies.length);
     const ending = new AbortController();
     let countsBefore: Promise<HedgeCounts | undefined> | undefined;
     let disturbing: Promise<unknown> | undefined;
-    this.watcher.onStep(`measuring for ${turns.length} s at ${grouped(settings.rate)}/s, warm-up and floor included`);
+    this.watcher.onStep(`measuring for ${slots.length} s at ${grouped(settings.rate)}/s, warm-up and floor included`);
     try {
       const reports = await this.run(plan, ({ elapsedMs }) => {
         if (target.own !== undefined) {
@@ -209,7 +209,7 @@ class Run {
           });
         }
         if (elapsedMs >= countedFromMs - SCRAPE_AHEAD_MS) countsBefore ??= this.counts();
-        return [elapsedMs / plan.lastingMs, this.phaseOf(turns[Math.floor(elapsedMs / TURN_MS)])];
+        return [elapsedMs / plan.lastingMs, this.phaseOf(slots[Math.floor(elapsedMs / SLOT_MS)])];
       });
       ending.abort();
       const trouble = await disturbing;
@@ -220,9 +220,9 @@ class Run {
     }
   }
 
-  private phaseOf(turn: Turn | undefined): string {
-    if (turn === undefined) return "waiting for the last answers";
-    return turn.round === undefined ? "warming up" : "measuring";
+  private phaseOf(slot: Slot | undefined): string {
+    if (slot === undefined) return "waiting for the last answers";
+    return slot.round === undefined ? "warming up" : "measuring";
   }
 
   private run(plan: LoadPlan, stateOf: (progress: LoadProgress) => [share: number, name: string]) {
@@ -234,7 +234,7 @@ class Run {
     });
   }
 
-  /** If a node does not answer, the counts are unknown; the bench goes on. */
+  /** If a node does not respond, the counts are unknown; the bench goes on. */
   private counts(): Promise<HedgeCounts | undefined> {
     return scrape(this.base.urls, this.target.access).catch(() => undefined);
   }

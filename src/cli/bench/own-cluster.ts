@@ -11,7 +11,7 @@ import { parse, stringify } from "yaml";
 import type { ClusterConfig, NodeConfig, Replication } from "../../core/config/cluster.js";
 import { hedgePolicyText } from "../../core/config/hedge-policy.js";
 import { loadClusterFile, parseClusterFile } from "../../server/cluster-file/cluster-file.js";
-import { TURN_MS } from "../../testing/load/plan.js";
+import { SLOT_MS } from "../../testing/load/plan.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../testing/start-cluster.js";
 import { durationText, TIMER_MS_MAX } from "../../util/text.js";
 import { loadConfig } from "../connection/cluster.js";
@@ -114,9 +114,9 @@ export async function disturb(cluster: TestCluster, fault: Fault, signal: AbortS
 
   const beganMs = performance.now();
   const wait = (durationMs: number) => sleep(Math.max(0, durationMs), undefined, { signal }).catch(() => {});
-  // A turn that has passed while this process was held up gets no stall afterwards.
-  for (let turn = 0; ; turn = Math.max(turn + 1, Math.floor((performance.now() - beganMs) / TURN_MS))) {
-    await wait(beganMs + turn * TURN_MS + Math.random() * (TURN_MS - STALL_MS - RECOVERY_MS) - performance.now());
+  // A slot that has passed while this process was held up gets no stall afterwards.
+  for (let slot = 0; ; slot = Math.max(slot + 1, Math.floor((performance.now() - beganMs) / SLOT_MS))) {
+    await wait(beganMs + slot * SLOT_MS + Math.random() * (SLOT_MS - STALL_MS - RECOVERY_MS) - performance.now());
     if (signal.aborted) return;
     await cluster.pause(id);
     await wait(STALL_MS);

@@ -1,8 +1,8 @@
 /**
- * The options of `murmur bench`, checked, and the order of the turns that follows from them.
+ * The options of `murmur bench`, checked, and the order of the slots that follows from them.
  */
 import { MIXES } from "../../testing/load/mix.js";
-import { type Distribution, KEYS_MAX, type Mix, type Turn } from "../../testing/load/plan.js";
+import { type Distribution, KEYS_MAX, type Mix, type Slot } from "../../testing/load/plan.js";
 import { samplesFor } from "../../testing/load/report.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
 import { checkBucket, countOf } from "../arguments.js";
@@ -47,7 +47,7 @@ export interface Settings extends Mix {
   readonly readLevel: string | undefined;
   readonly writeLevel: string | undefined;
   readonly inSessions?: boolean | undefined;
-  /** The hedging policies that take turns; undefined is that of the bucket. */
+  /** The hedging policies that alternate; undefined is that of the bucket. */
   readonly policies: readonly (string | undefined)[];
   /** The fault of a cluster that the command starts itself, or undefined to measure the running cluster. */
   readonly fault: Fault | undefined;
@@ -63,7 +63,7 @@ const SECONDS_MAX = 86_400;
 const VALUE_BYTES_MAX = 1_048_576;
 /** Node.js compiles code when it has run some thousand times in a process. */
 const WARM_UP_SECONDS = 10;
-/** In a longer run a round has several turns of each side, so that the memory does not grow. */
+/** In a longer run a round has several slots of each side, so that the memory does not grow. */
 const ROUNDS_MAX = 40;
 const FLOOR_SECONDS_MAX = 12;
 
@@ -109,20 +109,20 @@ export function withFittedRate(settings: Settings, rate: number): Settings {
 }
 
 /**
- * The turns of a run. The sides are the policies, and after them the floor.
+ * The slots of a run. The sides are the policies, and after them the floor.
  *
  * The order within a round is drawn, so that nothing that repeats on the machine meets one side only. With a cluster of
  * the command's own, the floor is in every round: it has to show what else this machine did meanwhile. A running cluster
  * gets its load without a gap, in which it could catch up; the floor comes before and after.
  */
-export function turnsOf(
+export function slotsOf(
   { policies, seconds, warmUpSeconds, rate, fault, fitsSeconds }: Settings,
   random: Random,
-): Turn[] {
+): Slot[] {
   const floor = policies.length;
   const sides = [...policies.keys()];
   const rounds = Math.min(ROUNDS_MAX, seconds);
-  const times = (count: number, turns: readonly Turn[]) => Array.from({ length: count }, () => turns).flat();
+  const times = (count: number, slots: readonly Slot[]) => Array.from({ length: count }, () => slots).flat();
   const warmUp = (some: readonly number[], inAll: number) =>
     times(
       Math.ceil(inAll / some.length),
@@ -131,7 +131,7 @@ export function turnsOf(
   const roundAt = (second: number) => Math.floor((second * rounds) / seconds);
   const measured = (some: readonly number[]) =>
     Array.from({ length: seconds }, (_, second) => {
-      // A run that a slow machine has made longer saves time with a single turn of the floor in each round.
+      // A run that a slow machine has made longer saves time with a single slot of the floor in each round.
       const skipsFloor = fitsSeconds && roundAt(second) === roundAt(second - 1);
       return shuffled(random, skipsFloor ? sides : some).map((side) => ({ side, round: roundAt(second) }));
     }).flat();

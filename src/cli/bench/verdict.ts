@@ -21,7 +21,7 @@ import { NEVER, secondsFor } from "./settings.js";
 
 /** With a larger share of failed requests, the run has failed. */
 const FAILED_SHARE_MAX = 0.01;
-/** With a smaller share of its requests answered in time, the rate was not reached. */
+/** With a smaller share of its requests served in time, the rate was not reached. */
 export const REACHED_SHARE_MIN = 0.9;
 /** A machine is too busy if one in a hundred of the floor's bytes, or of the generator's requests, waits this long. */
 export const BUSY_MS = 25;
@@ -49,7 +49,7 @@ export interface Figures {
   readonly extraPercent: number;
   /** How late requests left the generator, at p99. */
   readonly waitedMs: number | undefined;
-  /** The shares of this machine's CPU time in the side's turns; undefined where the system does not tell them. */
+  /** The shares of this machine's CPU time in the side's slots; undefined where the system does not tell them. */
   readonly idlePercent: number | undefined;
   readonly stolenPercent: number | undefined;
 }
@@ -111,16 +111,16 @@ function hasTooManyErrors({ requests, report }: Figures): boolean {
 function flawsOf({ settings, sides, isComplete }: Measurement, figures: readonly Figures[], floor: Figures): string[] {
   const flaws = isComplete ? [] : ["the run was stopped before its end"];
   const requests = sumOf(figures.map((side) => side.requests));
-  const answered = sumOf(sides.map((side) => side.answered));
+  const served = sumOf(sides.map((side) => side.answered));
   if (figures.some(hasTooManyErrors)) {
     const limit = `more than ${100 * FAILED_SHARE_MAX} %${figures.length > 1 ? " of one side" : ""}`;
-    flaws.push(`${grouped(requests - answered)} of ${counted(requests, "request")} failed, ${limit}`);
+    flaws.push(`${grouped(requests - served)} of ${counted(requests, "request")} failed, ${limit}`);
   }
   // Requests come by chance, so the rate is compared with those that were due.
   const seconds = sumOf(sides.map((side) => side.seconds));
   const dueSeconds = seconds - sumOf(sides.map((side) => side.overrunSeconds));
-  if (answered / seconds < (REACHED_SHARE_MIN * requests) / dueSeconds) {
-    flaws.push(`the rate was not reached: asked ${grouped(settings.rate)}/s, reached ${grouped(answered / seconds)}/s`);
+  if (served / seconds < (REACHED_SHARE_MIN * requests) / dueSeconds) {
+    flaws.push(`the rate was not reached: asked ${grouped(settings.rate)}/s, reached ${grouped(served / seconds)}/s`);
   }
   const floorMs = floor.reads.quantile(0.99) ?? 0;
   const waitedMs = Math.max(...figures.map((side) => side.waitedMs ?? 0));

@@ -34,7 +34,7 @@ type Key = { readonly key: string } | { readonly key64: string };
 const BATCH_DELETES_MAX = 250;
 /** How many keys of a row bucket have their cells deleted at the same time. */
 const ROWS_AT_ONCE = 16;
-/** The keys of a page are given up when so many tries in a row have removed none of them. */
+/** The keys of a page are given up when so many consecutive tries have removed none of them. */
 const IDLE_TRIES_MAX = 4;
 /** The number of tokens on the ring. */
 const TOKENS = 2n ** 64n;
@@ -75,16 +75,16 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
   return EXIT.ok;
 }
 
-/** Asks the question, and ends the command unless the response is yes. */
+/** Asks the question, and ends the command unless the user says yes. */
 export async function confirm(question: string, verb = "deleted"): Promise<void> {
   const { stdin, stderr } = invocation();
   stderr.write(`${question} [y/N] `);
   const lines = createInterface({ input: stdin });
-  const { value: response } = (await lines[Symbol.asyncIterator]().next()) as { value: string | undefined };
+  const { value: answer } = (await lines[Symbol.asyncIterator]().next()) as { value: string | undefined };
   lines.close();
-  if (!stdin.isTTY || response === undefined) stderr.write("\n");
-  if (response === undefined) throw usage(`nothing was ${verb}, because no answer came; in a script, give --yes`);
-  if (!/^y(es)?$/i.test(response.trim())) throw new CommandFailure(EXIT.failure, `nothing was ${verb}`);
+  if (!stdin.isTTY || answer === undefined) stderr.write("\n");
+  if (answer === undefined) throw usage(`nothing was ${verb}, because no answer came; in a script, give --yes`);
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure(EXIT.failure, `nothing was ${verb}`);
 }
 
 /** The level of a command that must find every acknowledged write of a bucket, and replace it. */

@@ -25,8 +25,8 @@ export interface AskClusterLog {
   readonly timeoutMs: number;
 }
 
-/** The node that has answered does not have the route. */
-export class EarlierRelease extends CommandFailure {}
+/** The node that has responded does not have the route. */
+class EarlierRelease extends CommandFailure {}
 
 export async function openClusterLog(options: ClusterOptions, timeoutMs = RESPONSE_TIMEOUT_MS): Promise<AskClusterLog> {
   const cluster = await openCluster(options, timeoutMs);

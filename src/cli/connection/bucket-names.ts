@@ -36,7 +36,9 @@ export async function bucketNamed(name: string, options: ClusterOptions): Promis
   return name;
 }
 
-/** Says that a bucket holds nothing, unless a node stores rows of it, the cluster file names it, or that is unknown. */
+/**
+ * Says that a bucket holds nothing, unless a node stores records of it, the cluster file names it, or that is unknown.
+ */
 export async function sayIfUnknown(bucket: string, options: ClusterOptions): Promise<void> {
   const known = await knownBuckets(options);
   if (known === undefined || known.has(bucket)) return;
@@ -46,7 +48,7 @@ export async function sayIfUnknown(bucket: string, options: ClusterOptions): Pro
 }
 
 /**
- * The buckets that are declared or hold records. The result is undefined when a node does not answer, or does not say
+ * The buckets that are declared or hold records. The result is undefined when a node does not respond, or does not say
  * which buckets it stores, because any bucket may be there.
  */
 async function knownBuckets(options: ClusterOptions): Promise<ReadonlySet<string> | undefined> {

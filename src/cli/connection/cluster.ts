@@ -77,21 +77,21 @@ const BEYOND_DEADLINE_MS = 1000;
 export const RESPONSE_TIMEOUT_MS = 5000;
 
 /**
- * Sends requests to the first node that answers. The next node is tried when the
+ * Sends requests to the first node that responds. The next node is tried when the
  * request was certainly not sent, when the node refuses what another may take, or when
  * sending it twice does no harm. A write that was sent and got no response may have been
  * applied: that is reported, and the write is not sent again.
  */
 export class Cluster {
   private readonly agent: Agent;
-  /** The URLs whose proxies have answered in place of their nodes. They are tried last. */
+  /** The URLs whose proxies have responded in place of their nodes. They are tried last. */
   private readonly lost = new Set<string>();
 
   constructor(
     /** The base URLs of the nodes, which are tried in this order. */
     readonly urls: readonly string[],
     private readonly timeoutMs: number,
-    /** The cluster to which the nodes must belong. If it is undefined, any cluster that answers is accepted. */
+    /** The cluster to which the nodes must belong. If it is undefined, any cluster that responds is accepted. */
     readonly expected?: ExpectedCluster,
   ) {
     this.agent = keepAliveAgent(urls[0] ?? "");
@@ -106,7 +106,7 @@ export class Cluster {
     let isUp = false;
     let isInDoubt = false;
     const refusedByProxy: ClusterResponse[] = [];
-    const onUnanswered = (url: string, reason: string, wasSent: boolean, status?: number): void => {
+    const onNoResponse = (url: string, reason: string, wasSent: boolean, status?: number): void => {
       failures.push(`${url} (${reason})`);
       if (status !== undefined && !mayBeForCaller(status)) this.lost.add(url);
       isInDoubt ||= wasSent && request.method !== "GET" && !request.isRead;
@@ -125,7 +125,7 @@ export class Cluster {
             if (!isRepeatable(request)) throw proxyRefusal(received, true);
             refusedByProxy.push(received);
           }
-          onUnanswered(url, `its proxy answered ${received.status}`, true, received.status);
+          onNoResponse(url, `its proxy answered ${received.status}`, true, received.status);
         } else if (isRefusalOfNode(received)) refusal ??= received;
         else {
           // A node has taken the request that these proxies have refused, so they were the cause.
@@ -144,13 +144,13 @@ export class Cluster {
         }
         if (!axios.isAxiosError(error)) throw error;
         isUp ||= hasTlsTrouble(error);
-        onUnanswered(url, reasonOf(error), !wasNeverSent(error));
+        onNoResponse(url, reasonOf(error), !wasNeverSent(error));
       }
     }
     if (refusal !== undefined) return { ...refusal, isInDoubt };
     if (otherCluster !== undefined && !isInDoubt) throw otherCluster;
     if (refusedByProxy[0] !== undefined) throw proxyRefusal(refusedByProxy[0], isInDoubt);
-    throw new Unanswered(failures, isUp, isInDoubt);
+    throw new NoResponse(failures, isUp, isInDoubt);
   }
 
   private async send(axios: AxiosStatic, url: string, request: ClusterRequest): Promise<AxiosResponse<Buffer>> {
@@ -215,7 +215,7 @@ export async function openCluster(options: ClusterOptions, timeoutMs?: number): 
   return new Cluster(config.nodes.map(urlOf), beyond(timeoutMs ?? config.limits.requestDeadlineMs), expected);
 }
 
-/** One node, for requests that each node answers for itself. */
+/** One node, for requests that concern that node itself. */
 export interface Target {
   /** The id of the node. With `--node` this is its URL, until the node has told its id. */
   readonly node: string;
@@ -329,8 +329,8 @@ export function repeatablePost(path: string, json: object): ClusterRequest {
   return { method: "POST", path, isRepeatable: true, isRead, headers, body: Buffer.from(JSON.stringify(json)) };
 }
 
-/** None of the nodes that were tried has answered. Nothing was changed, unless `mayHaveApplied`. */
-export class Unanswered extends CommandFailure {
+/** None of the nodes that were tried has responded. Nothing was changed, unless `mayHaveApplied`. */
+export class NoResponse extends CommandFailure {
   /**
    * `tried` has each URL with the reason for its failure. `isUp` is true if one of the nodes is there, but TLS with it
    * has failed.
@@ -495,8 +495,8 @@ export function sourceOf(path: string | undefined): string {
 
 /**
  * The limit `name`, from the response of a node that has refused a request because of it; undefined for any other
- * answer. If the command has chosen the size of the request, it sends a smaller one. If the user has, the request stays
- * refused.
+ * response. If the command has chosen the size of the request, it sends a smaller one. If the user has, the request
+ * stays refused.
  */
 export function limitFromRefusal(response: ClusterResponse, name: string): number | undefined {
   if (response.status !== 400 && response.status !== 413) return undefined;

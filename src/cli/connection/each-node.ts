@@ -1,6 +1,6 @@
 /**
  * Sends one request to every node, for facts that each node knows only of itself. A
- * node that does not answer is reported; if no node answers, the command fails.
+ * node that does not respond is reported; if no node responds, the command fails.
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { checkNodeIds } from "../arguments.js";
@@ -12,11 +12,11 @@ import {
   Cluster,
   type ClusterOptions,
   type ClusterRequest,
+  NoResponse,
   openCluster,
   RESPONSE_TIMEOUT_MS,
   type Target,
   targetsOf,
-  Unanswered,
   urlOf,
 } from "./cluster.js";
 import { OtherCluster } from "./expected-cluster.js";
@@ -28,7 +28,7 @@ export interface ResponseOfNode<Status> {
   readonly failure?: CommandFailure;
 }
 
-/** Sends one request to all nodes at the same time, and fails only when none answers. */
+/** Sends one request to all nodes at the same time, and fails only when none responds. */
 export function askEach<Status>(
   options: ClusterOptions,
   request: string | ClusterRequest,
@@ -37,8 +37,8 @@ export function askEach<Status>(
 }
 
 /**
- * Calls `ask` for all nodes at the same time, and fails only when none answers. `waitMs`: how long a node may wait
- * before it answers, such as for hints to be delivered.
+ * Calls `ask` for all nodes at the same time, and fails only when none responds. `waitMs`: how long a node may wait
+ * before it responds, such as for hints to be delivered.
  */
 export async function eachNode<Status>(
   options: ClusterOptions,
@@ -48,7 +48,7 @@ export async function eachNode<Status>(
   return askTargets(await targetsOf(options), waitMs, ask);
 }
 
-/** Calls `ask` for these nodes at the same time, and fails only when none answers. */
+/** Calls `ask` for these nodes at the same time, and fails only when none responds. */
 export async function askTargets<Status>(
   targets: readonly Target[],
   waitMs: number,
@@ -69,9 +69,9 @@ export async function askTargets<Status>(
   if (first === undefined || failures.length < responses.length) return responses.map(withoutAdvice);
   const otherCluster = failures.find((failure) => failure instanceof OtherCluster);
   if (otherCluster !== undefined) throw otherCluster;
-  const silent = failures.flatMap((failure) => (failure instanceof Unanswered ? failure : []));
+  const silent = failures.flatMap((failure) => (failure instanceof NoResponse ? failure : []));
   if (silent.length === failures.length) {
-    throw new Unanswered(
+    throw new NoResponse(
       silent.flatMap(({ tried }) => tried),
       silent.some(({ isUp }) => isUp),
       silent.some(({ mayHaveApplied }) => mayHaveApplied),
@@ -80,10 +80,10 @@ export async function askTargets<Status>(
   throw new CommandFailure(first.exitCode, failures.map(({ message }) => message).join("\n"), first.data);
 }
 
-/** Other nodes have answered, so the advice to start the cluster is left out. */
+/** Other nodes have responded, so the advice to start the cluster is left out. */
 function withoutAdvice<Status>(response: ResponseOfNode<Status>): ResponseOfNode<Status> {
   const { target, failure } = response;
-  if (!(failure instanceof Unanswered)) return response;
+  if (!(failure instanceof NoResponse)) return response;
   const sentence = `does not answer: ${failure.tried.join(", ")}`;
   return { target, failure: new CommandFailure(failure.exitCode, sentence, failure.data) };
 }
@@ -106,7 +106,7 @@ export function reportOf<Status>({ target, status, failure }: ResponseOfNode<Sta
   return status ?? { node: target.node, failure: failure?.message };
 }
 
-/** The nodes that have not answered. */
+/** The nodes that have not responded. */
 export function silentOf(responses: readonly ResponseOfNode<unknown>[]): readonly string[] {
   return responses.flatMap(({ target, failure }) => (failure === undefined ? [] : target.node));
 }
@@ -117,7 +117,7 @@ export function sayFailures(responses: readonly ResponseOfNode<unknown>[]): void
 }
 
 /**
- * The exit code is 0 only if all nodes have answered: a script may look for something that only the silent node knows.
+ * The exit code is 0 only if all nodes have responded: a script may look for something that only the silent node knows.
  */
 export function exitCodeOfAll(responses: readonly ResponseOfNode<unknown>[]): ExitCode {
   return silentOf(responses).length === 0 ? EXIT.ok : EXIT.failure;

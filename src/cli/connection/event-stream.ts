@@ -15,7 +15,7 @@ import { tokenHeaders } from "./token.js";
 /** Why a stream broke, or could not be opened. */
 export interface Loss {
   readonly reason: string;
-  /** A server answered, but not with a stream of events. */
+  /** A server responded, but not with a stream of events. */
   readonly isResponse: boolean;
 }
 

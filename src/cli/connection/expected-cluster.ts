@@ -12,7 +12,7 @@ import { shown } from "../output/terminal.js";
 /** 417 Expectation Failed: the node belongs to another cluster, or does not know the header. */
 export const EXPECTATION_FAILED = 417;
 
-/** A node of another cluster answers at this URL; nothing was changed there. */
+/** A node of another cluster responds at this URL; nothing was changed there. */
 export class OtherCluster extends CommandFailure {
   constructor(
     url: string,

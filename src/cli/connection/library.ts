@@ -37,11 +37,11 @@ export async function withConfirmation<Result>(
   }
 }
 
-/** The failure that ends the command, from an error of the library. Without a status, no node has answered. */
+/** The failure that ends the command, from an error of the library. Without a status, no node has responded. */
 export function commandFailureOf({ code, detail, status, mayHaveApplied }: MurmurError): CommandFailure {
-  const isUnanswered = status === undefined && (code === "connection" || code === "timeout");
+  const hasNoResponse = status === undefined && (code === "connection" || code === "timeout");
   const isForeign = foreignStatusOf({ code }) !== undefined;
-  if (isUnanswered || (isForeign && !mayBeForCaller(status)))
+  if (hasNoResponse || (isForeign && !mayBeForCaller(status)))
     return new CommandFailure(EXIT.unreachable, detail, { code: "unreachable", mayHaveApplied });
   return failureOf({ code, detail, mayHaveApplied });
 }

@@ -3,7 +3,7 @@
  */
 import { type Cluster, jsonOf } from "./cluster.js";
 
-/** The body of `/health/ready`. Nodes of versions without `waitsFor` are ready as soon as they answer. */
+/** The body of `/health/ready`. Nodes of versions without `waitsFor` are ready as soon as they respond. */
 interface ReadinessBody {
   readonly ready?: boolean;
   readonly draining?: boolean;
@@ -11,7 +11,7 @@ interface ReadinessBody {
   readonly refusing?: string;
   readonly waitsFor?: string;
   readonly disk?: "low" | "full";
-  /** A stopping node answers with a problem. */
+  /** A stopping node responds with a problem. */
   readonly code?: string;
 }
 

@@ -91,7 +91,7 @@ export async function backupSource(
   }
 }
 
-function rowOf({ placement, storedName }: BackedUpBucket, keyText: string, sort = ""): Uint8Array {
+function storageKeyOf({ placement, storedName }: BackedUpBucket, keyText: string, sort = ""): Uint8Array {
   const key = utf8(keyText);
   return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket: storedName, key, sort: utf8(sort) });
 }
@@ -112,7 +112,7 @@ export class BackupSource implements ExportSource {
   readonly type: string;
   readonly coverage: Coverage;
   readonly bucket: BackedUpBucket;
-  private readonly rows: MergedRows;
+  private readonly records: MergedRows;
   private expired = 0;
   /** The records that only stale parts vouch for: their number, the first of their keys, and the nodes of the parts. */
   private readonly unconfirmed = { count: 0, keys: new Set<string>(), nodes: new Set<string>() };
@@ -149,7 +149,7 @@ export class BackupSource implements ExportSource {
         );
     if (risk !== undefined && this.type === agreed.name)
       say(`warning: the export may have half a transaction: ${risk}`);
-    this.rows = new MergedRows(coverage, this.bucket, onLoss);
+    this.records = new MergedRows(coverage, this.bucket, onLoss);
   }
 
   get asOf(): string | undefined {
@@ -159,7 +159,7 @@ export class BackupSource implements ExportSource {
   async *read(after: string | undefined): AsyncGenerator<Write | PageEnd> {
     try {
       if (this.options.key !== undefined) yield* this.writesOfKey(this.options.key);
-      else yield* this.pagesBehind(after === undefined ? undefined : this.rowOfPosition(after));
+      else yield* this.pagesBehind(after === undefined ? undefined : this.storageKeyOfPosition(after));
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       const remedy = "use the version of MurmurDB that made the backup";
@@ -168,7 +168,7 @@ export class BackupSource implements ExportSource {
   }
 
   sayFindings(records: number): void {
-    for (const [{ part }, partitions] of this.rows.damaged) {
+    for (const [{ part }, partitions] of this.records.damaged) {
       say(
         `warning: the backup ${part.time} of ${part.node} is damaged in ${partitionsText([...partitions])}; writes that only it had may be missing`,
       );
@@ -217,16 +217,16 @@ export class BackupSource implements ExportSource {
     const name = catalogOf(buckets);
     const catalog = name === undefined ? undefined : bucketInBackup(name, coverage, []);
     if (catalog === undefined) return undefined;
-    const row = rowOf(catalog, CATALOG_KEY, table);
-    const [found] = new MergedRows(coverage, catalog, warnOfLoss).between(row, positionAfter(row));
+    const storageKey = storageKeyOf(catalog, CATALOG_KEY, table);
+    const [found] = new MergedRows(coverage, catalog, warnOfLoss).between(storageKey, positionAfter(storageKey));
     const value = found && catalog.lattice.view(found.state, Date.now()).contents[0]?.value;
     return value && JSON.parse(asBuffer(value).toString());
   }
 
   private *writesOfKey(key: string): Generator<Write> {
-    const first = rowOf(this.bucket, key);
+    const first = storageKeyOf(this.bucket, key);
     let isFound = false;
-    for (const merged of this.rows.between(first, positionBehindKey(first))) {
+    for (const merged of this.records.between(first, positionBehindKey(first))) {
       isFound = true;
       yield* this.writesOf(merged);
     }
@@ -239,7 +239,7 @@ export class BackupSource implements ExportSource {
     let bytes = 0;
     let beganMs = performance.now();
     async function endPage(partition: number): Promise<PageEnd> {
-      // The files are read synchronously, so signals and the progress line get their turn only here.
+      // The files are read synchronously, so signals and the progress line are handled only here.
       await nextTurn();
       bytes = 0;
       beganMs = performance.now();
@@ -248,7 +248,7 @@ export class BackupSource implements ExportSource {
     const first = begin === undefined ? 0 : partitionOfRow(begin, partitions);
     for (let partition = first; partition < partitions; partition++) {
       const { from, to } = partitionBounds(this.bucket.placement, partitions, partition);
-      for (const merged of this.rows.between(begin && partition === first ? positionAfter(begin) : from, to)) {
+      for (const merged of this.records.between(begin && partition === first ? positionAfter(begin) : from, to)) {
         last = merged.row;
         bytes += last.length;
         for (const write of this.writesOf(merged)) {
@@ -265,7 +265,7 @@ export class BackupSource implements ExportSource {
   private writesOf({ row, state, unconfirmed }: MergedRow): Write[] {
     const { lattice } = this.bucket;
     const { contents } = lattice.view(state, Date.now());
-    if (contents.length === 0) this.expired += lattice.view(state, this.rows.timeMs).contents.length;
+    if (contents.length === 0) this.expired += lattice.view(state, this.records.timeMs).contents.length;
     const writes = writesOfCell(this.type, keyOfRow(row), sortOfRow(row), contents);
     const [first] = writes;
     if (unconfirmed !== undefined && first !== undefined) {
@@ -277,10 +277,11 @@ export class BackupSource implements ExportSource {
     return writes;
   }
 
-  private rowOfPosition(after: string): Uint8Array {
-    const row = Buffer.from(after, "base64url");
+  private storageKeyOfPosition(after: string): Uint8Array {
+    const storageKey = Buffer.from(after, "base64url");
     const { storedName, placement } = this.bucket;
-    if (isRow(row) && bucketOfRow(row) === storedName && placementOfRow(row) === placement) return row;
+    if (isRow(storageKey) && bucketOfRow(storageKey) === storedName && placementOfRow(storageKey) === placement)
+      return storageKey;
     throw usage("--after is not a position that an export of this bucket from a backup has printed");
   }
 

@@ -66,7 +66,7 @@ const FAILURES_SHOWN_MAX = 20;
 export const FAILED_AT_START_MAX = 100;
 
 /**
- * One run over the file. Batches are sent several at a time and answered in any order, but two writes of one key are
+ * One run over the file. Batches are sent several at a time and end in any order, but two writes of one key are
  * never sent at the same time: so the later one wins, as in the file. `onFirstIdempotencyKey` is called before the first write with
  * an idempotency key.
  */
@@ -107,7 +107,7 @@ class ImportRun {
   async finish(records: AsyncIterable<ImportRecord>): Promise<void> {
     try {
       for await (const batch of this.unsentBatches(records)) {
-        await this.waitForTurn(batch);
+        await this.waitUntilSendable(batch);
         if (this.isStopping) break;
         this.send(batch);
       }
@@ -140,7 +140,7 @@ class ImportRun {
   }
 
   /** Waits for room, for records that are too far behind, and for earlier writes of the same keys. */
-  private async waitForTurn({ writes, records }: Batch): Promise<void> {
+  private async waitUntilSendable({ writes, records }: Batch): Promise<void> {
     const { concurrency } = this.plan;
     const mustWait = () =>
       this.recordsUnderWay > 0 &&
@@ -233,7 +233,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   if (options.resume && statePath === undefined)
     throw usage("--resume: to resume an import of stdin, give it a --state FILE");
   const cluster = await openCluster(options);
-  // The import ends here if no node answers.
+  // The import ends here if no node responds.
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   await refuseIfDropped(cluster, status, options.bucket);
   const identity = { ...fileIdentity, cluster: status.cluster };

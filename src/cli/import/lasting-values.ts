@@ -53,7 +53,7 @@ async function* withoutExportedValues(records: Records, refusal: CommandFailure)
 }
 
 /**
- * Only the node that takes a write reads its `ttl`, so other members may be of any release. One that does not answer
+ * Only the node that takes a write reads its `ttl`, so other members may be of any release. One that does not respond
  * now does no harm either: if it refuses a batch later, the client sends that to another node.
  */
 async function oldNodesOf({ urls, expected }: Cluster): Promise<string[]> {

@@ -1,5 +1,5 @@
 /**
- * The progress of an import, and its checkpoint. Records are answered in any order, so a
+ * The progress of an import, and its checkpoint. Records are settled in any order, so a
  * later run may skip only the beginning of the file up to the first record without a result.
  */
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";

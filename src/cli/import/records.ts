@@ -366,7 +366,7 @@ function wrapperHint(option: string, name: string, value: unknown): string {
 }
 
 /**
- * Gives advice if the records seem to be in a list inside this object, since many APIs answer `{"items":[…]}`. `field`
+ * Gives advice if the records seem to be in a list inside this object, since many APIs return `{"items":[…]}`. `field`
  * is a field that the records have.
  */
 function listHint(record: Record<string, unknown>, field?: string): string {

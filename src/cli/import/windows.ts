@@ -54,7 +54,7 @@ async function* oneAhead<Item>(items: AsyncGenerator<Item>): AsyncGenerator<Item
   try {
     for (let present = await items.next(); !present.done; ) {
       const upcoming = items.next();
-      // A failure is thrown below, when its turn has come.
+      // A failure is thrown below, when the caller asks for that item.
       upcoming.catch(() => {});
       yield present.value;
       present = await upcoming;

@@ -65,7 +65,7 @@ export async function untilBuilt(ask: AskClusterLog, bucket: string, name: strin
   try {
     for (;;) {
       const { indexes, missing } = await ask<IndexesReport>("GET", "/v1/indexes", { bucket });
-      // The node that answers may be another one than before, which has not learned of the index yet.
+      // The node that responds may be another one than before, which has not learned of the index yet.
       index = indexes.find((each) => each.name === name && each.state !== "waiting");
       if (index !== undefined) lastSeenMs = line.elapsedMs;
       else if (line.elapsedMs - lastSeenMs > UNKNOWN_MS_MAX) {

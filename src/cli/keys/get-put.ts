@@ -105,7 +105,7 @@ export function sayHowToResolve(
   say(`  ${commandLine("put", [bucket, wordFor(key), "VALUE"], rest)}`);
 }
 
-/** A 404 of a node says that the key is not found. Any other server may answer 404 for the path. */
+/** A 404 of a node says that the key is not found. Any other server may respond with 404 for the path. */
 function isNotFound(response: ClusterResponse): boolean {
   return response.status === 404 && "found" in (jsonOf(response) as object);
 }

@@ -23,7 +23,7 @@ const UNKNOWN: Readonly<Record<string, string>> = {
 };
 
 /**
- * Prints the replicas. The exit code says whether all have answered, and whether there is a value. Replicas that differ
+ * Prints the replicas. The exit code says whether all have replied, and whether there is a value. Replicas that differ
  * are no failure.
  */
 export async function getReplicas(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {

@@ -8,7 +8,7 @@ import type { LayoutReport, PlanReport } from "../../api/reports/layout-reports.
 import { bytesText } from "../../util/words.js";
 import { timeoutMsIn } from "../arguments.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
-import { type ClusterOptions, configPath, loadConfig, subjectOfFailure, Unanswered } from "../connection/cluster.js";
+import { type ClusterOptions, configPath, loadConfig, NoResponse, subjectOfFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import {
   commandLine,
@@ -187,7 +187,7 @@ function timeoutMsOf({ wait, timeout }: WaitOptions): number {
   return timeoutMsIn(timeout, "30s or 2h", 1);
 }
 
-/** Waits for the end of the change. Nodes may restart meanwhile, and the next one that answers may be behind. */
+/** Waits for the end of the change. Nodes may restart meanwhile, and the next one that responds may be behind. */
 async function settled(ask: AskClusterLog, first: LayoutReport, timeoutMs: number): Promise<LayoutReport> {
   let report = first;
   let trouble: string | undefined;
@@ -207,7 +207,7 @@ async function settled(ask: AskClusterLog, first: LayoutReport, timeoutMs: numbe
         if (response.step >= report.step) report = response;
         trouble = undefined;
       } catch (error) {
-        const isTransient = error instanceof Unanswered || (error as CommandFailure).exitCode === EXIT.levelNotMet;
+        const isTransient = error instanceof NoResponse || (error as CommandFailure).exitCode === EXIT.levelNotMet;
         if (!isTransient) throw error;
         trouble = (error as Error).message;
       }

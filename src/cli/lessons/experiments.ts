@@ -34,11 +34,11 @@ const LANES = 4;
 const RACE_KEYS = 16;
 const HEDGE = "5ms";
 
-/** The levels take turns, so that none of them alone meets nodes that have just started and are still slow. */
+/** The levels alternate, so that none of them alone meets nodes that have just started and are still slow. */
 export async function measureFreshness(target: Target): Promise<FreshPicture> {
   const pairs: Pair[] = [];
-  await inLanes(PAIRS * LEVELS.length, EXPERIMENT_MS_MAX, async (turn) => {
-    pairs.push(await writeAndRead(target, LEVELS[turn % LEVELS.length] as Level, Math.floor(turn / LEVELS.length)));
+  await inLanes(PAIRS * LEVELS.length, EXPERIMENT_MS_MAX, async (index) => {
+    pairs.push(await writeAndRead(target, LEVELS[index % LEVELS.length] as Level, Math.floor(index / LEVELS.length)));
   });
   const levels = LEVELS.map((level): Freshness => {
     const own = pairs.filter((pair) => pair.level === level);
@@ -50,33 +50,33 @@ export async function measureFreshness(target: Target): Promise<FreshPicture> {
   return { kind: "fresh", levels };
 }
 
-async function writeAndRead({ send, urls, bucket }: Target, level: Level, turn: number): Promise<Pair> {
-  const key = `${bucket}/${level}-${turn}`;
+async function writeAndRead({ send, urls, bucket }: Target, level: Level, index: number): Promise<Pair> {
+  const key = `${bucket}/${level}-${index}`;
   const value = randomUUID();
   const path = pathOf(key, `w=${level}&${EXPIRING}`);
-  const written = await send(urlAt(urls, turn), { method: "PUT", path, body: value });
+  const written = await send(urlAt(urls, index), { method: "PUT", path, body: value });
   if (!isDone(written)) return { level, outcome: "failed", tookMs: written.elapsedMs };
-  const other = urlAt(urls, turn + 1 + (Math.floor(turn / urls.length) % Math.max(1, urls.length - 1)));
+  const other = urlAt(urls, index + 1 + (Math.floor(index / urls.length) % Math.max(1, urls.length - 1)));
   const read = await send(other, { method: "GET", path: pathOf(key, `r=${level}&hedge=never`) });
   const outcome = read.body === value ? "fresh" : read.status === 200 || read.status === 404 ? "stale" : "failed";
   return { level, outcome, tookMs: written.elapsedMs + read.elapsedMs };
 }
 
-/** Makes `reads` reads with hedging off and as many with it on. They take turns, so both meet the same faults. */
+/** Makes `reads` reads with hedging off and as many with it on. They alternate, so both meet the same faults. */
 export async function raceHedging({ send, urls, bucket }: Target, reads: number): Promise<TailPicture> {
-  const keyOf = (turn: number) => `${bucket}/race-${turn % RACE_KEYS}`;
-  await inLanes(RACE_KEYS, EXPERIMENT_MS_MAX, async (turn) => {
-    await send(urlAt(urls, turn), { method: "PUT", path: pathOf(keyOf(turn), `w=QUORUM&${EXPIRING}`), body: turn });
+  const keyOf = (index: number) => `${bucket}/race-${index % RACE_KEYS}`;
+  await inLanes(RACE_KEYS, EXPERIMENT_MS_MAX, async (index) => {
+    await send(urlAt(urls, index), { method: "PUT", path: pathOf(keyOf(index), `w=QUORUM&${EXPIRING}`), body: index });
   });
   const off: number[] = [];
   const on: number[] = [];
   let failed = 0;
-  await inLanes(reads, EXPERIMENT_MS_MAX, async (turn) => {
+  await inLanes(reads, EXPERIMENT_MS_MAX, async (index) => {
     const sides = [[off, "never"] as const, [on, HEDGE] as const];
     // The first of two reads may teach the node which replica is slow, so neither side is always the first.
-    for (const [times, hedge] of turn % 2 === 0 ? sides : sides.reverse()) {
-      const path = pathOf(keyOf(turn), `r=QUORUM&hedge=${hedge}`);
-      const response = await send(urlAt(urls, turn), { method: "GET", path });
+    for (const [times, hedge] of index % 2 === 0 ? sides : sides.reverse()) {
+      const path = pathOf(keyOf(index), `r=QUORUM&hedge=${hedge}`);
+      const response = await send(urlAt(urls, index), { method: "GET", path });
       if (isDone(response)) times.push(Math.round(response.elapsedMs * 100) / 100);
       else failed++;
     }
@@ -99,15 +99,15 @@ function sorted(times: number[]): number[] {
   return times.sort((a, b) => a - b);
 }
 
-function urlAt(urls: readonly string[], turn: number): string {
-  return urls[turn % urls.length] as string;
+function urlAt(urls: readonly string[], index: number): string {
+  return urls[index % urls.length] as string;
 }
 
-async function inLanes(turns: number, durationMsMax: number, work: (turn: number) => Promise<void>): Promise<void> {
+async function inLanes(count: number, durationMsMax: number, work: (index: number) => Promise<void>): Promise<void> {
   const endMs = performance.now() + durationMsMax;
   let next = 0;
   const lane = async () => {
-    while (next < turns && performance.now() < endMs) await work(next++);
+    while (next < count && performance.now() < endMs) await work(next++);
   };
   await Promise.all(Array.from({ length: LANES }, lane));
 }

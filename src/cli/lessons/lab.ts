@@ -28,7 +28,7 @@ const BUCKETS = {
   seats: { type: "register", writes: "agreed" },
 } as const;
 
-/** The deadline is long, so that a busy machine does not turn an answer into a timeout. */
+/** The deadline is long, so that a busy machine does not turn a response into a timeout. */
 const LIMITS = { peerSilenceMsMax: SILENCE_MS, requestDeadlineMs: 10_000, hintRetryMs: 200 };
 /** Five nodes that start at once take long on a busy machine. */
 const START_MS_MAX = 90_000;

@@ -19,7 +19,7 @@ export interface Request {
 }
 
 export interface NodeResponse<Body = unknown> {
-  /** The HTTP status; 0 if the node did not answer. */
+  /** The HTTP status; 0 if the node did not respond. */
   readonly status: number;
   /** The parsed body; undefined unless it is JSON. */
   readonly body: Body;

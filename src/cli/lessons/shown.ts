@@ -23,10 +23,10 @@ export interface TracePicture {
   readonly asked: string;
   readonly verb: "read" | "write";
   readonly level: Level;
-  /** How many of the `owners` had to answer. */
+  /** How many of the replicas had to reply. */
   readonly need: number;
   readonly owners: readonly string[];
-  /** The header `Server-Timing` of the answer. */
+  /** The header `Server-Timing` of the response. */
   readonly timing: string;
   readonly elapsedMs: number;
   /** The nodes that were dead at the time. */
@@ -38,7 +38,7 @@ export interface Freshness {
   readonly level: Level;
   readonly fresh: number;
   readonly stale: number;
-  /** The write or the read got no answer, or an error. */
+  /** The write or the read got no response, or an error. */
   readonly failed: number;
   /** The median time of a write and its read together. Undefined if all have failed. */
   readonly medianMs: number | undefined;
@@ -75,7 +75,7 @@ export interface Mark {
   readonly text: string;
 }
 
-/** One request of a step, and its answer. */
+/** One request of a step, and its response. */
 export interface Exchange {
   /** A node for HTTP, or a person for calls of the client. */
   readonly at: string;

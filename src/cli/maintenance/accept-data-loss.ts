@@ -13,7 +13,7 @@ interface Accepted {
   readonly accepted: LossSummary;
 }
 
-/** A node that does not answer now gets the decision from the other nodes later. */
+/** A node that does not respond now gets the decision from the other nodes later. */
 export async function acceptDataLoss(options: ClusterOptions): Promise<ExitCode> {
   const request = { method: "POST", path: "/v1/data-loss/accept", isRepeatable: true } as const;
   const responses = await eachNode(options, 0, (node) => askJson<Accepted>(node, request));

@@ -52,7 +52,7 @@ function rowOf(node: string, target: HintsReport["targets"][number]): string[] {
   return [node, target.node, grouped(target.hints), grouped(target.bytes), age, paint(colour, state)];
 }
 
-/** Waits until all nodes have delivered their hints. Fails when hints are left, or when a node does not answer. */
+/** Waits until all nodes have delivered their hints. Fails when hints are left, or when a node does not respond. */
 async function flush(options: HintsOptions): Promise<ExitCode> {
   const timeoutMs = options.timeout === undefined ? WAIT_MS : timeoutMsIn(options.timeout, "500ms or 30s", 1);
   const responses = await eachNode(options, timeoutMs, (node) => flushNode(node, timeoutMs));

@@ -93,11 +93,11 @@ function progressOf(reports: readonly RepairReport[]): { share: number; text: st
   const share = shares.reduce((sum, each) => sum + each, 0) / Math.max(1, shares.length);
   const sum = (of: (report: RepairReport) => number) => reports.reduce((total, report) => total + of(report), 0);
   const moved = sum((report) => total(report, "pulled") + total(report, "pushed"));
-  const rows = counted(
+  const records = counted(
     sum(({ scrubbedRows }) => scrubbedRows),
     "record",
   );
-  return { share, text: `${rows} checked, ${grouped(moved)} moved, ${grouped(sum(damagedOf))} damaged` };
+  return { share, text: `${records} checked, ${grouped(moved)} moved, ${grouped(sum(damagedOf))} damaged` };
 }
 
 function show(responses: readonly ResponseOfNode<RepairReport>[]): void {

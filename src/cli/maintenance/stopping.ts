@@ -17,10 +17,10 @@ import {
   Cluster,
   type ClusterOptions,
   jsonOf,
+  NoResponse,
   openCluster,
   problemFailure,
   RESPONSE_TIMEOUT_MS,
-  Unanswered,
   urlOf,
 } from "../connection/cluster.js";
 import { targetNamed } from "../connection/each-node.js";
@@ -169,7 +169,7 @@ async function hintsAt(urls: readonly string[]): Promise<number> {
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
 }
 
-/** The number of records on the shelves of these nodes. `hintsAt` warns of those that do not answer. */
+/** The number of records on the shelves of these nodes. `hintsAt` warns of those that do not respond. */
 async function shelvedAt(urls: readonly string[]): Promise<number> {
   const reports = await Promise.all(urls.map(statusAt));
   return reports.reduce((sum, report) => sum + (report?.shelvedRecords ?? 0), 0);
@@ -221,7 +221,7 @@ export async function drain(id: string, options: ClusterOptions): Promise<ExitCo
   const { url, expected } = await targetNamed(id, options);
   const node = new Cluster([url], RESPONSE_TIMEOUT_MS, expected);
   const response = await node.ask({ method: "POST", path: "/v1/drain" }).catch((error: unknown) => {
-    if (!(error instanceof Unanswered)) throw error;
+    if (!(error instanceof NoResponse)) throw error;
     throw new CommandFailure(EXIT.unreachable, `${id} does not answer at ${url}: it is not running`, error.data);
   });
   const { code, drainMsMax = 0, pid } = jsonOf(response) as { code?: string; drainMsMax?: number; pid?: number };
@@ -243,21 +243,21 @@ export async function drain(id: string, options: ClusterOptions): Promise<ExitCo
  */
 async function leftOf(node: Cluster, pid: number | undefined, timeoutMs: number): Promise<string | undefined> {
   const untilMs = performance.now() + timeoutMs;
-  let isAnswering = true;
-  while (isAnswering || (pid !== undefined && isRunning(pid))) {
-    if (performance.now() > untilMs) return isAnswering ? "still answers" : `its process ${pid} goes on`;
-    if (isAnswering) isAnswering = await answers(node);
+  let isResponding = true;
+  while (isResponding || (pid !== undefined && isRunning(pid))) {
+    if (performance.now() > untilMs) return isResponding ? "still answers" : `its process ${pid} goes on`;
+    if (isResponding) isResponding = await responds(node);
     await sleep(EVERY_MS);
   }
   return undefined;
 }
 
-async function answers(node: Cluster): Promise<boolean> {
+async function responds(node: Cluster): Promise<boolean> {
   try {
     await node.ask({ method: "GET", path: "/health/live" });
     return true;
   } catch (error) {
-    if (error instanceof Unanswered) return false;
+    if (error instanceof NoResponse) return false;
     throw error;
   }
 }

@@ -24,7 +24,7 @@ export async function latency(options: ClusterOptions): Promise<ExitCode> {
   const nodes = columnsOf(responses);
   const title = "latency of reads, p50 / p99 in ms: a row for each coordinator, a column for each replica";
   print(paint("bold", wrapped(title)));
-  print(matrix(responses, nodes, answerTime));
+  print(matrix(responses, nodes, latencyText));
   print(`\n${paint("bold", wrapped(`ms until a read is hedged${policyOf(responses)}`))}`);
   print(
     matrix(
@@ -63,7 +63,7 @@ function matrix(
   return table([["", ...nodes], ...rows]);
 }
 
-function answerTime({ p50Ms, p99Ms, overdue, unanswered }: Peer): string {
+function latencyText({ p50Ms, p99Ms, overdue, unanswered }: Peer): string {
   const times = [p50Ms, p99Ms].map(figure).join(" / ");
   const awaited = unanswered === 0 ? "" : ` (${unanswered})`;
   return overdue ? `${paint("red", `${times} !`)}${awaited}` : `${times}${awaited}`;

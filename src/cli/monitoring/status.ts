@@ -49,9 +49,9 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const first = inFile.length === 0 ? cluster : { ...cluster, missingCopies: inFile };
   const reports = [first, ...(await reportsOfOthers(cluster))] as const;
   const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
-  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), RESPONSE_TIMEOUT_MS);
+  const responding = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), RESPONSE_TIMEOUT_MS);
   const ring = isAnyDown
-    ? await askJson<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring").catch(ignoreFailure)
+    ? await askJson<RingStatus>(options.node === undefined ? responding : asked, "/v1/ring").catch(ignoreFailure)
     : undefined;
   const started = await settingsOfAll(options.node === undefined ? undefined : asked, reports);
   const edits = file === undefined || path === undefined ? [] : editsOf(file, path, cluster, started);
@@ -148,7 +148,7 @@ function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string
   ];
 }
 
-/** The reports of the other nodes that answer. */
+/** The reports of the other nodes that respond. */
 async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise<ClusterStatus[]> {
   const pending = nodes.map(async (node) => {
     if (node.node === self) return [];
@@ -160,14 +160,14 @@ async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise
   return (await Promise.all(pending)).flat();
 }
 
-/** The settings of the nodes that have answered; releases up to 0.3.0 tell none. `named` is the node of `--node`. */
+/** The settings of the nodes that have responded; releases up to 0.3.0 tell none. `named` is the node of `--node`. */
 async function settingsOfAll(
   named: Cluster | undefined,
   reports: readonly [ClusterStatus, ...ClusterStatus[]],
 ): Promise<SettingsReport[]> {
   const [first] = reports;
-  const answering = first.nodes.filter(({ node }) => reports.some(({ self }) => self === node));
-  const pending = answering.map(async (node) => {
+  const responding = first.nodes.filter(({ node }) => reports.some(({ self }) => self === node));
+  const pending = responding.map(async (node) => {
     const cluster =
       named !== undefined && node.node === first.self ? named : new Cluster([urlOf(node)], RESPONSE_TIMEOUT_MS);
     const report = await askJson<SettingsReport>(cluster, "/v1/settings").catch(ignoreFailure);

@@ -3,7 +3,7 @@
  * figures of the cluster, and one line for each change of a node, with the node that saw it.
  *
  * A node that dies is reported, and followed again when it is back. The command fails only
- * if no node answers at the beginning: then the address is probably wrong.
+ * if no node responds at the beginning: then the address is probably wrong.
  */
 
 import type { MemberEvent, Rates, StatsEvent } from "../../api/reports/events.js";
@@ -123,10 +123,10 @@ class Watching {
   /** Ends the command, because no node was ever reached. */
   private giveUp(): void {
     const reasons = this.nodes.map(({ node, loss }) => `${node} (${loss?.reason})`).join(", ");
-    const isAnswered = this.nodes.some(({ loss }) => loss?.isResponse);
-    const sentence = `no node sends its events: ${reasons}${isAnswered ? "" : "; is the cluster up?"}`;
-    const exitCode = isAnswered ? EXIT.failure : EXIT.unreachable;
-    this.fail(new CommandFailure(exitCode, sentence, { code: isAnswered ? "refused" : "unreachable" }));
+    const hasResponded = this.nodes.some(({ loss }) => loss?.isResponse);
+    const sentence = `no node sends its events: ${reasons}${hasResponded ? "" : "; is the cluster up?"}`;
+    const exitCode = hasResponded ? EXIT.failure : EXIT.unreachable;
+    this.fail(new CommandFailure(exitCode, sentence, { code: hasResponded ? "refused" : "unreachable" }));
   }
 
   private onEvent(node: WatchedNode, name: string, data: unknown): void {

@@ -7,7 +7,7 @@ import { callsOf } from "../../util/trace.js";
 import { invocation } from "../invocation.js";
 import { bar, paint, say, shown } from "./terminal.js";
 
-/** The call to one replica. `endMs` is undefined when the request was over before this replica answered. */
+/** The call to one replica. `endMs` is undefined when the request was over before this replica replied. */
 export interface TraceLine {
   readonly node: string;
   readonly startMs: number;
@@ -47,7 +47,7 @@ function hedgeSentence(
     : `${called}: no answer yet`;
 }
 
-/** The bar of one replica: spaces before its call, dots when it has not answered. */
+/** The bar of one replica: spaces before its call, dots when it has not replied. */
 function picture(line: TraceLine, total: number): string {
   const before = Math.min(CELLS - 1, Math.floor((line.startMs / total) * CELLS));
   if (line.endMs === undefined)

@@ -1,5 +1,5 @@
 /**
- * What the playground's server answers to its page.
+ * What the playground's server sends to its page.
  */
 import type { LessonNamed, LessonShown, NodeShown, TracePicture } from "../lessons/shown.js";
 

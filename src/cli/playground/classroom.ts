@@ -30,7 +30,7 @@ export class Classroom {
   async begin(name: string): Promise<Walk> {
     const lesson = LESSONS.find((each) => each.name === name);
     if (lesson === undefined) throw new Refusal(404, `there is no lesson ${name}`);
-    return this.inTurn(async () => {
+    return this.enqueue(async () => {
       this.run = undefined;
       this.run = await LessonRun.begin(lesson, this.lab ?? (await this.startLab()));
       return { id: ++this.walks, lesson: this.run.shown };
@@ -42,7 +42,7 @@ export class Classroom {
    * steps.
    */
   step(id: number, index: number, guess: number | undefined): Promise<Walk> {
-    return this.inTurn(async () => {
+    return this.enqueue(async () => {
       const { run } = this;
       if (run === undefined || id !== this.walks) {
         throw new Refusal(409, "this lesson has ended: another one was begun, or nobody has looked for ten minutes");
@@ -57,7 +57,7 @@ export class Classroom {
 
   /** Heals the cluster after a lesson that was left in the middle. */
   leave(id: number): Promise<void> {
-    return this.inTurn(async () => {
+    return this.enqueue(async () => {
       if (id !== this.walks || this.run === undefined) return;
       this.run = undefined;
       await this.lab?.heal();
@@ -73,7 +73,7 @@ export class Classroom {
   private async startLab(): Promise<Lab> {
     const lab = await Lab.start();
     this.lab = lab;
-    this.idle = setTimeout(() => void this.inTurn(() => this.stopLab()), IDLE_MS);
+    this.idle = setTimeout(() => void this.enqueue(() => this.stopLab()), IDLE_MS);
     if (this.isClosed) await this.stopLab();
     return lab;
   }
@@ -87,7 +87,7 @@ export class Classroom {
     await lab?.close();
   }
 
-  private inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  private enqueue<Result>(work: () => Promise<Result>): Promise<Result> {
     const result = this.queue.then(work);
     this.queue = result.catch(() => {});
     return result;

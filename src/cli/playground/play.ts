@@ -17,7 +17,7 @@ const RACE_READS = 500;
 /** On one machine a message takes no time, and hardly ever hangs. The experiments get a network that does both. */
 const DISTANCE: Slowness = { percent: 100, delayMs: 5 };
 const HICCUPS: Slowness = { percent: 2, delayMs: 60 };
-const OWNERS_ANSWER_TIMEOUT_MS = 500;
+const REPLICAS_RESPONSE_TIMEOUT_MS = 500;
 
 export class Play {
   private readonly watch: Watch;
@@ -121,7 +121,7 @@ export class Play {
     const [node] = this.stage.running;
     if (node === undefined) return;
     const request = { method: "GET", path: `/v1/owners/${KEY}` } as const;
-    const response = await this.send<{ owners: { node: string }[] }>(node.url, request, OWNERS_ANSWER_TIMEOUT_MS);
+    const response = await this.send<{ owners: { node: string }[] }>(node.url, request, REPLICAS_RESPONSE_TIMEOUT_MS);
     if (response.status === 200) this.owners = response.body.owners.map((owner) => owner.node).sort();
   }
 }

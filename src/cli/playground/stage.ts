@@ -41,7 +41,7 @@ export class Stage {
     });
   }
 
-  /** The nodes that answer clients. */
+  /** The nodes that serve clients. */
   get running(): NodeShown[] {
     return this.nodes.filter(({ state }) => state === "up" || state === "slow" || state === "cut");
   }
@@ -110,7 +110,7 @@ export class Stage {
     await node.setFaults(this.faultsOf(node));
   }
 
-  /** A node that is being started by hand holds its store before it answers at its port. */
+  /** A node that is being started by hand holds its store before it responds at its port. */
   private async restart(node: NodeProcess): Promise<void> {
     try {
       await node.restart();

@@ -21,7 +21,7 @@ const TRAFFIC_KEYS = 500;
 const TRAFFIC_PENDING_MAX = 32;
 const HINTS_RESPONSE_TIMEOUT_MS = 500;
 
-/** The hints of all nodes that answer quickly. */
+/** The hints of all nodes that respond quickly. */
 export async function hintsKept(send: Send, nodes: readonly NodeShown[]): Promise<Kept[]> {
   const asked = nodes.filter(({ state }) => state !== "down" && state !== "paused");
   const kept = asked.map(async ({ id: keeper, url }) => {

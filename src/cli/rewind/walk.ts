@@ -1,6 +1,6 @@
 /**
- * Walks through backups and the listing of a live bucket side by side. All are in the order of rows, so the walk
- * needs only a page of each in memory.
+ * Walks through backups and the listing of a live bucket side by side. All are in the order of storage keys, so the
+ * walk needs only a page of each in memory.
  */
 
 import { pagesFrom } from "../../client/buckets/pages.js";
@@ -19,7 +19,7 @@ export interface PastRecord {
   readonly damaged?: Write["content"][] | undefined;
 }
 
-export type OrderedRecords = AsyncGenerator<PastRecord & { readonly row: Uint8Array }>;
+export type OrderedRecords = AsyncGenerator<PastRecord & { readonly storageKey: Uint8Array }>;
 
 const BATCH_BYTES = 1024 * 1024;
 /** About the memory of a record besides its texts and values. */
@@ -36,7 +36,7 @@ export async function* backedUpRecords(source: ExportSource, bucket: string, pre
     if (!start.equals(keyOf(address).subarray(0, start.length))) continue;
 
     const next = emptyRecord(address);
-    if (record === undefined || compareBytes(record.row, next.row) !== 0) {
+    if (record === undefined || compareBytes(record.storageKey, next.storageKey) !== 0) {
       if (record !== undefined) yield record;
       record = next;
     }
@@ -49,7 +49,8 @@ export async function* listedRecords(reader: BucketReader, prefix?: string): Ord
   for await (const { keys, keys64 = [] } of pagesFrom(undefined, (after) => reader.keys(after, prefix))) {
     for await (const addresses of reader.addresses(keys, keys64, undefined)) {
       // A page has its binary keys in a list of their own.
-      if (Array.isArray(addresses)) yield* addresses.map(emptyRecord).sort((a, b) => compareBytes(a.row, b.row));
+      if (Array.isArray(addresses))
+        yield* addresses.map(emptyRecord).sort((a, b) => compareBytes(a.storageKey, b.storageKey));
     }
   }
 }
@@ -61,12 +62,14 @@ export async function* sideBySide(
   const heads: (ReturnType<typeof emptyRecord> | undefined)[] = [];
   for (const walk of walks) heads.push((await walk.next()).value);
   for (;;) {
-    const first = heads.reduce((a, b) => (a === undefined || (b && compareBytes(b.row, a.row) < 0) ? b : a));
+    const first = heads.reduce((a, b) =>
+      a === undefined || (b && compareBytes(b.storageKey, a.storageKey) < 0) ? b : a,
+    );
     if (first === undefined) return;
 
     const contents: PastRecord["past"][] = [];
     for (const [index, head] of heads.entries()) {
-      const isHere = head !== undefined && compareBytes(head.row, first.row) === 0;
+      const isHere = head !== undefined && compareBytes(head.storageKey, first.storageKey) === 0;
       contents.push(isHere ? head.past : []);
       if (isHere) heads[index] = (await walks[index]?.next())?.value;
     }
@@ -105,11 +108,11 @@ export function bytesOfRecord({ address, past, damaged = [] }: PastRecord): numb
   return [key, key64, sort, ...values].reduce((bytes, { length }) => bytes + length, RECORD_BYTES);
 }
 
-function emptyRecord(address: Address): PastRecord & { readonly row: Uint8Array } {
+function emptyRecord(address: Address): PastRecord & { readonly storageKey: Uint8Array } {
   const key = keyOf(address);
   const sort = utf8(address.sort ?? "");
-  const row = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "", key, sort });
-  return { address, past: [], row };
+  const storageKey = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "", key, sort });
+  return { address, past: [], storageKey };
 }
 
 function keyOf({ key, key64 = "" }: Address): Uint8Array {

@@ -37,7 +37,7 @@ export function addRunCommands(program: Command, onExit: OnExit): void {
   ]);
 }
 
-/** Answers a word that other programs have as a command, and that could mean several of ours. */
+/** Gives advice for a word that other programs have as a command, and that could mean several of ours. */
 function addSignpost(program: Command, name: string, ways: readonly string[]): void {
   const advice = `there is no command "${name}"; use one of these:\n${ways.join("\n")}`;
   program

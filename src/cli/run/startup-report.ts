@@ -7,8 +7,8 @@
 export const STARTED_BY_UP = "MURMUR_STARTED_BY_UP";
 
 /**
- * The report of a running node. `started` means that it answers, but is not ready yet. Only `murmur up` gets that type,
- * and `ready` follows.
+ * The report of a running node. `started` means that it responds, but is not ready yet. Only `murmur up` gets that
+ * type, and `ready` follows.
  */
 export interface ReadyReport {
   readonly type: "started" | "ready";

@@ -92,7 +92,7 @@ function positionAfter(program: Command, words: readonly string[]): Position {
   return at;
 }
 
-/** The reports of the nodes that answer in time. Each names only the undeclared buckets that it stores. */
+/** The reports of the nodes that respond in time. Each names only the undeclared buckets that it stores. */
 export async function reportsOf({ urls, expected }: Cluster): Promise<readonly ClusterStatus[]> {
   const asked = urls.map((url) =>
     askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS, expected), "/v1/cluster"),

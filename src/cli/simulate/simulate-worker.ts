@@ -1,5 +1,5 @@
 /**
- * A worker thread of `murmur simulate`: receives a seed, and answers with the result of its run.
+ * A worker thread of `murmur simulate`: receives a seed, and sends back the result of its run.
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { drawScript } from "../../sim/script/draw.js";

@@ -49,7 +49,7 @@ export function restoredMembers(parts: readonly Part[]): string[] {
 }
 
 /** Says where records may be missing, in one line for all and one for each node. */
-export function missingRowsText(parts: readonly Part[], missing: readonly MissingRows[]): string {
+export function missingRecordsText(parts: readonly Part[], missing: readonly MissingRows[]): string {
   const { node, time, layout } = newestPart(parts) as Part;
   const count = new Set(missing.flatMap(({ partitions }) => partitions)).size;
   const share = `${grouped(count)} of ${counted(layout?.partitions ?? count, "partition")}`;

@@ -17,9 +17,9 @@ import {
   Cluster,
   type ClusterRequest,
   jsonOf,
+  NoResponse,
   openCluster,
   problemFailure,
-  Unanswered,
   urlOf,
 } from "../connection/cluster.js";
 import { CommandFailure } from "../exit.js";
@@ -98,7 +98,7 @@ async function askerFor({ config, nodes }: StoresHere, options: HoldOptions): Pr
       );
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
-      return failed(error instanceof Unanswered && !error.isUp ? "no node answered" : error.message);
+      return failed(error instanceof NoResponse && !error.isUp ? "no node answered" : error.message);
     }
   };
 }

@@ -27,7 +27,7 @@ import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
-import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
+import { missingRecordsText, partsAt, restoredMembers } from "./backup-fit.js";
 import { openWithinHold, type StoresHere, sayHoldRisk } from "./backup-hold.js";
 
 /** The options of every command that works on the stores of this machine. */
@@ -97,7 +97,7 @@ export async function backup(
   const missing = missingRowsOf(parts);
   if (missing.length > 0) {
     const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
-    sayFailure(`the backup is kept, but it is not complete: ${missingRowsText(parts, missing)}\n${remedy}`);
+    sayFailure(`the backup is kept, but it is not complete: ${missingRecordsText(parts, missing)}\n${remedy}`);
     isComplete = false;
   }
   const unlisted = ids.length > 0 ? [] : members.filter((id) => !config.nodes.some((node) => node.id === id));
@@ -140,13 +140,14 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
   const { config, nodes, stores } = here;
   const { timeout = WAIT, together } = options;
   const timeoutMs = timeoutMsIn(timeout, "30m");
-  // An open snapshot lets its node's write-ahead log grow. So only hosts that share a hold open theirs before their turn.
-  const early = together ? undefined : await backupInTurn(dir, config.cluster, { timeout, timeoutMs });
+  // An open snapshot lets its node's write-ahead log grow. So a host first waits until the folder is free, unless
+  // it shares a hold with other hosts.
+  const early = together ? undefined : await backupWhenFree(dir, config.cluster, { timeout, timeoutMs });
   const snapshots = await Snapshots.prepare(stores);
   try {
     const openedMs = Date.now();
     const hold = await openWithinHold(here, snapshots, options);
-    const fresh = early ?? (await backupInTurn(dir, config.cluster, { timeout, timeoutMs }, openedMs));
+    const fresh = early ?? (await backupWhenFree(dir, config.cluster, { timeout, timeoutMs }, openedMs));
     const plans = nodes.map((node) => ({ node, ...fresh.plan(node) }));
     const results = await snapshots.copy(plans.map(({ earlier, target }) => ({ files: earlier, target })));
     return { fresh, hold, copies: plans.map((plan, index) => ({ ...plan, result: results[index] as JobResult })) };
@@ -159,7 +160,7 @@ async function copyStores(dir: string, here: StoresHere, options: BackupOptions)
  * Begins a backup when no other is written into the folder: the hosts of a cluster may share it. `openedMs` is the time
  * of snapshots that are open already.
  */
-async function backupInTurn(
+async function backupWhenFree(
   dir: string,
   cluster: string,
   { timeout, timeoutMs }: { readonly timeout: string; readonly timeoutMs: number },
@@ -232,7 +233,7 @@ export function nodesHere(ids: readonly string[], options: StoreOptions): Return
   return { config, nodes: named.nodes.filter((id) => !others.includes(id)) };
 }
 
-/** Tells which rows were left out. Other replicas have them. */
+/** Tells which records were left out. Other replicas have them. */
 export function sayDamage(node: string, { damaged, firstDamaged, gaps }: CopyCounts): void {
   for (const { bucket, key } of firstDamaged) {
     const bytes = Buffer.from(key, "base64");

@@ -1,6 +1,6 @@
 /**
- * `murmur buckets`: the rows and the size of each bucket on the nodes of this machine. It reads their files, as `murmur
- * backup` does, and sends the nodes no requests.
+ * `murmur buckets`: the records and the size of each bucket on the nodes of this machine. It reads their files, as
+ * `murmur backup` does, and sends the nodes no requests.
  */
 import { join } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";

@@ -28,7 +28,7 @@ import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js"
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import type { AsOfOptions } from "./as-of.js";
 import { folderAndNodes, nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
-import { missingRowsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
+import { missingRecordsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import { halfTransactionRisk } from "./backup-hold.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
 import { keepRevocations, type RestoredTokens, sayTokens, type TokenSources } from "./restore-tokens.js";
@@ -159,8 +159,8 @@ function coversAllMembers(parts: readonly Part[]): boolean {
 }
 
 /**
- * Ends the command if rows may be missing, unless that is forced. `own` are the parts that are restored here. One node
- * alone only gets a warning: mostly it joins a running cluster, from which it fetches what it lacks.
+ * Ends the command if records may be missing, unless that is forced. `own` are the parts that are restored here. One
+ * node alone only gets a warning: mostly it joins a running cluster, from which it fetches what it lacks.
  */
 function checkFit(
   dir: string,
@@ -176,7 +176,7 @@ function checkFit(
   }
   const missing = missingRowsOf(parts);
   if (missing.length === 0) return missing;
-  const text = missingRowsText(parts, missing);
+  const text = missingRecordsText(parts, missing);
   if (force) {
     say(`warning: ${text}`);
     return missing;
@@ -204,7 +204,7 @@ function lastFittingTime(dir: string, backups: readonly Backup[], at: string | u
   })?.time;
 }
 
-/** A node that joined after the backup has the later layout, and rows that the restored cluster must not get. */
+/** A node that joined after the backup has the later layout, and records that the restored cluster must not get. */
 function sayWhoStaysOff(parts: readonly Part[], known: readonly string[]): void {
   const members = restoredMembers(parts);
   const others = [...new Set(known)].filter((id) => !members.includes(id));

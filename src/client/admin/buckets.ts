@@ -108,7 +108,7 @@ export async function dropBucket(deps: ClientDeps, name: string, options: AdminO
     await call.learn();
     return { changed: dropped };
   } catch (error) {
-    // Earlier releases answer with the same code, but there it means that they have no such route.
+    // Earlier releases respond with the same code, but there it means that they have no such route.
     if (missingIn(error) === "bucket") return { changed: false };
     throw error;
   }

@@ -44,13 +44,13 @@ export class AdminCall {
   }
 
   /** Resolves to the first response that has the field `expected`. */
-  ask<Answer>(
+  ask<Body>(
     method: HttpRequest["method"],
     path: string,
-    expected: keyof Answer,
+    expected: keyof Body,
     query: Query = {},
     hasFallback = false,
-  ): Promise<Answer> {
+  ): Promise<Body> {
     const isWrite = method !== "GET";
     const target = [path, queryOf(query)].filter(Boolean).join("?");
     const request: ClientCall["request"] = () => ({
@@ -65,7 +65,7 @@ export class AdminCall {
           return this.refusalOfOldNode(response, from.url, { isWrite, hasFallback }) ?? false;
         const json = parsedResponse(response.body);
         if (json === undefined || !(expected in json)) return false;
-        resolve(json as Answer);
+        resolve(json as Body);
         return true;
       };
       const subject = { operation: this.name, bucket: this.bucket, keys: [] };
@@ -81,13 +81,13 @@ export class AdminCall {
    * The first change of a call with several. `checks` are the parameters that announce the later ones, so that the node
    * refuses the call before it has changed anything. Nodes before release 0.5.0 do not know them, and are asked without.
    */
-  async askFirst<Answer>(
+  async askFirst<Body>(
     method: HttpRequest["method"],
     path: string,
-    expected: keyof Answer,
+    expected: keyof Body,
     query: Query,
     checks: Query,
-  ): Promise<Answer> {
+  ): Promise<Body> {
     if (queryOf(checks) === "") return await this.ask(method, path, expected, query);
     try {
       return await this.ask(method, path, expected, { ...query, ...checks }, true);

@@ -108,7 +108,7 @@ export interface ListedIndex {
   readonly state: "waiting" | "building" | "built";
   /** How far the slowest node has built the index, from 0 to 1. */
   readonly progress: number;
-  /** The values with an entry, at all nodes that answer. Each replica of a value counts. */
+  /** The values with an entry, at all nodes that respond. Each replica of a value counts. */
   readonly entries: number;
   /** The values without an entry, counted in the same way. */
   readonly unindexed: number;

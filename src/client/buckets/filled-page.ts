@@ -16,7 +16,7 @@ export const PAGE_ITEMS_DEFAULT = 100;
 /** Responses of this size fill a page, however few items they have. Nodes end a range at this size too, by default. */
 const FULL_BYTES = 1024 * 1024;
 
-/** With less than this share of a call's time left, a further request would hardly be answered. */
+/** With less than this share of a call's time left, a further request would hardly get its response. */
 const LAST_SHARE = 1 / 8;
 
 /** One page of a node, with the number of its items and the size of the response. */

@@ -96,8 +96,8 @@ async function readBatch(
 ): Promise<readonly BatchReadResult[]> {
   const batch = batchOf(shared, options);
   let results: readonly BatchReadResult[] = [];
-  const refusalIn: JsonCall["refusalIn"] = (answered) => {
-    results = batch.resultOf(answered).reads;
+  const refusalIn: JsonCall["refusalIn"] = (response) => {
+    results = batch.resultOf(response).reads;
     const error = results.flatMap((each) => (each.ok ? [] : each.error)).find(isTransient);
     return error && { ...error, retryAfterMs: undefined };
   };

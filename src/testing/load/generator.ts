@@ -14,24 +14,24 @@ import { LoadHttpClient } from "./http.js";
 import { added, machineTime, NO_TIME } from "./machine-time.js";
 import { Metronome, SCHEDULE_STREAM, sharedNowMs } from "./metronome.js";
 import { Requests } from "./mix.js";
-import { type LoadPlan, type Schedule, type Side, scheduleOf, TURN_MS, type Turn } from "./plan.js";
+import { type LoadPlan, type Schedule, type Side, SLOT_MS, type Slot, scheduleOf } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
 import { type ClientHedges, type LoadRequest, NEVER_SENT, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 import { Tally } from "./tally.js";
 
 const ONLY_SIDE: Side = { kind: "cluster" };
-const ONLY_TURN: Turn = { side: 0, round: 0 };
+const ONLY_SLOT: Slot = { side: 0, round: 0 };
 const LAG_RESOLUTION_MS = 5;
 const NANOS_PER_MS = 1e6;
 
 interface RunningSide {
   readonly sender: Sender;
   readonly tally: Tally;
-  /** The hedges of the sender when its first counted turn began; undefined until then. */
+  /** The hedges of the sender when its first counted slot began; undefined until then. */
   hedgesBefore: ClientHedges | undefined;
-  /** When the side's last counted turn ended, and when its last counted request did. */
-  lastTurnMs: number;
-  lastAnswerMs: number;
+  /** When the side's last counted slot ended, and when its last counted request did. */
+  lastSlotMs: number;
+  lastResponseMs: number;
 }
 
 export class Generator {
@@ -43,7 +43,7 @@ export class Generator {
   private readonly lag = monitorEventLoopDelay({ resolution: LAG_RESOLUTION_MS });
   private startMs = sharedNowMs();
   private dueMs: number | undefined;
-  private turnIndex = 0;
+  private slotIndex = 0;
   private cpuBefore = process.cpuUsage();
   private machineBefore = NO_TIME;
   private underWay = 0;
@@ -54,10 +54,10 @@ export class Generator {
 
   constructor(private readonly plan: LoadPlan) {
     const random = new SeededRandom(plan.seed);
-    const rounds = 1 + (plan.turns ?? []).reduce((last, { round = 0 }) => Math.max(last, round), 0);
+    const rounds = 1 + (plan.slots ?? []).reduce((last, { round = 0 }) => Math.max(last, round), 0);
     this.sides = (plan.sides ?? [ONLY_SIDE]).map((side) => {
       const sender = senderOf(plan, side);
-      return { sender, tally: new Tally(rounds), hedgesBefore: undefined, lastTurnMs: 0, lastAnswerMs: 0 };
+      return { sender, tally: new Tally(rounds), hedgesBefore: undefined, lastSlotMs: 0, lastResponseMs: 0 };
     });
     this.schedule = scheduleOf(plan, random.fork(SCHEDULE_STREAM));
     this.requests = new Requests(plan, random.fork("choices"));
@@ -100,8 +100,8 @@ export class Generator {
     return sharedNowMs() - this.startMs;
   }
 
-  private get turn(): Turn {
-    return this.plan.turns?.[this.turnIndex] ?? ONLY_TURN;
+  private get slot(): Slot {
+    return this.plan.slots?.[this.slotIndex] ?? ONLY_SLOT;
   }
 
   /** Sends all requests that are due. */
@@ -119,19 +119,19 @@ export class Generator {
 
   private send(dueMs: number, nowMs: number): void {
     this.dueMs = undefined;
-    this.endTurnsBefore(dueMs);
+    this.endSlotsBefore(dueMs);
     const { timeoutMs } = this.plan;
-    const { round, side: index } = this.turn;
+    const { round, side: index } = this.slot;
     const side = this.sides[index] as RunningSide;
     const tally = round === undefined ? this.warmUp : side.tally;
     if (round !== undefined) side.hedgesBefore ??= side.sender.hedges;
     const request = this.requests.next(this.plan.sides?.[index]?.kind === "floor");
     const record: OnEnded = (errorCode, replicas) => {
-      side.lastAnswerMs = this.elapsedMs;
+      side.lastResponseMs = this.elapsedMs;
       this.requests.onEnded(request);
       tally.record(
         request.value === undefined ? (round ?? 0) : undefined,
-        side.lastAnswerMs - dueMs,
+        side.lastResponseMs - dueMs,
         errorCode,
         replicas,
       );
@@ -160,32 +160,32 @@ export class Generator {
     });
   }
 
-  private endTurnsBefore(momentMs: number): void {
-    const last = (this.plan.turns?.length ?? 1) - 1;
-    for (; this.turnIndex < last && (this.turnIndex + 1) * TURN_MS <= momentMs; this.turnIndex++) {
-      this.endTurn((this.turnIndex + 1) * TURN_MS);
+  private endSlotsBefore(momentMs: number): void {
+    const last = (this.plan.slots?.length ?? 1) - 1;
+    for (; this.slotIndex < last && (this.slotIndex + 1) * SLOT_MS <= momentMs; this.slotIndex++) {
+      this.endSlot((this.slotIndex + 1) * SLOT_MS);
     }
   }
 
-  /** Books the time of the present turn, and the CPU time that was used in it. */
-  private endTurn(endMs: number): void {
+  /** Books the time of the present slot, and the CPU time that was used in it. */
+  private endSlot(endMs: number): void {
     const { user, system } = process.cpuUsage(this.cpuBefore);
     this.cpuBefore = process.cpuUsage();
     const { machineBefore } = this;
     this.machineBefore = machineTime();
-    if (this.turn.round === undefined) return this.lag.reset();
-    const side = this.sides[this.turn.side] as RunningSide;
-    side.tally.turnsMs += endMs - this.turnIndex * TURN_MS;
+    if (this.slot.round === undefined) return this.lag.reset();
+    const side = this.sides[this.slot.side] as RunningSide;
+    side.tally.slotsMs += endMs - this.slotIndex * SLOT_MS;
     side.tally.cpuMicros += user + system;
     side.tally.machineTime = added(side.tally.machineTime, added(this.machineBefore, machineBefore, -1));
-    side.lastTurnMs = endMs;
+    side.lastSlotMs = endMs;
   }
 
   private endSchedule(endMs: number): void {
     if (this.isOver) return;
     this.isOver = true;
-    this.endTurnsBefore(endMs);
-    this.endTurn(endMs);
+    this.endSlotsBefore(endMs);
+    this.endSlot(endMs);
   }
 
   private finishIfDone(): void {
@@ -196,8 +196,8 @@ export class Generator {
     const loopLagMs = Math.max(0, this.lag.percentile(99) / NANOS_PER_MS - LAG_RESOLUTION_MS);
     // The policies share one backlog, so they share the wait for it.
     const policies = this.sides.filter(({ sender }) => !(sender instanceof FloorSender)).length;
-    return this.sides.map(({ tally, sender, hedgesBefore = sender.hedges, lastTurnMs, lastAnswerMs }) => {
-      const overrunMs = tally.turnsMs === 0 ? 0 : Math.max(0, lastAnswerMs - lastTurnMs) / policies;
+    return this.sides.map(({ tally, sender, hedgesBefore = sender.hedges, lastSlotMs, lastResponseMs }) => {
+      const overrunMs = tally.slotsMs === 0 ? 0 : Math.max(0, lastResponseMs - lastSlotMs) / policies;
       const since = (name: keyof ClientHedges) => sender.hedges[name] - hedgesBefore[name];
       const hedges = {
         sent: since("sent"),

@@ -128,9 +128,9 @@ interface HttpRequest {
 }
 
 interface Waiting {
-  answered(response: HttpResponse): void;
+  onResponse(response: HttpResponse): void;
   /** Called when the connection has ended without a response. `code` is the network error, or "no-http". */
-  lost(code: string, hadAnswered: boolean): void;
+  onLost(code: string, hadResponded: boolean): void;
 }
 
 /** A connection to one node, for one request at a time. */
@@ -138,7 +138,7 @@ class Connection {
   private readonly socket: Socket;
   private readonly reader = new ResponseReader();
   private waiting: Waiting | undefined;
-  private hadAnswered = false;
+  private hadResponded = false;
   private code = "ECONNRESET";
 
   constructor({ host, port, tls }: Target) {
@@ -180,15 +180,15 @@ class Connection {
     if (response !== undefined) return this.onResponse(response);
     const { waiting } = this;
     this.waiting = undefined;
-    waiting?.lost(this.code, this.hadAnswered);
+    waiting?.onLost(this.code, this.hadResponded);
   }
 
   private onResponse(response: HttpResponse): void {
     const { waiting } = this;
     this.waiting = undefined;
-    this.hadAnswered = true;
+    this.hadResponded = true;
     if (response.isLast) this.socket.destroy();
-    waiting?.answered(response);
+    waiting?.onResponse(response);
   }
 }
 
@@ -251,7 +251,7 @@ export class LoadHttpClient implements Sender {
       connection = idleConnection(target) ?? new Connection(target);
       const used = connection;
       used.ask(httpRequest, {
-        answered: (response) => {
+        onResponse: (response) => {
           if (!response.isLast) target.idle.push(used);
           if (response.status === 200 && httpRequest.next !== undefined) {
             const next = httpRequest.next(response.text);
@@ -260,7 +260,7 @@ export class LoadHttpClient implements Sender {
           end(errorCodeOf(response), response.timing === undefined ? undefined : parseServerTiming(response.timing));
         },
         // The node may close a connection while it is idle. That is no error: the request is sent again on another one.
-        lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send(httpRequest) : end(code)),
+        onLost: (code, hadResponded) => (hadResponded && CLOSED.has(code) ? send(httpRequest) : end(code)),
       });
     };
     send(this.httpRequestOf(request, target));

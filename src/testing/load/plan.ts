@@ -23,18 +23,18 @@ type Arrivals =
 export type Distribution = "uniform" | "zipfian";
 
 /**
- * One of the things that a run measures in turns: the cluster with a hedging policy (undefined: the bucket's own), or
+ * One of the things between which a run alternates: the cluster with a hedging policy (undefined: the bucket's own), or
  * the floor of this machine (floor.ts).
  */
 export type Side = { readonly kind: "cluster"; readonly hedge?: string | undefined } | { readonly kind: "floor" };
 
-export const TURN_MS = 1000;
+export const SLOT_MS = 1000;
 
 /** A second of the schedule. All requests that are due in it go to one side. */
-export interface Turn {
-  /** The index of the turn's side in the plan. */
+export interface Slot {
+  /** The index of the slot's side in the plan. */
   readonly side: number;
-  /** The round in which the turn's requests count, or undefined if they only warm up. */
+  /** The round in which the slot's requests count, or undefined if they only warm up. */
   readonly round: number | undefined;
 }
 
@@ -78,8 +78,8 @@ export interface LoadPlan extends Mix {
   readonly inSessions?: boolean | undefined;
   /** What is measured. The default is the cluster, with the bucket's hedging policy. */
   readonly sides?: readonly Side[];
-  /** One turn for each second of `lastingMs`. By default all requests go to the first side, and count. */
-  readonly turns?: readonly Turn[];
+  /** One slot for each second of `lastingMs`. By default all requests go to the first side, and count. */
+  readonly slots?: readonly Slot[];
   readonly arrivals: Arrivals;
   /** The time in which requests become due. After it, the run waits for the last responses. */
   readonly lastingMs: number;

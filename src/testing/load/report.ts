@@ -111,27 +111,27 @@ export function samplesFor(share: number): number {
 
 /** The results of one side of a run, without its warm-up. */
 export interface LoadReport {
-  /** Latencies from due to answered or given up, of each round. Requests that were refused are not in it. */
+  /** Latencies of each round, from when a request is due until it ends. Refused requests are left out. */
   readonly readRounds: readonly Counts[];
   readonly writes: Counts;
   /** Times from due to sent. They are the delay of the generator itself. */
   readonly waits: Counts;
   readonly errors: ReadonlyArray<readonly [code: string, count: number]>;
   readonly answered: number;
-  /** Answered reads that found no value. */
+  /** Successful reads that found no value. */
   readonly missing: number;
   /** Spare replicas that nodes have asked, as their responses tell. */
   readonly nodeHedges: number;
   /** Reads that the client has sent to a second node. */
   readonly clientHedges: number;
   readonly clientHeldBack: Omit<ClientHedges, "sent">;
-  /** The time of the side's turns, and of the wait for its last responses. */
+  /** The time of the side's slots, and of the wait for its last responses. */
   readonly seconds: number;
   /** The wait for the last responses alone. It is long if the cluster is behind the schedule. */
   readonly overrunSeconds: number;
   /** The CPU time of the generator. */
   readonly cpuMicros: number;
-  /** How the cores of the generator's machine have spent the side's turns. */
+  /** How the cores of the generator's machine have spent the side's slots. */
   readonly machineTime: MachineTime;
   /** The 99th percentile of the delays of the generator's event loop. */
   readonly loopLagMs: number;

@@ -58,16 +58,16 @@ export interface Sender {
 /**
  * How many spare replicas a node has asked because another one was slow.
  *
- * A spare has the role `hedge` only if it has answered. If not, it is `late`, like a first replica that a spare has
+ * A spare has the role `hedge` only if it has replied. If not, it is `late`, like a first replica that a spare has
  * beaten. A spare in place of a replica that failed is no hedge.
  */
 export function hedgesAmong(replicas: readonly Replica[]): number {
   let late = 0;
-  let answeredSpares = 0;
+  let repliedSpares = 0;
   for (const { role, state } of replicas) {
     if (role === "late") late++;
-    if (role === "hedge") answeredSpares++;
-    if (state === "failed") answeredSpares--;
+    if (role === "hedge") repliedSpares++;
+    if (state === "failed") repliedSpares--;
   }
-  return Math.max(late, answeredSpares);
+  return Math.max(late, repliedSpares);
 }

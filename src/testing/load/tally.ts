@@ -9,8 +9,8 @@ import { type ClientHedges, type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from
 
 export class Tally {
   readonly waits = new Histogram();
-  /** The time of the side's turns so far, and the generator's CPU time in them. */
-  turnsMs = 0;
+  /** The time of the side's slots so far, and the generator's CPU time in them. */
+  slotsMs = 0;
   cpuMicros = 0;
   machineTime: MachineTime = NO_TIME;
   private readonly readRounds: readonly Histogram[];
@@ -44,7 +44,7 @@ export class Tally {
       writes: this.writes.toCounts(),
       waits: this.waits.toCounts(),
       errors: [...this.errors],
-      seconds: (this.turnsMs + overrunMs) / 1000,
+      seconds: (this.slotsMs + overrunMs) / 1000,
       overrunSeconds: overrunMs / 1000,
       answered,
       missing,

@@ -20,7 +20,7 @@ export function setToken(text: string): void {
 
 /** A request that has failed. Its message is for the user. */
 export class Refusal extends Error {
-  /** `status` is 0 if there was no answer. */
+  /** `status` is 0 if there was no response. */
   constructor(
     readonly status: number,
     detail: string,
@@ -31,7 +31,10 @@ export class Refusal extends Error {
   }
 }
 
-/** Sends a request, and returns any answer. `path` is relative, such as `v1/ring`, so that a proxy may put the node below a path. */
+/**
+ * Sends a request, and returns any response. `path` is relative, such as `v1/ring`, so that a proxy may put the node
+ * below a path.
+ */
 export async function send(path: string, options: RequestInit = {}): Promise<Response> {
   const headers = { accept: "application/json", ...(hasToken() && { authorization: `Bearer ${token}` }) };
   const signal = options.signal ?? AbortSignal.timeout(TIMEOUT_MS);
@@ -42,20 +45,23 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
   }
 }
 
-/** The error of an answer. It is only for routes that every node of this release has: 404 or 405 means an earlier release. */
-export async function refusalInAnswer(answer: Response): Promise<Refusal> {
-  const { status } = answer;
+/**
+ * The error of a response. It is only for routes that every node of this release has: 404 or 405 means an earlier
+ * release.
+ */
+export async function refusalInResponse(response: Response): Promise<Refusal> {
+  const { status } = response;
   if (status === 404 || status === 405)
     return new Refusal(404, "this node runs an earlier release, which cannot tell this");
-  const problem = await answer.json().catch(() => undefined);
+  const problem = await response.json().catch(() => undefined);
   const detail = String(problem?.detail ?? `the answer has the status ${status}`);
   return new Refusal(status, detail, problem?.mayHaveApplied ?? status >= 500);
 }
 
 export async function ask<Report>(path: string, options?: RequestInit): Promise<Report> {
-  const answer = await send(path, options);
-  if (!answer.ok) throw await refusalInAnswer(answer);
-  return answer.json();
+  const response = await send(path, options);
+  if (!response.ok) throw await refusalInResponse(response);
+  return response.json();
 }
 
 export async function batch(body: string): Promise<BatchResponse["results"]> {
@@ -106,14 +112,14 @@ export function queryOf(parameters: Readonly<Record<string, string | undefined>>
 }
 
 export interface Loaded<Value> {
-  /** The loaded value. It and `error` are undefined until the first answer. */
+  /** The loaded value. It and `error` are undefined until the first response. */
   readonly value?: Value;
   readonly error?: Error;
 }
 
 /**
- * Returns what `load` gives. `load` is called anew when `name` changes, and every `everyMs` while the tab is seen. A new `round`
- * calls it again too, and keeps the last value meanwhile.
+ * Returns what `load` gives. `load` is called anew when `name` changes, and every `everyMs` while the tab is seen. A
+ * new `round` calls it again too, and keeps the last value meanwhile.
  */
 export function useLoaded<Value>(
   name: string,

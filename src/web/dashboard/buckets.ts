@@ -36,7 +36,7 @@ export function settingsOf({ buckets, defaults }: ClusterStatus, name: string): 
   return buckets.find(({ bucket }) => bucket === name) ?? defaults;
 }
 
-/** The buckets that have settings, and those of which the asked node has rows. */
+/** The buckets that have settings, and those of which the asked node has records. */
 export function bucketNames({ buckets, storedBuckets = [] }: ClusterStatus): string[] {
   return [...new Set([...buckets.map(({ bucket }) => bucket), ...storedBuckets])];
 }

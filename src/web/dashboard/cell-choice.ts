@@ -28,12 +28,12 @@ export function CellChoice({ path, query: { prefix, reverse }, onChoice }: CellC
     event.preventDefault();
     onChoice({ prefix: text === "" ? undefined : text, reverse });
   };
-  const turn = () => onChoice({ prefix, reverse: reverse === undefined ? "true" : undefined });
+  const toggle = () => onChoice({ prefix, reverse: reverse === undefined ? "true" : undefined });
   return html`<form class="actions cell-choice" onSubmit=${submit}>
     <input aria-label="Prefix of the sort keys" placeholder="prefix" value=${text} spellcheck=${false}
       autocomplete="off" autocapitalize="off" onInput=${(event: InputEvent) => setText((event.target as HTMLInputElement).value)} />
     <button type="submit">Filter</button>
-    <button type="button" onClick=${turn}>${reverse === undefined ? "Start at the end" : "Start at the beginning"}</button>
+    <button type="button" onClick=${toggle}>${reverse === undefined ? "Start at the end" : "Start at the beginning"}</button>
     <button type="button" onClick=${() => setCounts(counts + 1)}>Count</button>
     <span class="quiet small" role="status">${count.error?.message ?? count.value}</span>
   </form>`;

@@ -1,5 +1,5 @@
 /**
- * How many replicas of each partition answer: a cell is a partition, a tick is a replica, and a hollow tick is missing.
+ * How many replicas of each partition are up: a cell is a partition, a tick is a replica, and a hollow tick is missing.
  *
  * Keys are spread by their hash, so the place of a partition says nothing. The worst come first: their share is an area.
  */

@@ -20,8 +20,8 @@ const LOOK = { consistency: "ONE", readRepair: "never" };
 const note = (text: string) => html`<span class="quiet small">${text}</span>`;
 const failure = ({ message }: Error) => note(`not read: ${message}`);
 
-export function shortValues(answer: { readonly siblings?: readonly ValueResponse[] | undefined }): VNode[] {
-  return (answer.siblings ?? [answer as ValueResponse]).map((content) => h(Value, { content, form: "short" }));
+export function shortValues(response: { readonly siblings?: readonly ValueResponse[] | undefined }): VNode[] {
+  return (response.siblings ?? [response as ValueResponse]).map((content) => h(Value, { content, form: "short" }));
 }
 
 /** A key whose value cannot be read is listed all the same, with the reason. */

@@ -10,7 +10,7 @@ import { Section } from "../parts/shell.js";
 import { callsOf, needOf, type TimedCall } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
 import { counted, list, shellWord } from "../parts/words.js";
-import { ask, type Loaded, queryOf, refusalInAnswer, send, useLoaded } from "./api.js";
+import { ask, type Loaded, queryOf, refusalInResponse, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";
 import { KeyValue } from "./key-value.js";
@@ -51,9 +51,9 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
   const owners = replicas.value ?? [];
   const reached = owners.filter(({ state }) => state === "same" || state === "behind");
   const repair = async () => {
-    const answer = await read(name, String(reached.length), undefined).catch((error: Error) => error);
+    const response = await read(name, String(reached.length), undefined).catch((error: Error) => error);
     setRepairFailure(
-      answer instanceof Error ? answer : hasEnvelope(answer) ? undefined : await refusalInAnswer(answer),
+      response instanceof Error ? response : hasEnvelope(response) ? undefined : await refusalInResponse(response),
     );
     again();
   };
@@ -174,7 +174,7 @@ function read({ bucket, key, sort }: KeyName, level: string, readRepair: "never"
 }
 
 /** A key without a value, or with several, has an envelope too. */
-const hasEnvelope = (answer: Response) => answer.headers.get("content-type")?.startsWith(ENVELOPE) === true;
+const hasEnvelope = (response: Response) => response.headers.get("content-type")?.startsWith(ENVELOPE) === true;
 
 async function inspect(name: KeyName, level: string): Promise<Inspection> {
   const path = `v1/replicas64/${encodeURIComponent(name.bucket)}/${key64Of(name.key)}${queryOf({ sort: name.sort })}`;
@@ -182,15 +182,15 @@ async function inspect(name: KeyName, level: string): Promise<Inspection> {
     (report) => ({ value: report.replicas }),
     (error: Error) => ({ error }),
   );
-  const answer = await read(name, level, "never");
-  const about = { level, replicas, calls: callsOf(answer.headers.get("server-timing")), takenMs: performance.now() };
-  if (!hasEnvelope(answer)) {
-    const failure = await refusalInAnswer(answer);
+  const response = await read(name, level, "never");
+  const about = { level, replicas, calls: callsOf(response.headers.get("server-timing")), takenMs: performance.now() };
+  if (!hasEnvelope(response)) {
+    const failure = await refusalInResponse(response);
     // A wrong name or a missing role is no state of the key.
     if (failure.status < 500) throw failure;
     return { ...about, stored: undefined, failure };
   }
-  void answer.body?.cancel();
+  void response.body?.cancel();
   return readStored(name, level).then(
     (stored) => ({ ...about, stored, failure: undefined }),
     (failure: Error) => ({ ...about, stored: undefined, failure }),

@@ -6,7 +6,7 @@ import type { Overview, Second } from "#built/api/reports/survey-reports.js";
 import { useEffect, useState } from "../lib/preact.js";
 import { EventParser } from "../parts/events.js";
 import { whileSeen } from "../parts/hooks.js";
-import { ask, Refusal, refusalInAnswer, send } from "./api.js";
+import { ask, Refusal, refusalInResponse, send } from "./api.js";
 
 export const SECONDS_SHOWN = 180;
 const RETRY_MS = 2000;
@@ -66,14 +66,14 @@ async function listen(stop: AbortSignal, onOverview: OnOverview): Promise<void> 
   const watch = () => setTimeout(() => silence.abort(), SILENCE_MS);
   let timer = watch();
   try {
-    const answer = await send("v1/cluster/events", { signal });
-    if (answer.status === 401) throw await refusalInAnswer(answer);
-    if (!answer.ok) {
-      const { message } = await refusalInAnswer(answer);
+    const response = await send("v1/cluster/events", { signal });
+    if (response.status === 401) throw await refusalInResponse(response);
+    if (!response.ok) {
+      const { message } = await refusalInResponse(response);
       const cluster = await ask<ClusterStatus>("v1/cluster", { signal });
       return onOverview({ at: cluster.clockMs ?? Date.now(), cluster, findings: [], vitals: [], missing: [] }, message);
     }
-    await readEvents(answer, (name, data) => {
+    await readEvents(response, (name, data) => {
       clearTimeout(timer);
       timer = watch();
       if (name === "overview") onOverview(data as Overview);
@@ -96,11 +96,11 @@ function merged(known: Live["seconds"] | undefined, { at, cluster, vitals }: Ove
 }
 
 /**
- * Calls `onEvent` with the name and the JSON of each event of an answer, and rejects if the stream breaks. The browser's
- * own `EventSource` cannot send a token.
+ * Calls `onEvent` with the name and the JSON of each event of a response, and rejects if the stream breaks. The
+ * browser's own `EventSource` cannot send a token.
  */
-export async function readEvents(answer: Response, onEvent: (name: string, data: unknown) => void): Promise<void> {
+export async function readEvents(response: Response, onEvent: (name: string, data: unknown) => void): Promise<void> {
   const parser = new EventParser((name, data) => onEvent(name, JSON.parse(data)));
-  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) parser.push(chunk.value);
 }

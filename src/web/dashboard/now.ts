@@ -24,7 +24,7 @@ interface NowProps {
   readonly live: Live;
   readonly nodes: readonly NodeView[];
   readonly headline: Headline;
-  /** The node does not answer any more. */
+  /** The node does not respond any more. */
   readonly isStale: boolean;
 }
 
@@ -34,7 +34,7 @@ export function Now({ live: { overview, limit }, nodes, headline, isStale }: Now
   const further = isStale ? [] : overview.findings.slice(1);
   const hasFigures = limit === undefined;
   const lacking = overview.missing.filter((missing) => missing.why !== "down");
-  // While all replicas answer and no node is picked, their picture says nothing.
+  // While all replicas are up and no node is picked, their picture says nothing.
   const needsCopies = picked !== undefined || nodes.some(({ member }) => member.state === "down");
   return html`
     <header class="head">

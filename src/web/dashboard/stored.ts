@@ -28,7 +28,7 @@ function drawSizes({ buckets, estimated, counting }: ClusterSizes, storedBuckets
   if (buckets.length === 0 && !estimated)
     return counting.length > 0 ? pending : html`<p class="quiet">Nothing is stored.</p>`;
 
-  const records = (rows: number) => counted(estimated ? Number(rows.toPrecision(2)) : rows, "record");
+  const records = (count: number) => counted(estimated ? Number(count.toPrecision(2)) : count, "record");
   const total = (figure: "rows" | "bytes") => buckets.reduce((sum, size) => sum + size[figure], 0);
   const items = buckets.slice(0, BUCKETS_SHOWN).map(
     ({ bucket, rows, bytes }) => html`<li>

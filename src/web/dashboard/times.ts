@@ -1,5 +1,5 @@
 /**
- * The time to answer over the last minutes: the median at a typical node, and the 99th percentile at the slowest.
+ * The response time over the last minutes: the median at a typical node, and the 99th percentile at the slowest.
  */
 import { html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import uPlot from "../lib/uplot.js";

@@ -109,13 +109,13 @@ export function Section({ title, note, actions, children }: SectionProps): VNode
 }
 
 function ThemeButton(): VNode {
-  const turn = () => {
+  const toggle = () => {
     const { dataset } = document.documentElement;
     const now = dataset.theme ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
     dataset.theme = now === "dark" ? "light" : "dark";
     remembered("localStorage", THEME, dataset.theme);
   };
-  return html`<button type="button" class="plain" onClick=${turn} aria-label="Light or dark">
+  return html`<button type="button" class="plain" onClick=${toggle} aria-label="Light or dark">
     ${h(Icon, { of: "sun" })}
   </button>`;
 }

@@ -1,6 +1,6 @@
 /**
  * The trace of one request as a timeline. The asked node is the upper line. Each replica hangs from it, from the question
- * to its answer. The answers that were needed are yellow. Only times that the node has measured are drawn.
+ * to its reply. The replies that were needed are yellow. Only times that the node has measured are drawn.
  */
 import { html, type VNode } from "../lib/preact.js";
 import type { TimedCall, Trace } from "./trace.js";

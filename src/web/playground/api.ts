@@ -17,9 +17,9 @@ export async function post<Result>(name: string, body: object = {}): Promise<Res
   const response = await fetch(`api/${name}`, { ...options, body: JSON.stringify(body) }).catch(() => {
     throw new Error(GONE);
   });
-  const answer = await response.json();
-  if (!response.ok) throw new Error(answer.detail);
-  return answer;
+  const json = await response.json();
+  if (!response.ok) throw new Error(json.detail);
+  return json;
 }
 
 interface Polled<Scene> {
@@ -39,12 +39,12 @@ export function usePolled<Scene>(name: string, body: object = {}): Polled<Scene>
   current.body = body;
   const refresh = async () => {
     const number = ++current.asked;
-    const answer = await post<Scene>(name, current.body).catch(() => undefined);
-    // An answer that was overtaken would show the past.
+    const fetched = await post<Scene>(name, current.body).catch(() => undefined);
+    // A response that was overtaken would show the past.
     if (number < current.shown) return;
     current.shown = number;
-    setGone(answer === undefined);
-    if (answer !== undefined) setScene(answer);
+    setGone(fetched === undefined);
+    if (fetched !== undefined) setScene(fetched);
   };
   useEffect(() => {
     let timer: number | undefined;

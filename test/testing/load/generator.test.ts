@@ -72,13 +72,13 @@ test("a stall counts for all requests that were due during it, not only for thos
     if (asked === 20) {
       held = [];
       setTimeout(() => {
-        for (const answer of held ?? []) answer();
+        for (const respond of held ?? []) respond();
         held = undefined;
       }, STALL_MS);
     }
-    const answer = () => response.end();
-    if (held === undefined) answer();
-    else held.push(answer);
+    const respond = () => response.end();
+    if (held === undefined) respond();
+    else held.push(respond);
   });
   // A closed loop with two connections would have measured only two slow requests.
   const generator = new Generator(planFor(url, { underWayMax: 2, lastingMs: 1000 }));
@@ -89,11 +89,11 @@ test("a stall counts for all requests that were due during it, not only for thos
   assert.ok(shareAbove * reads.count > 25, `${shareAbove * reads.count} of ${reads.count} were slow`);
 });
 
-test("sides take turns on one schedule, without a wait for answers, and the warm-up does not count", async () => {
+test("sides alternate on one schedule, without a wait for responses, and the warm-up does not count", async () => {
   const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), 20, 3000);
   const due: number[] = [];
   for (let dueMs = schedule.next(0); dueMs !== undefined; dueMs = schedule.next(0)) due.push(Math.floor(dueMs / 1000));
-  const [warmUp, hedged, floor] = [0, 1, 2].map((turn) => due.filter((each) => each === turn).length) as number[];
+  const [warmUp, hedged, floor] = [0, 1, 2].map((slot) => due.filter((each) => each === slot).length) as number[];
   const held: ServerResponse[] = [];
   const policies: Array<string | undefined> = [];
   const url = await serve((request, response) => {
@@ -102,12 +102,12 @@ test("sides take turns on one schedule, without a wait for answers, and the warm
       "Server-Timing",
       'n1;dur=1;desc="self same", n2;dur=1;desc="first same", n3;start=2;desc="late pending"',
     );
-    // No request is answered before the last one has arrived.
+    // No request gets a response before the last one has arrived.
     if (held.push(response) === Number(warmUp) + Number(hedged)) for (const each of held) each.end();
   });
   const plan = planFor(url, {
     sides: [{ kind: "cluster", hedge: "never" }, { kind: "cluster", hedge: "p95" }, { kind: "floor" }],
-    turns: [
+    slots: [
       { side: 0, round: undefined },
       { side: 1, round: 0 },
       { side: 2, round: 0 },
@@ -128,7 +128,7 @@ test("sides take turns on one schedule, without a wait for answers, and the warm
   assert.equal(policies.filter((policy) => policy === "never").length, warmUp);
 });
 
-test("a hedge counts whether or not its spare has answered, a spare for a failed replica does not", () => {
+test("a hedge counts whether or not its spare has replied, a spare for a failed replica does not", () => {
   const count = (...calls: string[]) =>
     hedgesAmong(parseServerTiming(calls.map((call) => `n;desc="${call}"`).join(", ")));
   assert.equal(count("self same", "first same"), 0);
@@ -138,7 +138,7 @@ test("a hedge counts whether or not its spare has answered, a spare for a failed
   assert.equal(count("self same", "first failed", "hedge same"), 0);
 });
 
-test("errors are counted by code, and requests without an answer count with the time that they waited", async () => {
+test("errors are counted by code, and requests without a response count with the time that they waited", async () => {
   const url = await serve((request, response) => {
     const key = Number(/murmur-bench-(\d+)\?/.exec(request.url ?? "")?.[1]);
     if (key < 3) problem(response, 503, "unavailable");

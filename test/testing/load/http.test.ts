@@ -1,10 +1,10 @@
-/** Reading HTTP/1.1 answers that arrive in pieces of any length. */
+/** Reading HTTP/1.1 responses that arrive in pieces of any length. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { type HttpResponse, ResponseReader } from "../../../src/testing/load/http.js";
 
-const STREAM: ReadonlyArray<readonly [text: string, answer: HttpResponse]> = [
+const STREAM: ReadonlyArray<readonly [text: string, response: HttpResponse]> = [
   ["HTTP/1.1 204 No Content\r\nDate: now\r\n\r\n", { status: 204, isLast: false, text: "" }],
   ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", { status: 200, isLast: false, text: "" }],
   [
@@ -19,11 +19,11 @@ const STREAM: ReadonlyArray<readonly [text: string, answer: HttpResponse]> = [
   ["HTTP/1.1 404 No\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", { status: 404, isLast: true, text: "" }],
 ];
 
-test("answers are read one after the other, however their bytes are split", () => {
+test("responses are read one after the other, however their bytes are split", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (lengths) => {
       const reader = new ResponseReader();
-      for (const [text, answer] of STREAM) {
+      for (const [text, response] of STREAM) {
         let told: HttpResponse | undefined | null;
         for (let at = 0, piece = 0; at < text.length; piece++) {
           assert.equal(told, undefined);
@@ -31,14 +31,14 @@ test("answers are read one after the other, however their bytes are split", () =
           told = reader.read(Buffer.from(text.slice(at, at + length), "latin1"));
           at += length;
         }
-        assert.deepEqual(told, answer);
+        assert.deepEqual(told, response);
         assert.equal(reader.end(), undefined);
       }
     }),
   );
 });
 
-test("an answer without a length ends when the connection ends", () => {
+test("a response without a length ends when the connection ends", () => {
   const reader = new ResponseReader();
   assert.equal(reader.read(Buffer.from("HTTP/1.1 500 No\r\n\r\nsor")), undefined);
   assert.equal(reader.read(Buffer.from("ry")), undefined);

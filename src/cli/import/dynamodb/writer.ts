@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Item } from "../../../server/dynamodb/values/value.js";
 import { equalJitterMs } from "../../../util/backoff.js";
-import { Cluster, failureOf, jsonOf, Unanswered } from "../../connection/cluster.js";
+import { Cluster, failureOf, jsonOf, NoResponse } from "../../connection/cluster.js";
 import { CommandFailure, EXIT, usage } from "../../exit.js";
 import { shown } from "../../output/terminal.js";
 import { ATTEMPTS_MAX, BACKOFF } from "../sender.js";
@@ -35,7 +35,7 @@ interface TableResponse {
 }
 
 export class TableWriter {
-  /** Each route tries another node first. They take turns, so a node that drains or is cut off stops no batch. */
+  /** Each route tries another node first. They rotate, so a node that drains or is cut off stops no batch. */
   private readonly routes: readonly Cluster[];
   private batches = 0;
 
@@ -48,10 +48,10 @@ export class TableWriter {
     );
   }
 
-  async keyNames(turn: number = 0): Promise<string[]> {
-    const { Table, error, message } = await this.ask("DescribeTable", { TableName: this.table }, turn);
+  async keyNames(route: number = 0): Promise<string[]> {
+    const { Table, error, message } = await this.ask("DescribeTable", { TableName: this.table }, route);
     if (Table !== undefined) return Table.KeySchema.map((key) => key.AttributeName);
-    if (turn + 1 < this.routes.length) return this.keyNames(turn + 1);
+    if (route + 1 < this.routes.length) return this.keyNames(route + 1);
     throw new CommandFailure(error === "ValidationException" ? EXIT.usage : EXIT.levelNotMet, `--table: ${message}`);
   }
 
@@ -66,8 +66,8 @@ export class TableWriter {
 
   /** Sends a request that does no harm if it arrives twice, until it succeeds or the response has a refusal. */
   call(operation: string, request: object): Promise<TableResponse> {
-    return this.insist(async (turn) => {
-      const response = await this.ask(operation, { ...request, TableName: this.table }, turn);
+    return this.insist(async (route) => {
+      const response = await this.ask(operation, { ...request, TableName: this.table }, route);
       const { error, message } = response;
       if (error === undefined || REFUSALS.includes(error)) return response;
       return new CommandFailure(EXIT.levelNotMet, message ?? error);
@@ -76,9 +76,9 @@ export class TableWriter {
 
   private storeAll(items: readonly Item[]): Promise<string | undefined> {
     let left: readonly unknown[] = items.map((item) => ({ PutRequest: { Item: item } }));
-    return this.insist(async (turn) => {
+    return this.insist(async (route) => {
       const request = { RequestItems: { [this.table]: left } };
-      const { error, message, UnprocessedItems = {} } = await this.ask("BatchWriteItem", request, turn);
+      const { error, message, UnprocessedItems = {} } = await this.ask("BatchWriteItem", request, route);
       if (error === "ValidationException") return message ?? error;
       if (error === undefined) left = Object.values(UnprocessedItems).flat();
       if (left.length === 0) return undefined;
@@ -87,11 +87,11 @@ export class TableWriter {
   }
 
   /** Repeats `send` at one node after the other, while it returns a failure or gets no response. */
-  private async insist<Result>(send: (turn: number) => Promise<Result | CommandFailure>): Promise<Result> {
+  private async insist<Result>(send: (route: number) => Promise<Result | CommandFailure>): Promise<Result> {
     const batch = this.batches++;
     for (let attempt = 1; ; attempt++) {
       const result = await send(batch + attempt).catch((error) =>
-        error instanceof Unanswered ? error : Promise.reject(error),
+        error instanceof NoResponse ? error : Promise.reject(error),
       );
       if (!(result instanceof CommandFailure)) return result;
       if (attempt === ATTEMPTS_MAX) throw result;
@@ -100,8 +100,8 @@ export class TableWriter {
   }
 
   /** Throws the errors that end the import. */
-  private async ask(operation: string, request: object, turn: number): Promise<TableResponse> {
-    const response = await (this.routes[turn % this.routes.length] as Cluster).ask({
+  private async ask(operation: string, request: object, route: number): Promise<TableResponse> {
+    const response = await (this.routes[route % this.routes.length] as Cluster).ask({
       method: "POST",
       path: "/",
       isRepeatable: true,

@@ -35,7 +35,7 @@ export const HEDGING: Lesson = {
         const response = await lab.sendOnce(asked, request);
         if (!isDone(response) || !isShown(response, slow)) return undefined;
         lab.show(asked, request, response);
-        return { answer: response, slow, picture: tracePictureOf(response, { asked, verb: "read", owners }, "QUORUM") };
+        return { response, slow, picture: tracePictureOf(response, { asked, verb: "read", owners }, "QUORUM") };
       });
     const roleOf = ({ timing }: NodeResponse, id: string) => callsOf(timing).find(({ node }) => node === id)?.role;
 
@@ -51,11 +51,7 @@ export const HEDGING: Lesson = {
           action: "Read without hedging",
           async run() {
             await lab.retryUntil(asked, { method: "PUT", path: pathOf(key, "w=ALL"), body: "Lisbon" });
-            const {
-              answer: response,
-              slow,
-              picture,
-            } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
+            const { response, slow, picture } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
             return {
               words: `${ms(response.elapsedMs)}. A read is as slow as the slowest replica that it has asked, here ${slow}. The third one had the value, and was idle.`,
               picture,
@@ -70,11 +66,7 @@ export const HEDGING: Lesson = {
           answer: 0,
           action: "Read with hedging",
           async run() {
-            const {
-              answer: response,
-              slow,
-              picture,
-            } = await readPastStall("10ms", (got, id) => roleOf(got, id) === "late");
+            const { response, slow, picture } = await readPastStall("10ms", (got, id) => roleOf(got, id) === "late");
             return {
               words: `${ms(response.elapsedMs)}. The spare replica has answered first, and the question to ${slow} was cancelled. That is a hedged read.`,
               picture,

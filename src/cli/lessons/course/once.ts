@@ -89,7 +89,7 @@ export const ONCE: Lesson = {
           answer: 1,
           action: "Add 1, twice",
           async run() {
-            // An idempotent write reads first, so the time must be enough for one late answer, and not for two.
+            // An idempotent write reads first, so the time must be enough for one late reply, and not for two.
             const picture = await addIntoTimeout(3, 1.8 * LATE_MS, named);
             const response = await lab.ask<Count>(late, adding("w=ALL"), { headers: named });
             expect(response.body.value === 3, "the visit with an idempotency key counts once");
