@@ -17,7 +17,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
-import type { Entry, ReadReply, Refused, RecordResponse } from "../rpc/messages.js";
+import type { Entry, ReadReply, RecordResponse, Refused } from "../rpc/messages.js";
 import { withConditionalReads } from "./conditional-read.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
 import {

@@ -17,9 +17,9 @@ import { ResponseAges } from "../replica/entry-age.js";
 import { writeOp } from "../rpc/codec-fields.js";
 import {
   isOverload,
+  type KeyChange,
   type ReadReply,
   type Refused,
-  type KeyChange,
   type Updated,
   type UpdateReply,
   type UpdateResult,

@@ -19,10 +19,10 @@ import { bucketOfRow, isRow } from "../replica/rows.js";
 import {
   type Entry,
   type MergeResult,
+  type RecordResponse,
   type ReplyTo,
   type Request,
   type RequestOf,
-  type RecordResponse,
   type SyncScope,
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";

@@ -26,9 +26,9 @@ import {
   hintKey,
   hintOfRecord,
   type KeptHint,
-  storageKeyOfHint,
   type SearchDeps,
   type SentHint,
+  storageKeyOfHint,
 } from "./hint-index.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { ownsAt } from "./readiness.js";

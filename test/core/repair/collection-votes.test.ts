@@ -16,9 +16,9 @@ import {
   LIMITS,
   putOf,
   readOf,
-  restart,
   recordCountOf,
   recordsOfAll,
+  restart,
   write,
   writeMany,
 } from "../replica/tombstone-cluster.js";

@@ -9,7 +9,7 @@ import { SPACE } from "../../../src/core/replica/rows.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf as putOfJson } from "../indexed-cluster.js";
-import { clusterOf, DELETE, putOf, readOf, restart, recordCountOf, writeMany } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, recordCountOf, restart, writeMany } from "../replica/tombstone-cluster.js";
 
 const DAY_SECONDS = 16;
 const DAY_MS = DAY_SECONDS * 1000;

@@ -23,7 +23,7 @@ import { SimStorage } from "../../../src/sim/storage.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
 
-import { Bench, filled, KEY_MAX, LIMITS, OWNERS, storageKeyOf, recordsReadAtStart } from "./merkle-bench.js";
+import { Bench, filled, KEY_MAX, LIMITS, OWNERS, recordsReadAtStart, storageKeyOf } from "./merkle-bench.js";
 
 /** Few keys, so that many events hit the same record. */
 const key = fc.oneof(fc.nat(KEY_MAX), fc.nat(2));

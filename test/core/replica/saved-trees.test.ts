@@ -6,7 +6,7 @@ import { HybridClock } from "../../../src/core/replica/hybrid-clock.js";
 import { ALL_TREES, treeKey } from "../../../src/core/replica/merkle/tree-record.js";
 import { ownRecord, partitionOfRow, SPACE } from "../../../src/core/replica/rows.js";
 import { bytesToMapKey, Writer } from "../../../src/util/bytes.js";
-import { type Bench, filled, LIMITS, OWNERS, storageKeyOf, recordsReadAtStart } from "./merkle-bench.js";
+import { type Bench, filled, LIMITS, OWNERS, recordsReadAtStart, storageKeyOf } from "./merkle-bench.js";
 
 /** Only the number of writes begins a round here. */
 const UNTIMED = { ...LIMITS, treeNoteIntervalMs: 3_600_000 };
