@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { ARCHIVE_STEP_MS } from "../../src/core/config/archive.js";
-import { encodeRow, orderedToken, ownRecord } from "../../src/core/replica/rows.js";
+import { encodeStorageKey, orderedToken, ownRecord } from "../../src/core/replica/storage-keys.js";
 import { Changes } from "../../src/server/archive/changes.js";
 import { markRecord } from "../../src/server/archive/files.js";
 import { fold } from "../../src/server/archive/fold.js";
@@ -31,7 +31,7 @@ export function foldSeconds(records: number, valueAt: (count: number) => string)
       changes.add("mark", markRecord(header, ""));
       for (let count = number; count < records; count += FILES) {
         const key = utf8(`key ${count}`);
-        const row = encodeRow({
+        const row = encodeStorageKey({
           placement: 0,
           token: orderedToken(tokenOf(key)),
           bucket: "plain",

@@ -174,8 +174,8 @@ async function delaysOf(bucket: Bucket, count: number): Promise<number[]> {
       await bucket.put(key, VALUE);
       return performance.now();
     });
-    const [arrivedMs, answeredMs] = await Promise.all([arrival(key), answered]);
-    delaysMs.push(Math.max(0, arrivedMs - answeredMs));
+    const [arrivedMs, respondedMs] = await Promise.all([arrival(key), answered]);
+    delaysMs.push(Math.max(0, arrivedMs - respondedMs));
   }
   await changes.return();
   return delaysMs;

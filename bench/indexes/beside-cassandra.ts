@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurClient } from "../../src/client/client.js";
-import { orderedToken } from "../../src/core/replica/rows.js";
+import { orderedToken } from "../../src/core/replica/storage-keys.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { eventually } from "../../test/eventually.js";

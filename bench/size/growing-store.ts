@@ -13,7 +13,7 @@ import type { Durability } from "../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
 import type { Content } from "../../src/core/crdt/lattice.js";
 import { register } from "../../src/core/crdt/register.js";
-import { encodeRecord, encodeRow, orderedToken } from "../../src/core/replica/rows.js";
+import { encodeRecord, encodeStorageKey, orderedToken } from "../../src/core/replica/storage-keys.js";
 import { connect, writeStore } from "../../src/server/storage/open.js";
 import { Table } from "../../src/server/storage/table.js";
 import { TEST_LIMITS } from "../../src/testing/options.js";
@@ -125,7 +125,13 @@ export async function addRows(
     for (let index = from; index < to; index++) {
       const key = Buffer.from(nameOf(index));
       const { contentType, value } = contentOf(index);
-      const row = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "values", key, sort: NO_BYTES });
+      const row = encodeStorageKey({
+        placement: 0,
+        token: orderedToken(tokenOf(key)),
+        bucket: "values",
+        key,
+        sort: NO_BYTES,
+      });
       const state = { stamp, tombstone: false, contentType, value, expiresAtMs: undefined };
       table.put(row, encodeRecord(row, register.encode(state)));
       if (index % ROWS_PER_TURN === 0) await nextTurn();

@@ -1,6 +1,6 @@
 /** A thread that counts the records in the store of a running node. On the thread of the load, that would show as latency. */
 import { parentPort } from "node:worker_threads";
-import { SPACE } from "../../src/core/replica/rows.js";
+import { SPACE } from "../../src/core/replica/storage-keys.js";
 import { connectReader } from "../../src/server/storage/open.js";
 
 export type Sizes = Record<string, { records: number; bytes: number }>;
@@ -11,10 +11,10 @@ export interface Census {
 }
 
 const SPACE_NAMES = new Map<number | undefined, string>(Object.entries(SPACE).map(([name, space]) => [space, name]));
-/** The eleventh byte of a row is the length of the name of its bucket, which follows: see core/replica/rows.ts. */
+/** The eleventh byte of a row is the length of the name of its bucket, which follows: see core/replica/storage-keys.ts. */
 const RECORDS = `
   SELECT hex(substr(key, 1, 1)) AS space,
-    CASE WHEN substr(key, 1, 1) = x'0${SPACE.rows}' THEN substr(key, 12, unicode(substr(key, 11, 1))) END AS bucket,
+    CASE WHEN substr(key, 1, 1) = x'0${SPACE.records}' THEN substr(key, 12, unicode(substr(key, 11, 1))) END AS bucket,
     count(*), sum(bytes)
   FROM (
     SELECT key, length(key) + length(value) AS bytes FROM rows WHERE typeof(value) = 'blob'

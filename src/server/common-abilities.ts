@@ -5,7 +5,7 @@
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import type { CommonAbilities } from "../core/membership/redis-peers.js";
 import type { Storage } from "../core/ports.js";
-import { ownKey, ownRecord, readOwnRecord } from "../core/replica/rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "../core/replica/storage-keys.js";
 import { textOf, utf8 } from "../util/bytes.js";
 
 const RECORD_KEY = ownKey("common-abilities");

@@ -4,17 +4,17 @@
  */
 import { type ClusterConfig, EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET } from "../core/config/cluster.js";
 import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
-import type { Row, Storage } from "../core/ports.js";
+import type { Storage, StoreEntry } from "../core/ports.js";
+import { readSlice, type Slice, type SliceSize } from "../core/replica/slice.js";
 import {
-  ALL_ROWS,
-  bucketOfRow,
+  ALL_RECORDS,
+  bucketIn,
   isSoundRecord,
   ownKey,
   ownRecord,
   readOwnRecord,
   stateOfRecord,
-} from "../core/replica/rows.js";
-import { readSlice, type Slice, type SliceSize } from "../core/replica/slice.js";
+} from "../core/replica/storage-keys.js";
 import { presentBuckets } from "./present-buckets.js";
 
 type Readable = Pick<Storage, "durable" | "scan">;
@@ -58,13 +58,13 @@ function holdsValues(storage: Readable, bucket: string): boolean {
   if (lattice === undefined) return false;
   const nowMs = Date.now();
   // A damaged record is left to the checks of its other replicas.
-  const hasValue = ({ key, value }: Row): boolean =>
-    bucketOfRow(key) === stored?.storedName &&
+  const hasValue = ({ key, value }: StoreEntry): boolean =>
+    bucketIn(key) === stored?.storedName &&
     isSoundRecord(key, value) &&
     !lattice.isAbsent(lattice.decode(stateOfRecord(key, value)), nowMs);
-  for (let from: Uint8Array | undefined = ALL_ROWS.from; from !== undefined; ) {
-    const { rows, next }: Slice = readSlice(storage, from, ALL_ROWS.to, SLICE);
-    if (rows.some(hasValue)) return true;
+  for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined; ) {
+    const { entries, next }: Slice = readSlice(storage, from, ALL_RECORDS.to, SLICE);
+    if (entries.some(hasValue)) return true;
     from = next;
   }
   return false;

@@ -10,7 +10,7 @@ import type { ClusterState } from "../core/cluster-log/state.js";
 import type { Limits } from "../core/config/limits.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import type { NodeId, World, Write } from "../core/ports.js";
-import { holdsRows } from "../core/replica/rows.js";
+import { holdsRecords } from "../core/replica/storage-keys.js";
 import type { Layout } from "../core/ring/layout.js";
 import { Rpc } from "../core/rpc/rpc.js";
 import { Turn } from "../core/turn.js";
@@ -66,8 +66,8 @@ function fetchState(deps: JoiningDeps, onDone: () => void): void {
     refusal: () => undefined,
     onEnded() {},
     onRequest() {},
-    onAnswered() {},
-    onUnanswered() {},
+    onResponded() {},
+    onNoResponse() {},
     onLaterTopology() {},
     waitForDisk: () => false,
   };
@@ -77,7 +77,7 @@ function fetchState(deps: JoiningDeps, onDone: () => void): void {
     const connected = connectedPeersWithState(deps);
     const peers = connected.length > 0 ? connected : peerSettings.peersWithState();
     const peer = peers[attempt % peers.length];
-    if (peer === undefined) return turn.answer(onDone);
+    if (peer === undefined) return turn.afterwards(onDone);
     const timeoutMs = FIRST_TIMEOUT_MS * 2 ** attempt;
     const nextAttemptMs = world.clock.nowMs() + timeoutMs;
     ask(rpc, peer, { kind: "join" }, timeoutMs, (response) => {
@@ -85,10 +85,10 @@ function fetchState(deps: JoiningDeps, onDone: () => void): void {
       const { state, first } = response ?? {};
       if (state !== undefined && first !== undefined) {
         world.log.info(`${peer} has handed over the state of the cluster`, { step: state.topology.step });
-        turn.world.storage.commit(writesToAdopt(deps, state, first), () => turn.answer(onDone));
+        turn.world.storage.commit(writesToAdopt(deps, state, first), () => turn.afterwards(onDone));
       } else if (timeoutMs >= 2 * limits.peerSilenceMsMax) {
         world.log.warn("no peer has handed over the state of the cluster, so this node starts from its cluster file");
-        turn.answer(onDone);
+        turn.afterwards(onDone);
       } else {
         // A refusal comes at once, and must not use up the attempts within milliseconds.
         turn.world.clock.after(Math.max(0, nextAttemptMs - world.clock.nowMs()), () => request(attempt + 1));
@@ -100,7 +100,7 @@ function fetchState(deps: JoiningDeps, onDone: () => void): void {
 
 /** The writes that give the store the cluster's state and its first layout. */
 function writesToAdopt({ world, layout }: JoiningDeps, state: ClusterState, first: Layout): Write[] {
-  const bornStep = holdsRows(world.storage) ? 1 : state.topology.step;
+  const bornStep = holdsRecords(world.storage) ? 1 : state.topology.step;
   const cleared = first.digest === layout.digest ? [] : forgetLayout(world.storage);
   return [...cleared, putStateRecord({ state, bornStep }), putFirstLayout(first)];
 }

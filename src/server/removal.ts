@@ -7,7 +7,7 @@
 import { readStateRecord } from "../core/cluster-log/records.js";
 import { isBarred } from "../core/membership/shared-settings.js";
 import type { NodeId, Storage } from "../core/ports.js";
-import { ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
+import { ownRecord, readOwnRecord, SPACE } from "../core/replica/storage-keys.js";
 import { utf8 } from "../util/bytes.js";
 
 /**

@@ -25,7 +25,7 @@ import { Node } from "../core/node/node.js";
 import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
 import { requiredAbilitiesIn } from "../core/replica/required-abilities.js";
-import { holdsRows } from "../core/replica/rows.js";
+import { holdsRecords } from "../core/replica/storage-keys.js";
 import { storedBuckets } from "../core/replica/stored-buckets.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
@@ -282,7 +282,7 @@ class Starting {
 
   /** Tells later handshakes how much of the cluster log this node knows. */
   private announce(to: PeerSettings, node: NodeConfig, record: StateRecord | undefined, mayAsk = false): void {
-    const bornStep = record?.bornStep ?? (holdsRows(this.storage as SqliteStorage) ? 1 : 0);
+    const bornStep = record?.bornStep ?? (holdsRecords(this.storage as SqliteStorage) ? 1 : 0);
     const { rack, datacenter } = node;
     const topologyVersion = record?.state.topology.step ?? 0;
     to.own = {
@@ -347,7 +347,7 @@ class Starting {
       onRedefined: () => tcp.announce(),
       onFatal: (message: string) => this.onFatal(message),
       storeFacts: () => reports.storeFacts(),
-      answerSurvey: (question) => http.respondToSurvey(question),
+      respondToSurvey: (question) => http.respondToSurvey(question),
     });
     const { config } = localNode;
     const host = this.host(localNode, peerSettings, () => http.connections);
@@ -388,7 +388,7 @@ class Starting {
   /** A peer that has the cluster log was refused for its layout. A node that has stored nothing can join again. */
   private onOtherLayout(): void {
     if (this.serving === undefined) return;
-    const isEmpty = this.serving.clusterLog?.state === undefined && !holdsRows(this.storage as SqliteStorage);
+    const isEmpty = this.serving.clusterLog?.state === undefined && !holdsRecords(this.storage as SqliteStorage);
     if (this.rejoining.mayRejoin && isEmpty) this.clock.after(0, () => this.onFatal(MUST_REJOIN));
   }
 

@@ -4,8 +4,8 @@
  */
 
 import type { NodeId } from "../core/ports.js";
-import { isPageRow } from "../core/replica/page-rows.js";
-import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow } from "../core/replica/rows.js";
+import { isPageKey } from "../core/replica/page-records.js";
+import { ALL_RECORDS, bucketIn, keyIn, sortIn } from "../core/replica/storage-keys.js";
 import { publicNameOf } from "../core/ring/generations.js";
 import { pick } from "../util/seeded-random.js";
 import { APPEND_PROBES, Appends } from "./agreed/appends.js";
@@ -76,9 +76,12 @@ export class AgreedClients {
     for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, timeoutMs), level: "ALL" });
     // No read of a key comes to its pages of ids.
     for (const node of cluster.members) {
-      for (const storageKey of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX).filter(isPageRow)) {
-        const bucket = publicNameOf(bucketOfRow(storageKey));
-        const page = { ...requestFor("", timeoutMs), bucket, key: keyOfRow(storageKey), sort: sortOfRow(storageKey) };
+      for (const storageKey of cluster
+        .disk(node)
+        .keys(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX)
+        .filter(isPageKey)) {
+        const bucket = publicNameOf(bucketIn(storageKey));
+        const page = { ...requestFor("", timeoutMs), bucket, key: keyIn(storageKey), sort: sortIn(storageKey) };
         if (cluster.runs(node)) cluster.member(node).read({ ...page, level: "ONE" }, () => {});
       }
     }

@@ -7,7 +7,7 @@
  * last groups replaced.
  */
 
-import { type Row, type ScanOrder, StorageDamage, type StorageError, type Write } from "../core/ports.js";
+import { type ScanOrder, StorageDamage, type StorageError, type StoreEntry, type Write } from "../core/ports.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import { happens, type Random } from "../util/seeded-random.js";
@@ -20,7 +20,7 @@ export type Tail = "lost" | "kept" | "torn";
 export type CopyKind = "files" | "snapshot";
 
 /** The entries that a group replaced; undefined where there was none. */
-type Undo = ReadonlyMap<string, Row | undefined>;
+type Undo = ReadonlyMap<string, StoreEntry | undefined>;
 
 /** A kernel writes back within seconds, so a loss of power takes no more groups than this. */
 const UNSYNCED_GROUPS_MAX = 64;
@@ -34,7 +34,7 @@ export class SimDisk {
   private reading: { failRate: number; random: Random } | undefined;
   /** The last groups that the kernel may not have written; the oldest first. */
   private unsynced: Undo[] = [];
-  private backup: readonly Row[] | undefined;
+  private backup: readonly StoreEntry[] | undefined;
   /** How often the files were replaced by others. */
   private replacements = 0;
   /** Whether only the reserve is free: commits still work, but entries may not grow. */
@@ -150,7 +150,7 @@ export class SimDisk {
     return lost.length;
   }
 
-  read(mapKey: string): Row | undefined {
+  read(mapKey: string): StoreEntry | undefined {
     this.failIfDamaged(mapKey);
     const entry = this.entries.get(mapKey);
     if (entry !== undefined) this.mayFail();
@@ -168,8 +168,8 @@ export class SimDisk {
     return this.entries.range(bytesToMapKey(from), bytesToMapKey(to), rowsMax).map(({ entry }) => entry.key);
   }
 
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[] {
-    const entries: Row[] = [];
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): StoreEntry[] {
+    const entries: StoreEntry[] = [];
     let bytes = 0;
     const method = order === "descending" ? "reverseRange" : "range";
     for (const { mapKey, entry } of this.entries[method](bytesToMapKey(from), bytesToMapKey(to), rowsMax)) {
@@ -200,7 +200,7 @@ export class SimDisk {
     if (this.unsynced.length > UNSYNCED_GROUPS_MAX) this.unsynced.shift();
   }
 
-  private put(mapKey: string, entry: Row | undefined): void {
+  private put(mapKey: string, entry: StoreEntry | undefined): void {
     if (entry === undefined) this.entries.delete(mapKey);
     else this.entries.set(mapKey, entry);
   }
@@ -220,7 +220,7 @@ const RUN_KEYS_MAX = 512;
 
 interface Entry {
   readonly mapKey: string;
-  entry: Row;
+  entry: StoreEntry;
 }
 
 /**
@@ -239,11 +239,11 @@ class OrderedEntries {
     return this.entries.size;
   }
 
-  get(mapKey: string): Row | undefined {
+  get(mapKey: string): StoreEntry | undefined {
     return this.entries.get(mapKey)?.entry;
   }
 
-  set(mapKey: string, entry: Row): void {
+  set(mapKey: string, entry: StoreEntry): void {
     const known = this.entries.get(mapKey);
     if (known !== undefined) known.entry = entry;
     else this.insert({ mapKey, entry });

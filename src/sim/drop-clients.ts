@@ -9,7 +9,7 @@ import type { ReadRequest, WriteOutcome } from "../core/coordinator/coordinator.
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";
 import type { NodeId } from "../core/ports.js";
-import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn } from "../core/replica/storage-keys.js";
 import { isDropped, publicNameOf } from "../core/ring/generations.js";
 import { utf8 } from "../util/bytes.js";
 import { happens, pick } from "../util/seeded-random.js";
@@ -66,8 +66,8 @@ export class DropClients {
     const { cluster, checks } = this.host;
     for (const node of cluster.members) {
       const { topology } = cluster.member(node).ring;
-      const storageKeys = cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX);
-      const left = [...(topology.drops?.closed.keys() ?? []), ...storageKeys.map(bucketOfRow)].find((each) =>
+      const storageKeys = cluster.disk(node).keys(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX);
+      const left = [...(topology.drops?.closed.keys() ?? []), ...storageKeys.map(bucketIn)].find((each) =>
         isDropped(topology, each),
       );
       if (left === undefined) continue;

@@ -16,7 +16,7 @@
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import type { NodeId } from "../core/ports.js";
-import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, isSoundRecord } from "../core/replica/storage-keys.js";
 import { publicNameOf } from "../core/ring/generations.js";
 import { unreachable } from "../util/assert.js";
 import type { Random } from "../util/seeded-random.js";
@@ -440,11 +440,10 @@ function damageRecord(
   { losses, flippedBack }: Faults,
 ): boolean {
   const disk = cluster.disk(node);
-  const keys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX);
+  const keys = disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX);
   const key = keys[pick % Math.max(1, keys.length)];
   if (key === undefined) return false;
-  const isUpdated =
-    publicNameOf(bucketOfRow(key)) === DROP_BUCKETS[0] || !latticesOf(cluster.config)(bucketOfRow(key)).blind;
+  const isUpdated = publicNameOf(bucketIn(key)) === DROP_BUCKETS[0] || !latticesOf(cluster.config)(bucketIn(key)).blind;
   if (kind === "flip-key" && isUpdated && !(isQuiet && areEqual(cluster))) return false;
   losses.onRecord(node, kind === "flip-key" ? "unnoticed" : "damaged", key);
   if (kind === "unreadable") disk.damage(key);

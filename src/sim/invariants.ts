@@ -5,9 +5,9 @@
 
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
-import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
+import { type NodeId, StorageDamage, type StoreEntry } from "../core/ports.js";
 import { PEERS_PER_INTERVAL } from "../core/repair/rotation.js";
-import { ALL_ROWS, bucketOfRow, encodeRecord, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, encodeRecord, partitionIn, placementIn } from "../core/replica/storage-keys.js";
 import { publicNameOf } from "../core/ring/generations.js";
 import { type Layout, replicasIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes, NO_BYTES } from "../util/bytes.js";
@@ -20,8 +20,8 @@ import type { SimCluster } from "./sim-cluster.js";
  * The first record, in hexadecimal, that its replicas do not all store byte for byte; undefined if there is none. Used
  * for simulated disks and for the files of real processes.
  */
-export function differingRow(
-  stored: ReadonlyMap<NodeId, readonly Row[]>,
+export function differingRecord(
+  stored: ReadonlyMap<NodeId, readonly StoreEntry[]>,
   { owners: replicas, partitions }: Layout,
 ): string | undefined {
   const records = new Map<string, Map<NodeId, Uint8Array>>();
@@ -33,7 +33,7 @@ export function differingRow(
   }
   for (const [name, values] of records) {
     const storageKey = Buffer.from(name, "latin1");
-    const ids = replicas[placementOfRow(storageKey)]?.[partitionOfRow(storageKey, partitions)] ?? [];
+    const ids = replicas[placementIn(storageKey)]?.[partitionIn(storageKey, partitions)] ?? [];
     const [first, ...others] = ids.map((id) => values.get(id));
     const isEqual = first !== undefined && others.every((other) => other !== undefined && equalBytes(first, other));
     if (!isEqual) return `row ${storageKey.toString("hex")} differs among ${ids.join(", ")}`;
@@ -45,9 +45,9 @@ export function differingRow(
 export const SIM_ENTRIES_MAX = 1_000_000;
 
 /** The records on a node's disk, whether the node runs or not; undefined if one cannot be read. */
-function storedAt(cluster: SimCluster, node: NodeId): Row[] | undefined {
+function storedAt(cluster: SimCluster, node: NodeId): StoreEntry[] | undefined {
   try {
-    return cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX, Number.POSITIVE_INFINITY);
+    return cluster.disk(node).scan(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX, Number.POSITIVE_INFINITY);
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     return undefined;
@@ -67,13 +67,13 @@ export function hasLoneDamage(cluster: SimCluster): boolean {
 
 /** Whether all replicas of every record store the same bytes. */
 export function areEqual(cluster: SimCluster): boolean {
-  const records = new Map<NodeId, Row[]>();
+  const records = new Map<NodeId, StoreEntry[]>();
   for (const node of cluster.ids) {
     const stored = storedAt(cluster, node);
     if (stored === undefined) return false;
     records.set(node, stored);
   }
-  return differingRow(records, cluster.topology.old) === undefined;
+  return differingRecord(records, cluster.topology.old) === undefined;
 }
 
 /** Which node has more in memory than its limits allow; undefined if none. */
@@ -123,7 +123,7 @@ export function isRemoval(message: string): boolean {
 
 /** Why the cluster has not converged yet; undefined if it has. */
 export function whyDiverged(cluster: SimCluster): string | undefined {
-  const records = new Map<NodeId, Row[]>();
+  const records = new Map<NodeId, StoreEntry[]>();
   const { members, topology } = cluster;
   for (const node of members) {
     const missed = members.find((other) => !cluster.member(node).opinionOf(other).alive);
@@ -142,7 +142,7 @@ export function whyDiverged(cluster: SimCluster): string | undefined {
     if (stored.length !== counted) return `${node} holds ${stored.length} rows and counts ${counted}`;
     records.set(node, stored);
   }
-  return differingRow(records, topology.old) ?? wrongTree(cluster) ?? leftBehind(cluster);
+  return differingRecord(records, topology.old) ?? wrongTree(cluster) ?? leftBehind(cluster);
 }
 
 /** Which node still stores a record that has moved away; undefined if none does. */
@@ -150,7 +150,7 @@ function leftBehind(cluster: SimCluster): string | undefined {
   const { old, step: topologyVersion } = cluster.topology;
   if (topologyVersion === 1) return undefined;
   const isStrayAt = (node: NodeId, key: Uint8Array) =>
-    !replicasIn(old, placementOfRow(key), partitionOfRow(key, old.partitions)).includes(node);
+    !replicasIn(old, placementIn(key), partitionIn(key, old.partitions)).includes(node);
   const node = cluster.ids.find((id) => storedAt(cluster, id)?.some(({ key }) => isStrayAt(id, key)));
   return node === undefined ? undefined : `${node} still stores a row that it does not own`;
 }
@@ -171,7 +171,7 @@ export function deadRecordOf(cluster: SimCluster): string | undefined {
   // The clients of dropped buckets delete nothing, and their types are not those of the file.
   const skipped: readonly string[] = [AGREED_BUCKET, ...DROP_BUCKETS];
   for (const node of cluster.ids) {
-    const records = storedAt(cluster, node)?.filter(({ key }) => !skipped.includes(publicNameOf(bucketOfRow(key))));
+    const records = storedAt(cluster, node)?.filter(({ key }) => !skipped.includes(publicNameOf(bucketIn(key))));
     const dead = deadRecord(node, records ?? [], latticeOf, wallMs);
     if (dead !== undefined) return dead;
   }

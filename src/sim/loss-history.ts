@@ -6,7 +6,7 @@
  */
 import type { NodeId } from "../core/ports.js";
 import { ALL_HINTS, partsOfHintKey } from "../core/replica/hint-index.js";
-import { ALL_ROWS, isSoundRecord, keyOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { ALL_RECORDS, isSoundRecord, keyIn, partitionIn, placementIn } from "../core/replica/storage-keys.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
 import { keyOf } from "./cells.js";
 import type { Losses } from "./checkers/ownership.js";
@@ -84,7 +84,7 @@ export class LossHistory implements Losses {
       if (kind === "damaged" || kind === "unnoticed" || !cluster.runs(node) || cluster.startsOf(node) === starts)
         continue;
       const storageKeys = cluster.ids.flatMap((id) =>
-        cluster.disk(id).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX),
+        cluster.disk(id).keys(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX),
       );
       for (const storageKey of new Map(
         storageKeys.map((storageKey) => [bytesToMapKey(storageKey), storageKey]),
@@ -138,7 +138,7 @@ export class LossHistory implements Losses {
     const { old, phase } = this.cluster.topology;
     return (
       phase !== "stable" ||
-      old.owners[placementOfRow(storageKey)]?.[partitionOfRow(storageKey, old.partitions)]?.includes(node) === true
+      old.owners[placementIn(storageKey)]?.[partitionIn(storageKey, old.partitions)]?.includes(node) === true
     );
   }
 
@@ -147,8 +147,8 @@ export class LossHistory implements Losses {
   }
 
   private keysAt(node: NodeId): string[] {
-    const keysIn = ({ from, to }: typeof ALL_ROWS) => this.cluster.disk(node).keys(from, to, SIM_ENTRIES_MAX);
-    return [...keysIn(ALL_ROWS), ...keysIn(ALL_HINTS).map((key) => partsOfHintKey(key).row)].map(nameOf);
+    const keysIn = ({ from, to }: typeof ALL_RECORDS) => this.cluster.disk(node).keys(from, to, SIM_ENTRIES_MAX);
+    return [...keysIn(ALL_RECORDS), ...keysIn(ALL_HINTS).map((key) => partsOfHintKey(key).storageKey)].map(nameOf);
   }
 
   private nameOfKey(key: number): string {
@@ -158,5 +158,5 @@ export class LossHistory implements Losses {
 }
 
 function nameOf(storageKey: Uint8Array): string {
-  return bytesToMapKey(keyOfRow(storageKey));
+  return bytesToMapKey(keyIn(storageKey));
 }

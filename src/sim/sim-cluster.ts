@@ -165,7 +165,7 @@ export class SimCluster {
       onState: ({ state }) => this.options.onState?.(id, state),
       onFatal,
       storeFacts: () => "",
-      answerSurvey: () => "",
+      respondToSurvey: () => "",
       onRedefined() {},
     });
     node.running = { member, clock, storage };

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ownKey, ownRecord } from "../../src/core/replica/rows.js";
+import { ownKey, ownRecord } from "../../src/core/replica/storage-keys.js";
 import { idOf, storedTokens, tokensRecord } from "../../src/core/replica/token-table.js";
 import { hashOfToken, tokenLine } from "../../src/server/edge/tokens.js";
 import { withBackup } from "../../src/server/storage/backup-rows.js";

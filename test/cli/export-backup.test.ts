@@ -20,7 +20,7 @@ import type { Write } from "../../src/core/ports.js";
 import { agreementKeyOf } from "../../src/core/replica/acceptor.js";
 import { READINESS_KEY } from "../../src/core/replica/empty-disk.js";
 import { encodeHint, hintKey } from "../../src/core/replica/hint-index.js";
-import { encodeRow, ownKey, ownRecord, partitionTokens } from "../../src/core/replica/rows.js";
+import { encodeStorageKey, ownKey, ownRecord, partitionTokens } from "../../src/core/replica/storage-keys.js";
 import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { type BackedUpFile, backedUpFile, NewBackup, type NodeBackup } from "../../src/server/storage/backup-folder.js";
@@ -81,7 +81,7 @@ const readiness = (bits: number): Write =>
 /** The row of `bucket/key` or `bucket/key/sort`. */
 function rowOf(path: string, partition = 0): Uint8Array {
   const [bucket = "", key = "", sort = ""] = path.split("/");
-  return encodeRow({
+  return encodeStorageKey({
     placement: 0,
     token: partitionTokens(PARTITIONS, partition).from,
     bucket,

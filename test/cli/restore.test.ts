@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { test } from "node:test";
-import { encodeRow } from "../../src/core/replica/rows.js";
+import { encodeStorageKey } from "../../src/core/replica/storage-keys.js";
 import { backupsIn, filesOf, type NodeBackup } from "../../src/server/storage/backup-folder.js";
 import { connect, lockDirectory } from "../../src/server/storage/open.js";
 import { Table } from "../../src/server/storage/table.js";
@@ -68,7 +68,7 @@ test("a log that was left without its store does not come into the restored one"
 test("a restore of a backup with a damaged row says so, and fails", async () => {
   const machine = await backedUp();
   const backup = connect(backupFileOf(machine, "n1"));
-  const row = encodeRow({ placement: 0, token: 1n, bucket: "b", key: Buffer.from("k"), sort: new Uint8Array() });
+  const row = encodeStorageKey({ placement: 0, token: 1n, bucket: "b", key: Buffer.from("k"), sort: new Uint8Array() });
   new Table(backup).put(row, Buffer.from("a value without its checksum"));
   backup.close();
   const { code, stdout } = await machine.attempt("restore", "n1", "--replace", "--json");

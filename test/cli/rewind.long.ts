@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
-import { ownKey } from "../../src/core/replica/rows.js";
+import { ownKey } from "../../src/core/replica/storage-keys.js";
 import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { SPACE } from "../../src/core/replica/rows.js";
+import { SPACE } from "../../src/core/replica/storage-keys.js";
 import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
@@ -168,7 +168,7 @@ function unlearn(backups: string, key: string): number {
   return files.reduce((sum, name) => {
     const file = new (loadSqlite())(join(backups, name));
     const where = "substr(key, 1, 1) = ? AND instr(key, ?)";
-    file.prepare(`DELETE FROM rows WHERE ${where}`).run(Buffer.of(SPACE.rows), Buffer.from(key));
+    file.prepare(`DELETE FROM rows WHERE ${where}`).run(Buffer.of(SPACE.records), Buffer.from(key));
     const records = file
       .prepare(`SELECT key FROM rows WHERE ${where}`)
       .all(Buffer.of(SPACE.agreements), Buffer.from(key));

@@ -10,7 +10,7 @@ import { strippedState } from "../../src/core/crdt/stripped.js";
 import { latticesOf } from "../../src/core/node/buckets.js";
 import type { World } from "../../src/core/ports.js";
 import type { Replica } from "../../src/core/replica/replica.js";
-import { ALL_ROWS, bucketOfRow, stateOfRecord } from "../../src/core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, stateOfRecord } from "../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../src/util/bytes.js";
 import { idOf } from "./crdt/named-facts.js";
@@ -29,7 +29,7 @@ const expiring = (cluster: SimCluster): Put => ({ ...(put(VALUE) as Put), expire
 
 function storedAt(cluster: SimCluster, node: string): { storageKey: Uint8Array; state: Uint8Array }[] {
   const disk = cluster.disk(node);
-  const storageKeys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
+  const storageKeys = disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, Number.POSITIVE_INFINITY);
   return storageKeys.map((storageKey) => ({
     storageKey,
     state: stateOfRecord(storageKey, disk.peek(storageKey) as Uint8Array),
@@ -43,7 +43,7 @@ const hasValueAt = (cluster: SimCluster, node: string) =>
 function strip(cluster: SimCluster): void {
   const createdAtUs = Math.floor(cluster.clock.wallMs() * 1000);
   const entries = storedAt(cluster, "n1").flatMap(({ storageKey, state: stored }) => {
-    const state = strippedState(latticesOf(cluster.config)(bucketOfRow(storageKey)), stored);
+    const state = strippedState(latticesOf(cluster.config)(bucketIn(storageKey)), stored);
     return state === undefined ? [] : [{ storageKey, state, createdAtUs }];
   });
   for (const node of cluster.ids) {

@@ -40,7 +40,7 @@ function traced(): { turn: Turn; trace: string[]; clock: SimClock; receive: () =
 test("an input runs to its end, then the local queue, then sends and commits are released once, then answers", () => {
   const { turn, trace } = traced();
   turn.run(() => {
-    turn.answer(() => trace.push("answer"));
+    turn.afterwards(() => trace.push("answer"));
     turn.later(() => {
       trace.push("local");
       turn.later(() => trace.push("local of local"));
@@ -67,7 +67,7 @@ test("frames of one read are one turn; a timer and a finished commit are turns o
 
 test("the callback of an answer may begin the next turn at once", () => {
   const { turn, trace } = traced();
-  turn.run(() => turn.answer(() => turn.run(() => trace.push("next"))));
+  turn.run(() => turn.afterwards(() => turn.run(() => trace.push("next"))));
   assert.deepEqual(trace, ["release commits", "release sends", "next", "release commits", "release sends"]);
 });
 
@@ -79,5 +79,5 @@ test("a port must not call back inside a turn", () => {
 test("later and answer throw outside a turn", () => {
   const { turn } = traced();
   assert.throws(() => turn.later(() => {}), /only a turn has a later/);
-  assert.throws(() => turn.answer(() => {}), /only a turn has answers/);
+  assert.throws(() => turn.afterwards(() => {}), /only a turn has answers/);
 });

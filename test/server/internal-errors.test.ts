@@ -121,8 +121,8 @@ test("a bug is logged with its stack, but one that has broken off a turn is thro
   const idle = { release() {} };
   const newTurn = () => new Turn({ storage: idle, transport: idle } as never);
   const turn = newTurn();
-  assert.equal(reportOf(() => turn.run(() => turn.answer(bug)))?.code, "internal");
+  assert.equal(reportOf(() => turn.run(() => turn.afterwards(bug)))?.code, "internal");
   assert.match(String(logged), /TypeError: a bug\n +at bug/);
   assert.throws(() => reportOf(() => newTurn().run(bug)), /a bug/);
-  assert.throws(() => reportOf(() => turn.run(() => turn.answer(() => turn.run(bug)))), /a bug/);
+  assert.throws(() => reportOf(() => turn.run(() => turn.afterwards(() => turn.run(bug)))), /a bug/);
 });

@@ -62,8 +62,8 @@ function join({ answers, isStillDialling, cancelledFromRequest = Number.POSITIVE
           if (answers(member, asked.length))
             reply({ kind: "log-answer", body: encode({ state: STATE, first: LAYOUT }) });
         },
-        onAnswered() {},
-        onUnanswered() {},
+        onResponded() {},
+        onNoResponse() {},
       },
     );
   }

@@ -5,7 +5,7 @@
  */
 import { resolve } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";
-import { type ClusterState, isLater, kindOfRows, positionOf } from "../../core/cluster-log/state.js";
+import { type ClusterState, isLater, kindOfRecords, positionOf } from "../../core/cluster-log/state.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { missingCopiesOf, missingCopiesText } from "../../core/ring/missing-copies.js";
 import { misconfiguredBuckets, type StartRefusal, startRefusals } from "../../server/data-directory.js";
@@ -87,7 +87,7 @@ function changedTypeWarnings(
     const wasDropped = state.topology.drops?.generations.has(name);
     if (!isChanged || wasDropped || bucketsWithRecords.has(name)) return [];
     const risk = "requests for it fail while nodes still run with that type, or if any node has keys of that type";
-    return { keys: [`buckets.${name}`], sentence: `it was first declared as ${kindOfRows(original)}: ${risk}` };
+    return { keys: [`buckets.${name}`], sentence: `it was first declared as ${kindOfRecords(original)}: ${risk}` };
   });
 }
 

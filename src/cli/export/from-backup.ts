@@ -7,18 +7,18 @@ import { dirname, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { agreed } from "../../core/crdt/agreed.js";
 import {
-  bucketOfRow,
-  encodeRow,
-  isRow,
-  keyOfRow,
+  bucketIn,
+  encodeStorageKey,
+  isStorageKey,
+  keyIn,
   orderedToken,
   partitionBounds,
-  partitionOfRow,
-  placementOfRow,
+  partitionIn,
+  placementIn,
   positionAfter,
   positionBehindKey,
-  sortOfRow,
-} from "../../core/replica/rows.js";
+  sortIn,
+} from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { catalogOf } from "../../server/edge/table-buckets.js";
@@ -93,7 +93,7 @@ export async function backupSource(
 
 function storageKeyOf({ placement, storedName }: BackedUpBucket, keyText: string, sort = ""): Uint8Array {
   const key = utf8(keyText);
-  return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket: storedName, key, sort: utf8(sort) });
+  return encodeStorageKey({ placement, token: orderedToken(tokenOf(key)), bucket: storedName, key, sort: utf8(sort) });
 }
 
 function warnOfLoss(sentence: string): void {
@@ -245,7 +245,7 @@ export class BackupSource implements ExportSource {
       beganMs = performance.now();
       return { after: last && asBuffer(last).toString("base64url"), share: partition / partitions };
     }
-    const first = begin === undefined ? 0 : partitionOfRow(begin, partitions);
+    const first = begin === undefined ? 0 : partitionIn(begin, partitions);
     for (let partition = first; partition < partitions; partition++) {
       const { from, to } = partitionBounds(this.bucket.placement, partitions, partition);
       for (const merged of this.records.between(begin && partition === first ? positionAfter(begin) : from, to)) {
@@ -266,7 +266,7 @@ export class BackupSource implements ExportSource {
     const { lattice } = this.bucket;
     const { contents } = lattice.view(state, Date.now());
     if (contents.length === 0) this.expired += lattice.view(state, this.records.timeMs).contents.length;
-    const writes = writesOfCell(this.type, keyOfRow(row), sortOfRow(row), contents);
+    const writes = writesOfCell(this.type, keyIn(row), sortIn(row), contents);
     const [first] = writes;
     if (unconfirmed !== undefined && first !== undefined) {
       const { keys, nodes } = this.unconfirmed;
@@ -280,7 +280,7 @@ export class BackupSource implements ExportSource {
   private storageKeyOfPosition(after: string): Uint8Array {
     const storageKey = Buffer.from(after, "base64url");
     const { storedName, placement } = this.bucket;
-    if (isRow(storageKey) && bucketOfRow(storageKey) === storedName && placementOfRow(storageKey) === placement)
+    if (isStorageKey(storageKey) && bucketIn(storageKey) === storedName && placementIn(storageKey) === placement)
       return storageKey;
     throw usage("--after is not a position that an export of this bucket from a backup has printed");
   }

@@ -4,7 +4,7 @@
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { ShelfPage } from "../../api/reports/shelf-reports.js";
-import type { Row } from "../../core/ports.js";
+import type { StoreEntry } from "../../core/ports.js";
 import { shelvedRecordIn } from "../../core/replica/shelf-records.js";
 import { latticeOfStoredType } from "../../core/replica/stored-buckets.js";
 import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
@@ -32,7 +32,7 @@ export async function shelfSource(bucket: string, options: ClusterOptions): Prom
   const types = new Set<string>();
   let unreadable = 0;
 
-  function writesOf(copies: readonly Row[]): Write[] {
+  function writesOf(copies: readonly StoreEntry[]): Write[] {
     const sound = copies.flatMap((copy) => shelvedRecordIn(copy) ?? []);
     const [first] = sound;
     const lattice = first && latticeOfStoredType(first.type);
@@ -55,7 +55,7 @@ export async function shelfSource(bucket: string, options: ClusterOptions): Prom
       for await (const copies of byCell(reached.map(({ node }) => recordsAt(node, bucket, after)))) {
         yield* writesOf(copies);
         if (++cells % PAGE_CELLS === 0)
-          yield { after: asBuffer((copies.at(-1) as Row).key).toString("base64url"), share: 0 };
+          yield { after: asBuffer((copies.at(-1) as StoreEntry).key).toString("base64url"), share: 0 };
       }
     },
     saySettings(): void {
@@ -70,7 +70,11 @@ export async function shelfSource(bucket: string, options: ClusterOptions): Prom
   };
 }
 
-async function* recordsAt(node: Cluster, bucket: string, begin: string | undefined): AsyncGenerator<Row, undefined> {
+async function* recordsAt(
+  node: Cluster,
+  bucket: string,
+  begin: string | undefined,
+): AsyncGenerator<StoreEntry, undefined> {
   let after = begin;
   do {
     const page = await askJson<ShelfPage>(node, { method: "GET", path: `/v1/shelf/${bucket}`, query: { after } });
@@ -83,10 +87,10 @@ async function* recordsAt(node: Cluster, bucket: string, begin: string | undefin
 }
 
 /** Merges ordered sequences, and groups the records whose storage keys differ only in the digest at their end. */
-async function* byCell(sequences: readonly AsyncGenerator<Row, undefined>[]): AsyncGenerator<Row[]> {
-  const cellOf = ({ key }: Row) => key.subarray(0, -DIGEST_BYTES);
+async function* byCell(sequences: readonly AsyncGenerator<StoreEntry, undefined>[]): AsyncGenerator<StoreEntry[]> {
+  const cellOf = ({ key }: StoreEntry) => key.subarray(0, -DIGEST_BYTES);
   const heads = await Promise.all(sequences.map(async (sequence) => (await sequence.next()).value));
-  let copies: Row[] = [];
+  let copies: StoreEntry[] = [];
   for (;;) {
     const [lowest] = heads.filter((head) => head !== undefined).sort((a, b) => compareBytes(a.key, b.key));
     const [first] = copies;

@@ -4,7 +4,7 @@
  */
 
 import { pagesFrom } from "../../client/buckets/pages.js";
-import { encodeRow, orderedToken } from "../../core/replica/rows.js";
+import { encodeStorageKey, orderedToken } from "../../core/replica/storage-keys.js";
 import { compareBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import type { Write } from "../export/exported.js";
@@ -111,7 +111,7 @@ export function bytesOfRecord({ address, past, damaged = [] }: PastRecord): numb
 function emptyRecord(address: Address): PastRecord & { readonly storageKey: Uint8Array } {
   const key = keyOf(address);
   const sort = utf8(address.sort ?? "");
-  const storageKey = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "", key, sort });
+  const storageKey = encodeStorageKey({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "", key, sort });
   return { address, past: [], storageKey };
 }
 

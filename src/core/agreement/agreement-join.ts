@@ -25,21 +25,21 @@ import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Ability, type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncDeps } from "../repair/blocks.js";
-import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, rowOfAgreementKey } from "../replica/acceptor.js";
+import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, storageKeyOfAgreement } from "../replica/acceptor.js";
 import type { AcceptorStatus } from "../replica/acceptor-status.js";
 import { unlessUnusable } from "../replica/damage.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import { ownsAt } from "../replica/readiness.js";
 import {
-  isRow,
+  isStorageKey,
   ownKey,
   ownRecord,
-  partitionOfRow,
-  placementOfRow,
+  partitionIn,
+  placementIn,
   positionAfter,
   readOwnRecord,
-} from "../replica/rows.js";
+} from "../replica/storage-keys.js";
 import { isSameStage, type Topology } from "../ring/topology.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
@@ -176,8 +176,9 @@ export class AgreementJoin {
     try {
       const stored = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.syncBatchBytesMax);
       for (const { key } of stored) {
-        const storageKey = rowOfAgreementKey(key);
-        const record = isRow(storageKey) && ownsAt(ring, storageKey, node) ? this.recordOf(storageKey) : undefined;
+        const storageKey = storageKeyOfAgreement(key);
+        const record =
+          isStorageKey(storageKey) && ownsAt(ring, storageKey, node) ? this.recordOf(storageKey) : undefined;
         // A damaged record stays so. This node does not know all that it has promised, but it must not hold up the other.
         if (record === "damaged") isAdmitted = false;
         else if (record !== undefined) records.push(record);
@@ -249,7 +250,7 @@ export class AgreementJoin {
       return this.onProgress();
     }
     this.isAsking = true;
-    const known = keys.filter((key) => this.isKnownToAcceptors(rowOfAgreementKey(key)));
+    const known = keys.filter((key) => this.isKnownToAcceptors(storageKeyOfAgreement(key)));
     const deletes = known.map((key) => ({ key, value: undefined }));
     storage.commit(deletes, (error) => {
       if (error !== undefined || this.isStopped) this.onAsked();
@@ -260,9 +261,9 @@ export class AgreementJoin {
   /** Whether enough admitted acceptors were asked to know each decided state of a record. */
   private isKnownToAcceptors(storageKey: Uint8Array): boolean {
     const { ring, readiness } = this.deps;
-    if (!isRow(storageKey) || !ownsAt(ring, storageKey)) return true;
-    const placement = placementOfRow(storageKey);
-    const partition = partitionOfRow(storageKey, ring.partitions);
+    if (!isStorageKey(storageKey) || !ownsAt(ring, storageKey)) return true;
+    const placement = placementIn(storageKey);
+    const partition = partitionIn(storageKey, ring.partitions);
     const isSole = ring.readReplicasOf(placement, partition).every((replica) => replica === ring.self);
     return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
   }

@@ -12,8 +12,8 @@ import type { SyncDeps } from "../repair/blocks.js";
 import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
-import { positionAfter } from "../replica/rows.js";
 import { shareOfWalk } from "../replica/slice.js";
+import { positionAfter } from "../replica/storage-keys.js";
 
 interface UpkeepDeps extends Pick<SyncDeps, "jobs" | "ring" | "random" | "limits" | "storage" | "entryAges"> {
   readonly acceptor: Acceptor;

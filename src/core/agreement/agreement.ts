@@ -37,7 +37,7 @@ import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-conte
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import { bucketOfRow } from "../replica/rows.js";
+import { bucketIn } from "../replica/storage-keys.js";
 import { versionsAboveUs } from "../ring/generations.js";
 import type { AgreedRequest, AgreementReply, AgreementResponse, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
@@ -323,7 +323,7 @@ class AgreedWrite {
   private get needsId(): boolean {
     const { id, op, condition } = this.wanted;
     if (id !== undefined || (op?.kind === "delete" && condition.kind === "always")) return false;
-    return this.deps.lastProposers.expectsTakeovers(bucketOfRow(this.place.storageKey));
+    return this.deps.lastProposers.expectsTakeovers(bucketIn(this.place.storageKey));
   }
 
   private waitFor(lock: Slot, version: Stamp): void {

@@ -14,7 +14,7 @@ import type { SyncDeps } from "../repair/blocks.js";
 import { EXPIRY_LANE, entryIn, type Schedule, type ScheduleEntry, standsFor } from "../repair/collection/schedule.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
-import { positionAfter } from "../replica/rows.js";
+import { positionAfter } from "../replica/storage-keys.js";
 
 interface ExpirySweepDeps extends Pick<SyncDeps, "jobs" | "limits" | "storage"> {
   readonly schedule: Schedule;

@@ -13,7 +13,7 @@ import { bytesToMapKey, copyOf } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { NodeId } from "../ports.js";
-import { storageKeyOfPage } from "../replica/page-rows.js";
+import { storageKeyOfPage } from "../replica/page-records.js";
 import { type Cut, cutOf, hasIdsForPage, withoutExpiredPages, withPage } from "./page-cut.js";
 import { PageIndex } from "./page-index.js";
 import { acceptorsOf, allOf, areMajorities, type ProposalDeps } from "./proposer.js";

@@ -6,7 +6,7 @@
 
 import { u64 } from "../../util/seeded-random.js";
 import type { NodeId, World, Write } from "../ports.js";
-import { holdsRows } from "../replica/rows.js";
+import { holdsRecords } from "../replica/storage-keys.js";
 import { clusterIdOf, isFirstLog } from "./founding.js";
 import { Raft } from "./raft.js";
 import type { Entry, Input, Message, Output, Snapshot, VoterId } from "./raft-types.js";
@@ -67,7 +67,7 @@ export class RaftDriver {
     stored: StateRecord | undefined,
     private readonly host: RaftDriverHost,
   ) {
-    this.hadRecords = holdsRows(world.storage);
+    this.hadRecords = holdsRecords(world.storage);
     this.stored = stored;
     this.openFromDisk();
   }

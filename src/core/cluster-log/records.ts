@@ -5,7 +5,7 @@
 
 import type { Storage, Write } from "../ports.js";
 import { isUnusable } from "../replica/damage.js";
-import { ownKey, SPACE } from "../replica/rows.js";
+import { ownKey, SPACE } from "../replica/storage-keys.js";
 import { decode, encode } from "./encoding.js";
 import type { PersistentState, VoterId } from "./raft-types.js";
 import { fromReleasedSpelling, toReleasedSpelling } from "./spelling.js";

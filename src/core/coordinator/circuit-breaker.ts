@@ -56,7 +56,7 @@ export class CircuitBreaker {
   }
 
   /** The peer has responded. Returns whether that closed its circuit. */
-  onAnswered(node: NodeId, work: Work, nowMs: number): boolean {
+  onResponded(node: NodeId, work: Work, nowMs: number): boolean {
     const circuit = this.circuitOf(node, work);
     const wasOpened = circuit.openings > 0;
     circuit.failures = 0;
@@ -124,9 +124,9 @@ const NO_CANCEL = () => {};
  */
 export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBreaker, call: RpcCall): RpcCall {
   const { self, clock, meter, limits, later } = host;
-  const onAnswered = (peer: NodeId, work: Work) => {
+  const onResponded = (peer: NodeId, work: Work) => {
     const nowMs = clock.nowMs();
-    if (breaker.onAnswered(peer, work, nowMs))
+    if (breaker.onResponded(peer, work, nowMs))
       meter.gauge("murmur_breaker_open", breaker.isOpen(peer, nowMs) ? 1 : 0, { peer });
   };
   const onFailed = (peer: NodeId, work: Work, askedMs: number) => {
@@ -146,7 +146,7 @@ export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBre
       if (reply === undefined) {
         // Silence for a short time does not mean that the peer has a problem.
         if (timeoutMs >= limits.breakerPatienceMs) onFailed(to, work, askedMs);
-      } else if (!isOverload(reply)) onAnswered(to, work);
+      } else if (!isOverload(reply)) onResponded(to, work);
       // An overloaded peer refuses reads first, to have time for writes. So a refused read must not stop the writes.
       else if (work === "write") onFailed(to, work, clock.nowMs());
       onReply(reply);

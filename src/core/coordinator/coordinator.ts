@@ -26,7 +26,7 @@ import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { LostData } from "../replica/lost-data.js";
 import type { Ownership } from "../replica/readiness.js";
-import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { encodeStorageKey, orderedToken, partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { FurtherChange } from "../rpc/messages.js";
@@ -156,7 +156,13 @@ export function locate(deps: CoordinatorDeps, address: CellAddress, lateNode?: N
 
 /** A *storage key* is the address of a record: placement, token, bucket, key and sort key. The key is hashed here. */
 export function storageKeyOf({ ring }: CoordinatorDeps, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
-  return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
+  return encodeStorageKey({
+    placement: ring.placementOf(bucket),
+    token: orderedToken(tokenOf(key)),
+    bucket,
+    key,
+    sort,
+  });
 }
 
 /** The replicas of a record, or of a position. For `lateNode`, see `ReadRequest`. */
@@ -172,8 +178,8 @@ export function locateRecord(deps: CoordinatorDeps, storageKey: Uint8Array, late
   });
 
   const [asked = [], other] = ring.writeReplicaSetsOf(
-    placementOfRow(storageKey),
-    partitionOfRow(storageKey, ring.partitions),
+    placementIn(storageKey),
+    partitionIn(storageKey, ring.partitions),
   );
   return { storageKey, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
 }
@@ -347,7 +353,7 @@ export interface ReplicaCall {
   /** When the replica was asked, in milliseconds since the request began. */
   readonly askedMs: number;
   /** When the replica responded, in milliseconds since the request began; undefined while there is no response. */
-  readonly answeredMs: number | undefined;
+  readonly respondedMs: number | undefined;
   /**
    * - `first`: asked at once.
    * - `hedge`: a spare.
@@ -452,7 +458,7 @@ export type WriteOutcome =
       /** The value after an add or an edit; a put or a delete does not return it. */
       readonly view?: View;
       /** The response to each edit of an `edit-redis`, which has these in place of a view. */
-      readonly answers?: readonly EditResponse[];
+      readonly responses?: readonly EditResponse[];
       /** What the write's session has seen now, and whether all replicas have lost what it had seen before. */
       readonly seen?: Seen;
       readonly isReset?: boolean | undefined;

@@ -8,7 +8,7 @@
 import { wordAt } from "../../util/bytes.js";
 import { TokenBucket } from "../../util/token-bucket.js";
 import type { NodeId } from "../ports.js";
-import { bucketOfRow, TOKEN_OFFSET } from "../replica/rows.js";
+import { bucketIn, TOKEN_OFFSET } from "../replica/storage-keys.js";
 import type { Request } from "../rpc/messages.js";
 import type { SentCall } from "../rpc/rpc.js";
 
@@ -157,7 +157,7 @@ function ofItems(items: readonly { readonly storageKey: Uint8Array }[]): Subject
 }
 
 function ofStorageKeys(storageKeys: readonly Uint8Array[]): Subject {
-  return { bucket: storageKeys[0] && bucketOfRow(storageKeys[0]), names: storageKeys.map(nameOf) };
+  return { bucket: storageKeys[0] && bucketIn(storageKeys[0]), names: storageKeys.map(nameOf) };
 }
 
 function nameOf(storageKey: Uint8Array): number {

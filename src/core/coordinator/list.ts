@@ -18,18 +18,18 @@ import type { Level } from "../config/limits.js";
 import { hasValue } from "../crdt/lattice.js";
 import type { NodeId } from "../ports.js";
 import {
-  encodeRow,
+  encodeStorageKey,
   isPosition,
-  isRow,
-  keyOfRow,
-  partitionOfRow,
+  isStorageKey,
+  keyIn,
+  partitionIn,
   partitionTokens,
   positionAfter,
   positionAt,
   positionBehindKey,
-  sortOfRow,
-  tokenOfStorageKey,
-} from "../replica/rows.js";
+  sortIn,
+  tokenIn,
+} from "../replica/storage-keys.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
 import { type BatchingDeps, batch, withSharedMessages } from "./batch.js";
@@ -127,7 +127,7 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
 }
 
 function isWellFormed({ keys, next }: ScanPage): boolean {
-  return keys.every(({ storageKey }) => isRow(storageKey)) && (next === undefined || isPosition(next));
+  return keys.every(({ storageKey }) => isStorageKey(storageKey)) && (next === undefined || isPosition(next));
 }
 
 /**
@@ -233,7 +233,7 @@ class ListPath {
     this.cursor =
       after === undefined || after.key.length === 0
         ? positionAt(this.placement, after?.token ?? 0n, bucket)
-        : encodeRow({ placement: this.placement, bucket, ...after });
+        : encodeStorageKey({ placement: this.placement, bucket, ...after });
   }
 
   nextWave(): void {
@@ -278,7 +278,7 @@ class ListPath {
 
   private hasPrefix(storageKey: Uint8Array): boolean {
     const { prefix } = this.request;
-    return prefix === undefined || equalBytes(keyOfRow(storageKey).subarray(0, prefix.length), prefix);
+    return prefix === undefined || equalBytes(keyIn(storageKey).subarray(0, prefix.length), prefix);
   }
 
   /** Where the scan goes on after a page that is cut. The other cells of a key without the prefix are skipped. */
@@ -327,8 +327,8 @@ class ListPath {
     };
     const reads = disputed.map(({ storageKey }) => ({
       ...rest,
-      key: keyOfRow(storageKey),
-      sort: sortOfRow(storageKey),
+      key: keyIn(storageKey),
+      sort: sortIn(storageKey),
     }));
     batch(this.alone, { reads, writes: [] }, (outcome) => {
       const outcomes = new Map(disputed.map((candidate, index) => [candidate, outcome.reads[index] as ReadOutcome]));
@@ -385,9 +385,9 @@ class ListPath {
   /** Adds a key to the page. A key exists if one of its cells does, and is listed once. */
   private list(storageKey: Uint8Array): void {
     const { isOfCells } = this.request;
-    const key = keyOfRow(storageKey);
+    const key = keyIn(storageKey);
     const last = this.keys.at(-1);
-    if (isOfCells) this.sorts.push(sortOfRow(storageKey));
+    if (isOfCells) this.sorts.push(sortIn(storageKey));
     if (isOfCells || last === undefined || !equalBytes(last, key)) this.keys.push(key);
   }
 
@@ -416,7 +416,7 @@ class ListPath {
   /** Where the partition after that of `position` begins; undefined after the last one. */
   private nextPartitionStart(position: Uint8Array): Uint8Array | undefined {
     const { partitions } = this.deps.ring;
-    const partition = partitionOfRow(position, partitions) + 1;
+    const partition = partitionIn(position, partitions) + 1;
     if (partition === partitions) return undefined;
     return positionAt(this.placement, partitionTokens(partitions, partition).from, this.request.bucket);
   }
@@ -436,6 +436,6 @@ class ListPath {
 }
 
 function listPositionOf(position: Uint8Array): ListPosition {
-  const key = keyOfRow(position);
-  return { token: tokenOfStorageKey(position), key, sort: key.length === 0 ? NO_BYTES : sortOfRow(position) };
+  const key = keyIn(position);
+  return { token: tokenIn(position), key, sort: key.length === 0 ? NO_BYTES : sortIn(position) };
 }

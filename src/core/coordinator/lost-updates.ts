@@ -10,7 +10,7 @@ import { type Context, lastStampOf } from "../crdt/causal-context.js";
 import { type Actor, compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Meter, NodeId } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
-import { bucketOfRow, keyOfRow, partitionOfRow, placementOfRow, sortOfRow } from "../replica/rows.js";
+import { bucketIn, keyIn, partitionIn, placementIn, sortIn } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 import type { MergeResult } from "../rpc/messages.js";
 
@@ -89,7 +89,7 @@ export class LostUpdates {
     const untilMs = kept.timeUs / US_PER_MS;
     const isFar = (node: NodeId | undefined) => node !== undefined && wasCutOff(node, fromMs, untilMs);
     if (!isFar(nodeOf(kept.actor)) || isFar(nodeOf(lost.actor))) return;
-    const replicas = ring.replicasOf(placementOfRow(storageKey), partitionOfRow(storageKey, ring.partitions));
+    const replicas = ring.replicasOf(placementIn(storageKey), partitionIn(storageKey, ring.partitions));
     // All replicas on this side find out, so only the first of them notes it.
     if (replicas.find((replica) => !isFar(replica)) === self) this.note(storageKey, "apart", lost, kept);
   }
@@ -97,12 +97,12 @@ export class LostUpdates {
   /** The last lost updates of one bucket, or of all buckets, the newest first. */
   last(bucket: string | undefined, itemsMax: number): LostUpdate[] {
     const all = [...this.withContext.items, ...this.blind.items];
-    const found = bucket === undefined ? all : all.filter(({ storageKey }) => bucketOfRow(storageKey) === bucket);
+    const found = bucket === undefined ? all : all.filter(({ storageKey }) => bucketIn(storageKey) === bucket);
     found.sort((a, b) => b.atMs - a.atMs);
     return found.slice(0, itemsMax).map(({ storageKey, lost, kept, ...noted }) => ({
-      bucket: bucketOfRow(storageKey),
-      key: keyOfRow(storageKey),
-      sort: sortOfRow(storageKey),
+      bucket: bucketIn(storageKey),
+      key: keyIn(storageKey),
+      sort: sortIn(storageKey),
       ...noted,
       lost: this.writtenBy(lost),
       kept: this.writtenBy(kept),

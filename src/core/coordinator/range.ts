@@ -35,7 +35,7 @@ import { type Cell, type Row, type RowLattice, rowOf } from "../crdt/row.js";
 import { isStrippedRegister } from "../crdt/stripped.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
-import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
+import { isSpan, positionAfter, positionBehindKey, sortIn, withSortKey } from "../replica/storage-keys.js";
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
 import type { Checked } from "./coordinator.js";
@@ -235,13 +235,13 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
    */
   private count(node: NodeId, { cells, isReady }: ReplicaPage): void {
     const { cut } = this;
-    const bound = cut === undefined ? undefined : sortOfRow(cut);
+    const bound = cut === undefined ? undefined : sortIn(cut);
     const isBeforeCut = (order: number) => (this.request.isReverse ? order >= 0 : order < 0);
     const before =
       bound === undefined
         ? cells
         : cells.filter(({ sort, state }) => state instanceof ClearMark || isBeforeCut(compareBytes(sort, bound)));
-    this.tally.onAnswered(node, before.length === cells.length ? cells : before, isReady);
+    this.tally.onResponded(node, before.length === cells.length ? cells : before, isReady);
   }
 
   protected respond(): void {
@@ -271,10 +271,10 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     let due = 0;
     for (const [index, { sort, state }] of (isReverse ? merged.toReversed() : merged).entries()) {
       if (!isDue(state as Agreed, nowMs)) continue;
-      const storageKey = rowWithSort(this.from, sort);
+      const storageKey = withSortKey(this.from, sort);
       if (++due > EXPIRIES_AT_ONCE_MAX) {
         const kept = isReverse ? merged.slice(-index) : merged.slice(0, index);
-        this.cut = isReverse ? rowWithSort(this.from, (kept[0] as Cell<unknown>).sort) : storageKey;
+        this.cut = isReverse ? withSortKey(this.from, (kept[0] as Cell<unknown>).sort) : storageKey;
         return kept;
       }
       this.unsettled.set(bytesToMapKey(storageKey), storageKey);
@@ -291,7 +291,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const to = (isReverse ? undefined : cut) ?? span.to;
     return [...unsettled.values()]
       .filter((storageKey) => compareBytes(from, storageKey) <= 0 && compareBytes(storageKey, to) < 0)
-      .map(sortOfRow);
+      .map(sortIn);
   }
 
   protected beginAgain(again: RestartOptions): void {
@@ -308,7 +308,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const storable = lacking.filter(({ state }) => !(this.isStripped && isStrippedRegister(this.cellLattice, state)));
     this.isRepairIncomplete ||= storable.length < lacking.length;
     return storable.map(({ sort, state }) => ({
-      storageKey: rowWithSort(this.from, sort),
+      storageKey: withSortKey(this.from, sort),
       createdAtUs,
       state: this.cellLattice.encode(state),
     }));
@@ -401,7 +401,7 @@ class RangePath {
     const { storageKey } = locate(deps, { ...request, sort: request.from ?? NO_BYTES });
     this.span = {
       from: storageKey,
-      to: request.to === undefined ? positionBehindKey(storageKey) : rowWithSort(storageKey, request.to),
+      to: request.to === undefined ? positionBehindKey(storageKey) : withSortKey(storageKey, request.to),
     };
     this.pageCells = request.cellsMax;
     this.time = new RequestTime(deps.clock, request.timeoutMs);
@@ -461,7 +461,7 @@ class RangePath {
     const { next } = outcome;
     const last = this.takeUntilFull(this.cellsOf(outcome, settled));
     if (last !== undefined) {
-      const storageKey = rowWithSort(from, last);
+      const storageKey = withSortKey(from, last);
       return this.respond(isReverse ? storageKey : positionAfter(storageKey));
     }
     if (next === undefined) return this.respond(undefined);
@@ -503,7 +503,7 @@ class RangePath {
   }
 
   private respond(position: Uint8Array | undefined): void {
-    const next = position === undefined ? undefined : sortOfRow(position);
+    const next = position === undefined ? undefined : sortIn(position);
     this.deps.deadCells.onPassed(this.request.bucket, this.request.key, this.deadCells);
     const counted = this.request.isCount ? { count: this.count } : {};
     this.done({ ok: true, cells: this.cells, ...counted, next, replicas: this.replicas, repaired: [...this.repaired] });

@@ -16,7 +16,7 @@ import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
-import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
+import { bucketIn, keyIn, sortIn } from "../replica/storage-keys.js";
 import type { Entry, ReadReply, RecordResponse, Refused } from "../rpc/messages.js";
 import { withConditionalReads } from "./conditional-read.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
@@ -73,7 +73,7 @@ export function readOwnReplica(
   const { state } = request.isInParts
     ? deps.collections.stateOf(storageKey, lattice, response.state)
     : StateInBytes.of(lattice, response.state);
-  const own = { node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" } as const;
+  const own = { node: self, askedMs: 0, respondedMs: clock.nowMs() - askedMs, role: "self", state: "same" } as const;
   return outcomeOf(deps, request, { ok: true, state, replicas: [own], repaired: [] });
 }
 
@@ -109,7 +109,7 @@ export function readState(deps: CoordinatorDeps, request: ReadRequest, done: (fo
 
 /** Reads a record from all its replicas, only to repair those that are behind. */
 export function repairByRead(deps: CoordinatorDeps, storageKey: Uint8Array, onDone: () => void): void {
-  const address = { bucket: bucketOfRow(storageKey), key: keyOfRow(storageKey), sort: sortOfRow(storageKey) };
+  const address = { bucket: bucketIn(storageKey), key: keyIn(storageKey), sort: sortIn(storageKey) };
   const timeoutMs = deps.limits.requestDeadlineMs;
   readState(deps, { ...address, level: "ALL", timeoutMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
 }
@@ -143,7 +143,7 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
   protected onReply(node: NodeId, reply: ReadReply | Refused): void {
     const response = reply.kind === "read-reply" ? reply.responses[0] : undefined;
     const isReadable = response !== undefined && response.status !== "damaged";
-    if (isReadable) this.tally.onAnswered(node, this.stateIn(response), response.isReady);
+    if (isReadable) this.tally.onResponded(node, this.stateIn(response), response.isReady);
     else this.calls.setState(node, "failed");
 
     if (isReadable && !response.isReady) this.deps.meter.count("murmur_uncounted_answers_total");

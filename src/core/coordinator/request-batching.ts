@@ -70,7 +70,7 @@ export class RequestBatcher {
    * waits for the disk would delay the others.
    */
   takesRead({ bucket, level, allowance }: ReadRequest): boolean {
-    if (isLevelOne(level) || allowance?.expectsLargeRows === true) return false;
+    if (isLevelOne(level) || allowance?.expectsLargeRecords === true) return false;
     return !isAgreed(this.alone, bucket) && !this.isDiskSlow();
   }
 

@@ -64,12 +64,12 @@ export class WaitingCopies {
 
         const peer = this.peerOf(to);
         const isIdle = peer.outstanding++ === 0;
-        const onAnswered: OnReply<"merge"> = (reply) => {
+        const onResponded: OnReply<"merge"> = (reply) => {
           peer.outstanding--;
           onReply(reply);
         };
-        if (isIdle || messages.isSendingTo(to)) call(to, merge, timeoutMs, onAnswered);
-        else this.hold(to, peer, { merge, deadlineMs: clock.nowMs() + timeoutMs, onReply: onAnswered });
+        if (isIdle || messages.isSendingTo(to)) call(to, merge, timeoutMs, onResponded);
+        else this.hold(to, peer, { merge, deadlineMs: clock.nowMs() + timeoutMs, onReply: onResponded });
       },
       sendWaiting: () => this.sendAll(),
     };

@@ -26,12 +26,12 @@ export interface ResolvedEdit {
   /** The plain edit that has the same effect on the present value, or undefined if nothing is to change. */
   readonly plain: Edit | undefined;
   /** The response for the client, which holds unless the plain edit is refused. */
-  readonly answer: EditResponse;
+  readonly response: EditResponse;
 }
 
 export function resolveEdit(value: Value | undefined, edit: DependentEdit): ResolvedEdit {
   if (value !== undefined && value.type !== (edit.kind === "get-expire" ? "string" : "zset")) {
-    return { plain: undefined, answer: { status: "wrong-type", text: undefined } };
+    return { plain: undefined, response: { status: "wrong-type", text: undefined } };
   }
   const present = value?.entries ?? new Map<string, string>();
   if (edit.kind === "get-expire") {
@@ -53,7 +53,7 @@ export function resolveEdit(value: Value | undefined, edit: DependentEdit): Reso
 }
 
 function resolved(plain: Edit | undefined, text: string | undefined): ResolvedEdit {
-  return { plain, answer: { status: "done", text } };
+  return { plain, response: { status: "done", text } };
 }
 
 /**

@@ -48,14 +48,14 @@ type Pairs<Second> = readonly (readonly [name: string, Second])[];
 
 export type Edit =
   /**
-   * Makes the key a string. With `answersOld` it must not be of another type, and the response is the former string.
+   * Makes the key a string. With `returnsOld` it must not be of another type, and the response is the former string.
    */
   | {
       readonly kind: "set";
       readonly text: string;
       readonly expiresAtMs: number | undefined;
       readonly keepsExpiry: boolean;
-      readonly answersOld: boolean;
+      readonly returnsOld: boolean;
     }
   | { readonly kind: "delete" }
   | { readonly kind: "expire"; readonly atMs: number | undefined; readonly when: (typeof EXPIRE_WHEN)[number] }
@@ -101,9 +101,9 @@ function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): EditRe
   const { value } = key;
   switch (edit.kind) {
     case "set":
-      if (edit.answersOld && value !== undefined && value.type !== "string") return refused("wrong-type");
+      if (edit.returnsOld && value !== undefined && value.type !== "string") return refused("wrong-type");
       key.value = stringValue(edit.text, edit.keepsExpiry ? value?.expiresAtMs : edit.expiresAtMs);
-      return done(edit.answersOld ? value?.entries.get("") : undefined);
+      return done(edit.returnsOld ? value?.entries.get("") : undefined);
     case "delete":
       key.value = undefined;
       return done(value === undefined ? 0 : 1);

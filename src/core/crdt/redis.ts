@@ -232,7 +232,7 @@ class Editing implements Editable {
 
   apply(edit: AnyEdit): EditResponse {
     if (!dependsOnValue(edit)) return this.applyPlain(edit);
-    const { plain, answer: response } = resolveEdit(this.value, edit);
+    const { plain, response } = resolveEdit(this.value, edit);
     const made = plain === undefined ? response : this.applyPlain(plain);
     return made.status === "done" ? response : made;
   }
@@ -328,7 +328,7 @@ export function editsOf(state: RedisState, { op, context, stamp }: StampedChange
   const { type, entries, expiresAtMs } = value;
   const put: Edit =
     type === "string"
-      ? { kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, answersOld: false }
+      ? { kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, returnsOld: false }
       : { kind: "put", type, entries: [...entries] };
   return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
 }

@@ -12,7 +12,7 @@ import type { FeedHorizon } from "../replica/horizon.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
-import { encodeRow, orderedToken } from "../replica/rows.js";
+import { encodeStorageKey, orderedToken } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 import { HOLD_MS_MAX, type JournalItem, type KeyFilter } from "../rpc/feed-messages.js";
 import type { MessageOf } from "../rpc/messages.js";
@@ -198,7 +198,7 @@ export class JournalResponses {
 
   private storageKeyOf({ bucket }: Journal, { key, sort }: JournalEntry): Uint8Array {
     const placement = this.deps.ring.placementOf(bucket);
-    return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
+    return encodeStorageKey({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
   }
 }
 

@@ -10,11 +10,11 @@
 import type { Limits } from "../config/limits.js";
 import { busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
-import { type NodeId, type Read, type Row, StorageDamage, type World } from "../ports.js";
+import { type NodeId, type Read, StorageDamage, type StoreEntry, type World } from "../ports.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
-import { bucketOfRow } from "../replica/rows.js";
+import { bucketIn } from "../replica/storage-keys.js";
 import { isAtRest } from "../replica/tombstones.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
@@ -73,7 +73,7 @@ export class JournalUpkeep implements Job {
 
   /** Whether the feeds allow the collection of this record's tombstone now. */
   mayCollect(storageKey: Uint8Array): boolean {
-    return !this.deps.journals.concerns(bucketOfRow(storageKey)) || this.collectionHold.isOver;
+    return !this.deps.journals.concerns(bucketIn(storageKey)) || this.collectionHold.isOver;
   }
 
   nextReads(): Read[] {
@@ -117,7 +117,7 @@ export class JournalUpkeep implements Job {
   }
 
   /** The first records that belong to no present feed. */
-  private abandoned(): Row[] {
+  private abandoned(): StoreEntry[] {
     const { world, journals } = this.deps;
     try {
       for (let from: Uint8Array = ALL_JOURNALS.from; ; ) {
@@ -139,7 +139,7 @@ export class JournalUpkeep implements Job {
   }
 
   /** The first entries of a journal, as far as they are too old or too many. It also measures the journal. */
-  private trimmed(journal: Journal): Row[] {
+  private trimmed(journal: Journal): StoreEntry[] {
     const { limits, entryAges, world } = this.deps;
     const end = journal.durable;
     const keptSinceUs = Math.max(0, entryAges.nowUs() - this.keptMs() * 1000);
@@ -192,6 +192,6 @@ export class JournalUpkeep implements Job {
   }
 }
 
-function entryUnlessDamaged(entry: Row): JournalEntry | undefined {
+function entryUnlessDamaged(entry: StoreEntry): JournalEntry | undefined {
   return unlessDamaged(() => entryIn(entry), undefined);
 }

@@ -13,9 +13,9 @@
 
 import { asBuffer, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import type { SortRange } from "../crdt/clear-mark.js";
-import { type Read, type Row, type Storage, StorageDamage, type Write } from "../ports.js";
+import { type Read, type Storage, StorageDamage, type StoreEntry, type Write } from "../ports.js";
 import { unlessDamaged } from "../replica/damage.js";
-import { ownRecord, SPACE, stateOfRecord } from "../replica/rows.js";
+import { ownRecord, SPACE, stateOfRecord } from "../replica/storage-keys.js";
 
 /** The storage keys of all journals; `to` is the first key behind them. */
 export const ALL_JOURNALS = { from: Uint8Array.of(SPACE.journals), to: Uint8Array.of(SPACE.journals + 1) };
@@ -123,7 +123,7 @@ export class Journal {
    * The stored entries behind a position, up to `durable`. The disk may have more, whose commits are about to call back.
    * Throws StorageDamage.
    */
-  storedAfter(position: number, rowsMax: number): Row[] {
+  storedAfter(position: number, rowsMax: number): StoreEntry[] {
     const { storage, feed, durable } = this;
     if (position >= durable.position) return [];
     return storage.scan(journalKey(feed, position + 1), journalKey(feed, durable.position + 1), rowsMax);
@@ -172,7 +172,7 @@ function positionOfKey(key: Uint8Array): number | undefined {
 }
 
 /** Decodes a stored entry. Throws StorageDamage. */
-export function entryIn({ key: storageKey, value }: Row): JournalEntry {
+export function entryIn({ key: storageKey, value }: StoreEntry): JournalEntry {
   try {
     const reader = new Reader(stateOfRecord(storageKey, value));
     const position = new Reader(storageKey.subarray(5)).u53();

@@ -15,11 +15,11 @@ import type { Clock, Log, Storage, StorageError, Write } from "../ports.js";
 import type { Deriver, RecordChange } from "../replica/derived.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
-import { isPageRow } from "../replica/page-rows.js";
+import { isPageKey } from "../replica/page-records.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import type { RequiredAbilities } from "../replica/required-abilities.js";
-import { holdsRows, keyOfRow, sortOfRow } from "../replica/rows.js";
+import { holdsRecords, keyIn, sortIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import { Journal, type JournalEnd } from "./journal.js";
@@ -88,11 +88,11 @@ export class Journals implements Deriver {
   derive(change: RecordChange, batch: Write[]): void {
     const { storageKey, bucket } = change;
     // A page of ids is no cell.
-    const after = isPageRow(storageKey) ? undefined : change.after;
+    const after = isPageKey(storageKey) ? undefined : change.after;
     const { replica, entryAges } = this.deps;
     const journal = this.byBucket.get(bucket) as Journal;
-    const key = keyOfRow(storageKey);
-    const sort = sortOfRow(storageKey);
+    const key = keyIn(storageKey);
+    const sort = sortIn(storageKey);
     let end: JournalEnd | undefined;
     if (after !== undefined && isMarkState(after)) {
       for (const cleared of newlyCleared(change.before(), after)) {
@@ -148,7 +148,7 @@ export class Journals implements Deriver {
   /** Whether the store has yet to get all its records, so that each of them will have an entry. */
   private get isBlank(): boolean {
     const { storage, replica } = this.deps;
-    return !this.isReadyAnywhere && replica.pending === 0 && !holdsRows(storage);
+    return !this.isReadyAnywhere && replica.pending === 0 && !holdsRecords(storage);
   }
 
   private get isReadyAnywhere(): boolean {

@@ -8,7 +8,7 @@
 
 import { Reader, Writer } from "../../util/bytes.js";
 import type { World } from "../ports.js";
-import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "../replica/storage-keys.js";
 
 /** How often the hold is stored within its longest duration. A kill lengthens it by one such interval at most. */
 const SAVES = 64;

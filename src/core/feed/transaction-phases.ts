@@ -8,7 +8,7 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Storage } from "../ports.js";
 import { isUnusable } from "../replica/damage.js";
 import type { RecordChange } from "../replica/derived.js";
-import { stateOfRecord } from "../replica/rows.js";
+import { stateOfRecord } from "../replica/storage-keys.js";
 
 /** Whether a write concerns a transaction, and has the version that its record has already. */
 export function isOnlyTransactionPhase(storage: Pick<Storage, "latest">, change: RecordChange): boolean {

@@ -32,7 +32,7 @@ import {
 } from "../coordinator/coordinator.js";
 import type { Content, View } from "../crdt/lattice.js";
 import type { LostData } from "../replica/lost-data.js";
-import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
+import { keyIn, positionAfter, sortIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
 import { type Candidate, type IndexScanDeps, type JoinedEntries, scanIndex } from "./index-scan.js";
@@ -161,8 +161,8 @@ class FindPath {
     const asked = { bucket, level, hedge, timeoutMs: this.time.remainingMs, readRepair: true, allowance };
     const reads = Array.from(unread.values(), (storageKey) => ({
       ...asked,
-      key: keyOfRow(storageKey),
-      sort: sortOfRow(storageKey),
+      key: keyIn(storageKey),
+      sort: sortIn(storageKey),
     }));
     if (reads.length > 0) this.deps.meter.count("murmur_index_reads_total", undefined, reads.length);
     batch(this.deps, { reads, writes: [] }, (outcome) => {
@@ -214,7 +214,7 @@ class FindPath {
       if (places.some((other) => place.equals(other))) continue;
       places.push(place);
       if (after !== undefined && this.compare(place, after) <= 0) continue;
-      this.items.add(place, { key: keyOfRow(storageKey), sort: sortOfRow(storageKey), view });
+      this.items.add(place, { key: keyIn(storageKey), sort: sortIn(storageKey), view });
     }
     return places;
   }

@@ -17,11 +17,11 @@ import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { siblings } from "../crdt/siblings.js";
 import { waitingContentOf } from "../crdt/slot.js";
-import type { Row, StorageError, World, Write } from "../ports.js";
+import type { StorageError, StoreEntry, World, Write } from "../ports.js";
 import { agreementKeyOf } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
-import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord } from "../replica/rows.js";
+import { bucketIn, encodeRecord, isSoundRecord, isStorageKey, SPACE, stateOfRecord } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 import { jsonFor, termLength, termOf } from "./terms.js";
 import { type NoTuple, tuplesOf } from "./tuples.js";
@@ -114,7 +114,7 @@ export class IndexEntries implements Deriver {
   derive(change: RecordChange, batch: Write[]): void {
     const { storageKey, bucket, isAccepted } = change;
     if (this.pending.at(-1)?.batch !== batch) this.pending.push({ batch, changes: [] });
-    if (!isRow(storageKey)) return;
+    if (!isStorageKey(storageKey)) return;
     const lattice = this.deps.latticeOf(bucket);
     const indexes = this.indexesOf(bucket);
     const newValues = valuesIn(lattice, indexes, change.after);
@@ -170,7 +170,7 @@ export class IndexEntries implements Deriver {
 
   /** The latest values of a record, and those that are only accepted. Throws StorageDamage. */
   valuesOf(storageKey: Uint8Array): { readonly stored: readonly Value[]; readonly accepted: readonly Value[] } {
-    const isAgreed = this.isAgreed(bucketOfRow(storageKey));
+    const isAgreed = this.isAgreed(bucketIn(storageKey));
     return {
       stored: this.latestValues(storageKey),
       accepted: isAgreed ? this.latestValues(agreementKeyOf(storageKey)) : NONE,
@@ -186,7 +186,7 @@ export class IndexEntries implements Deriver {
   private latestValues(key: Uint8Array): readonly Value[] {
     const record = this.deps.world.storage.latest(key);
     if (record === undefined || (key[0] === SPACE.agreements && !isSoundRecord(key, record))) return NONE;
-    const bucket = bucketOfRow(key);
+    const bucket = bucketIn(key);
     return valuesIn(this.deps.latticeOf(bucket), this.indexesOf(bucket), stateInRecord(key, record));
   }
 
@@ -239,11 +239,11 @@ function termsOf({ parsedFields }: KeptIndex, values: readonly Value[], reasons?
 }
 
 /** The entries that a record with these values must have. */
-export function entriesOf(index: KeptIndex, storageKey: Uint8Array, values: readonly Value[]): Row[] {
+export function entriesOf(index: KeptIndex, storageKey: Uint8Array, values: readonly Value[]): StoreEntry[] {
   return [...termsOf(index, values).values()].map((term) => entryOf(index, term, storageKey));
 }
 
-function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, storageKey: Uint8Array): Row {
+function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, storageKey: Uint8Array): StoreEntry {
   const key = keyAt(number, bytes, storageKey);
   // A record is never empty, so an entry that does not expire has one byte.
   const expiry = Number.isFinite(expiresAtMs) ? new Writer(EXPIRY_BYTES).u53(expiresAtMs).finish() : NEVER;
@@ -253,7 +253,7 @@ function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, storageKey
 const NEVER = Uint8Array.of(0);
 
 /** When an entry expires, in milliseconds since 1970. Throws StorageDamage if it is not the one that was written. */
-export function expiryOfEntry({ key, value }: Row): number {
+export function expiryOfEntry({ key, value }: StoreEntry): number {
   const expiry = stateOfRecord(key, value);
   return expiry.length === EXPIRY_BYTES ? new Reader(expiry).u53() : Number.POSITIVE_INFINITY;
 }
@@ -272,5 +272,5 @@ export function storageKeyOfPlace(
   place: Uint8Array,
 ): Uint8Array | undefined {
   const storageKey = place.subarray(termLength(parsedFields, place) ?? place.length);
-  return isRow(storageKey) && bucketOfRow(storageKey) === bucket ? storageKey : undefined;
+  return isStorageKey(storageKey) && bucketIn(storageKey) === bucket ? storageKey : undefined;
 }

@@ -8,7 +8,7 @@ import { compareBytes, setBit } from "../../util/bytes.js";
 import { agreed } from "../crdt/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
 import type { Replica, ReplicaDeps } from "../replica/replica.js";
-import { positionAfter } from "../replica/rows.js";
+import { positionAfter } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 import type { Hit, IndexPage } from "../rpc/index-messages.js";
 import type { MessageOf } from "../rpc/messages.js";

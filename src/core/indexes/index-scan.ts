@@ -21,7 +21,7 @@ import {
 import { type Group, type Plan, planFor, type ReplicaNode } from "../coordinator/quorum.js";
 import { QuorumRequest } from "../coordinator/quorum-request.js";
 import type { NodeId } from "../ports.js";
-import { partitionOfRow, partitionTokens, positionAt } from "../replica/rows.js";
+import { partitionIn, partitionTokens, positionAt } from "../replica/storage-keys.js";
 import type { Layout } from "../ring/layout.js";
 import type { IndexPage } from "../rpc/index-messages.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
@@ -257,7 +257,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
   private areEnoughForRead(storageKey: Uint8Array, nodes: readonly NodeId[]): boolean {
     const { ring } = this.deps;
     const { placement, sets, plans } = this.needs;
-    const partition = partitionOfRow(storageKey, ring.partitions);
+    const partition = partitionIn(storageKey, ring.partitions);
     if (ring.writeReplicaSetsOf(placement, partition).length > 1) return false;
     const { groups } = plans[sets.setOf[partition] as number] as Plan;
     return groups.every(({ replicas, needed }) => replicas.filter(({ node }) => nodes.includes(node)).length >= needed);

@@ -11,21 +11,21 @@
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/bytes.js";
-import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
+import { type Read, StorageDamage, type StoreEntry, type Write } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import { isPossibleStorageKey } from "../repair/scrub.js";
-import { ALL_AGREEMENTS, agreementKeyOf, rowOfAgreementKey } from "../replica/acceptor.js";
+import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../replica/acceptor.js";
 import type { AgreementDirectory } from "../replica/agreement-directory.js";
 import { BucketWalk, type BucketWalkDeps } from "../replica/bucket-walk.js";
 import {
-  bucketOfRow,
+  bucketIn,
   positionAfter,
   positionAt,
   recordBounds,
   SPACE,
   TOKEN_MAX,
   TOKEN_OFFSET,
-} from "../replica/rows.js";
+} from "../replica/storage-keys.js";
 import {
   entriesOf,
   type IndexEntries,
@@ -59,12 +59,12 @@ export function startOf({ number }: KeptIndex): Uint8Array {
 
 /** The share of the records that lies before a position of the walk. */
 export function shareBefore(position: Uint8Array): number {
-  return position[0] === SPACE.rows ? wordAt(position, TOKEN_OFFSET) / 2 ** 32 : 0;
+  return position[0] === SPACE.records ? wordAt(position, TOKEN_OFFSET) / 2 ** 32 : 0;
 }
 
 /** Whether a walk has counted a record by the time it is at this position. */
 export function isPassed(storageKey: Uint8Array, position: Uint8Array | undefined): boolean {
-  return position?.[0] === SPACE.rows && compareBytes(storageKey, position) < 0;
+  return position?.[0] === SPACE.records && compareBytes(storageKey, position) < 0;
 }
 
 export class IndexSlice {
@@ -100,7 +100,7 @@ export class IndexSlice {
     } else if (from[0] === SPACE.agreements) {
       this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
       this.nextSpace = firstPosition;
-      const storageKeys = deps.agreementDirectory.storageKeysOf(index.bucket, rowOfAgreementKey(from));
+      const storageKeys = deps.agreementDirectory.storageKeysOf(index.bucket, storageKeyOfAgreement(from));
       this.agreements = storageKeys?.slice(0, SLICE_AGREEMENTS_MAX).map(agreementKeyOf);
     } else {
       this.scan = { from, to: recordBounds(placement, 0n, TOKEN_MAX).to, ...size };
@@ -135,7 +135,7 @@ export class IndexSlice {
       for (const record of records) {
         this.records++;
         if (from[0] === SPACE.indexes) bytes += this.dropIfSurplus(record.key);
-        else this.addMissing(rowOfAgreementKey(record.key), false);
+        else this.addMissing(storageKeyOfAgreement(record.key), false);
         if (bytes >= bytesMax || this.isFull || record === records.at(-1)) return positionAfter(record.key);
       }
     } catch (error) {
@@ -164,7 +164,7 @@ export class IndexSlice {
     return this.entries >= SLICE_ENTRIES_MAX;
   }
 
-  private entriesOf(storageKey: Uint8Array, values: readonly Value[]): Row[] {
+  private entriesOf(storageKey: Uint8Array, values: readonly Value[]): StoreEntry[] {
     const entries = entriesOf(this.index, storageKey, values);
     this.entries += entries.length;
     return entries;
@@ -189,7 +189,7 @@ export class IndexSlice {
 
   private addMissing(storageKey: Uint8Array, isCounted: boolean): void {
     const { indexEntries, storage } = this.deps;
-    if (bucketOfRow(storageKey) !== this.index.bucket) return;
+    if (bucketIn(storageKey) !== this.index.bucket) return;
     try {
       const { stored, accepted } = indexEntries.valuesOf(storageKey);
       for (const entry of this.entriesOf(storageKey, [...stored, ...accepted])) {

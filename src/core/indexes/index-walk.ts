@@ -26,7 +26,7 @@ import type { JobRun } from "../jobs/runner.js";
 import type { Read, Write } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
-import { keyOfRow, ownRecord, readOwnRecord, sortOfRow } from "../replica/rows.js";
+import { keyIn, ownRecord, readOwnRecord, sortIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 import { added, bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
 import { type KeptIndex, keyAt } from "./index-entries.js";
@@ -200,7 +200,7 @@ export class IndexWalk implements Job {
     const { isBuilt, counted, lastCounted } = this.progress;
     const { indexed: entries, unindexed, example } = isBuilt ? lastCounted : counted;
     const progress = isBuilt ? 1 : this.shareDone();
-    const unindexedExample = example && { key: keyOfRow(example), sort: sortOfRow(example) };
+    const unindexedExample = example && { key: keyIn(example), sort: sortIn(example) };
     return { bucket, name, fields, number, isBuilt, progress, entries, unindexed, unindexedExample };
   }
 

@@ -129,7 +129,7 @@ export class Reachability {
   }
 
   /** A peer has responded. Its other messages do not count: in a one-way partition it may not receive this node's. */
-  onAnswered(node: NodeId): void {
+  onResponded(node: NodeId): void {
     const path = this.paths.get(node);
     if (path === undefined) return;
     path.ackedMs = this.world.clock.nowMs();
@@ -140,7 +140,7 @@ export class Reachability {
   }
 
   /** A request of any kind has timed out: a ping finds out whether the peer is alive. */
-  onUnanswered(node: NodeId): void {
+  onNoResponse(node: NodeId): void {
     const path = this.paths.get(node);
     if (path?.isUp === true && path.askedMs === undefined) this.pingSoon(path);
   }

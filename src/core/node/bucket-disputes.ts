@@ -8,7 +8,7 @@
 
 import { type Holding, nodesOf } from "../cluster-log/next-command.js";
 import type { LoggedBucket } from "../cluster-log/state.js";
-import { kindOfRows } from "../cluster-log/state.js";
+import { kindOfRecords } from "../cluster-log/state.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { declaredIn, isDeclaredIn, PINNED_PLACEMENT, type SharedSettings } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
@@ -63,17 +63,17 @@ export function disputeOf(deps: DisputeDeps, name: string): string | undefined {
 
 function areEqual({ logged }: DisputeDeps, name: string, ours: SharedSettings, theirs: SharedSettings): boolean {
   // Once the log has the placement of a line, the replication in that line is only a wish.
-  const placementIn = (settings: SharedSettings) => {
+  const announcedPlacement = (settings: SharedSettings) => {
     const fields = declaredIn(settings, name);
     if (logged(name) === undefined) return fields.get("replication");
     return fields.get(PINNED_PLACEMENT) ?? String(logged(isDeclaredIn(settings, name) ? name : "")?.placement);
   };
-  return kindIn(ours, name) === kindIn(theirs, name) && placementIn(ours) === placementIn(theirs);
+  return kindIn(ours, name) === kindIn(theirs, name) && announcedPlacement(ours) === announcedPlacement(theirs);
 }
 
 function kindIn(settings: SharedSettings, name: string): string {
   const fields = declaredIn(settings, name);
-  return kindOfRows({ type: fields.get("type") ?? "", cells: fields.get("cells"), isAgreed: fields.has("writes") });
+  return kindOfRecords({ type: fields.get("type") ?? "", cells: fields.get("cells"), isAgreed: fields.has("writes") });
 }
 
 function describe(settings: SharedSettings, name: string): string {

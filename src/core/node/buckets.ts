@@ -6,7 +6,7 @@
 import { assert } from "../../util/assert.js";
 import type { DropCommand } from "../cluster-log/drop.js";
 import { isEndedByDrop } from "../cluster-log/drop-history.js";
-import { type ClusterState, type Command, kindOfRows } from "../cluster-log/state.js";
+import { type ClusterState, type Command, kindOfRecords } from "../cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
 import type { WriteRequest } from "../coordinator/coordinator.js";
 import { sentMsOf } from "../coordinator/repeated-write.js";
@@ -223,7 +223,7 @@ function outdatedChecks(config: ClusterConfig, ring: Ring): Buckets["outdatedChe
   ring.onTopology(() => {
     for (const name of retypedAtVersion.keys()) if (!config.buckets.has(name)) retypedAtVersion.delete(name);
     for (const [name, settings] of config.buckets) {
-      if (!known.has(name) && kindOfRows(settings) !== kindOfRows(config.defaults))
+      if (!known.has(name) && kindOfRecords(settings) !== kindOfRecords(config.defaults))
         retypedAtVersion.set(name, ring.topologyVersion);
     }
     known = new Set(config.buckets.keys());

@@ -92,7 +92,7 @@ export class ClusterHold implements HoldApi {
         const progress = [...replies].map(([node, reply]) => ({ node, progress: reply.progress }));
         const failures = [...missing].map(failureOf);
         const outcome = { progress, failures, held: backupHold.isTaken, awaited: backupHold.missing };
-        turn.answer(() => done(outcome));
+        turn.afterwards(() => done(outcome));
       }),
     );
   }

@@ -8,7 +8,7 @@ import { type Holding, livingNodesOf, type ProgressReports } from "../cluster-lo
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { Cancel, World } from "../ports.js";
 import { findRecord } from "../replica/bucket-walk.js";
-import { stateOfRecord } from "../replica/rows.js";
+import { stateOfRecord } from "../replica/storage-keys.js";
 import { type StoredBuckets, typeOfState } from "../replica/stored-buckets.js";
 import { isUnknownGeneration, publicNameOf, storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";

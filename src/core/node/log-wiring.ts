@@ -31,7 +31,7 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
   const { self, config, peerSettings } = options;
   const { world } = turn;
   const { rpc, peers } = deps.network;
-  const onFatal = (message: string) => turn.answer(() => options.onFatal(message));
+  const onFatal = (message: string) => turn.afterwards(() => options.onFatal(message));
   const onState = (record: StateRecord) => {
     const { state, bornStep } = record;
     const { step: topologyVersion, phase } = state.topology;
@@ -85,7 +85,7 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
   const after =
     <Result>(done: (result: Result) => void) =>
     (result: Result) =>
-      turn.answer(() => done(result));
+      turn.afterwards(() => done(result));
   return {
     get state() {
       return log.state;

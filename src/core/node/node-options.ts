@@ -38,5 +38,5 @@ export interface NodeOptions {
   /** Returns what this node tells operators about its store, as JSON for its reports to the cluster log. */
   readonly storeFacts: () => string;
   /** Returns the response, as JSON, to a question that the dashboard has asked through a peer. */
-  readonly answerSurvey: (question: PeerQuestion) => string;
+  readonly respondToSurvey: (question: PeerQuestion) => string;
 }

@@ -35,7 +35,7 @@ export class PeerSurvey implements PeersApi {
     if (!peers.can(node, "survey")) return done({ missing: "silent" });
     turn.run(() =>
       network.rpc.call(node, { kind: "survey", ...question }, timeoutMs, (reply) =>
-        turn.answer(() => done(reply?.kind === "survey-reply" ? { json: reply.json } : { missing: "silent" })),
+        turn.afterwards(() => done(reply?.kind === "survey-reply" ? { json: reply.json } : { missing: "silent" })),
       ),
     );
   }

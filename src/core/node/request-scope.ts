@@ -7,7 +7,7 @@ import { tokenOf } from "../../util/hash.js";
 import { ticketKeyOf } from "../agreement/tickets/request-ticket.js";
 import type { ReadRequest } from "../coordinator/coordinator.js";
 import type { CallFilter } from "../coordinator/late-calls.js";
-import { encodeRow, orderedToken } from "../replica/rows.js";
+import { encodeStorageKey, orderedToken } from "../replica/storage-keys.js";
 import { storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 
@@ -41,7 +41,13 @@ export function callFilterOf(scope: RequestScope, ring: Ring): CallFilter {
   }
   const storageKeyOf = ({ bucket: name, key, sort = NO_BYTES }: NamedKey): Uint8Array => {
     const bucket = storedNameOf(drops, name);
-    return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
+    return encodeStorageKey({
+      placement: ring.placementOf(bucket),
+      token: orderedToken(tokenOf(key)),
+      bucket,
+      key,
+      sort,
+    });
   };
   const storageKeys = scope.keys.slice(0, KEYS_MAX).map(storageKeyOf);
   return {

@@ -189,7 +189,7 @@ export class PubSub {
     const { turn } = this.deps;
     if (this.subscriptions === 0) return;
     turn.world.meter.count("murmur_subscription_gaps_total", { cause: "peer" });
-    turn.answer(() => {
+    turn.afterwards(() => {
       const sets = Object.values(this.subscribers).flatMap((byName) => [...byName.values()]);
       for (const all of sets) for (const subscriber of all) subscriber.onGap();
     });
@@ -215,7 +215,7 @@ export class PubSub {
       for (const peer of awaited) this.lateAtMs.set(peer, turn.world.clock.nowMs());
       awaited.clear();
       const outcome = { receivers: [...receivers], unreached: [...unreached] };
-      turn.answer(() => done(outcome));
+      turn.afterwards(() => done(outcome));
     };
     const cancel = awaited.size === 0 ? undefined : turn.world.clock.after(limits.publishWaitMs, finish);
     if (cancel === undefined) finish();
@@ -281,7 +281,7 @@ export class PubSub {
     }
     const byName = (isDirect ? inbox : channel).get(message.channel) ?? [];
     const matched = [...byName, ...(isDirect ? [] : this.byPattern(message.channel))];
-    this.deps.turn.answer(() => {
+    this.deps.turn.afterwards(() => {
       for (const subscriber of matched) subscriber.onMessage(message);
     });
     return matched.length;

@@ -20,7 +20,7 @@ import type { Move, SessionEnd } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import type { Acceptor } from "../replica/acceptor.js";
 import type { SyncedPeers } from "../replica/readiness.js";
-import { isRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { isStorageKey, partitionIn, placementIn } from "../replica/storage-keys.js";
 import { replicasIn } from "../ring/layout.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 
@@ -187,8 +187,8 @@ export class Copying {
   ): void {
     const { rpc, ring, limits, acceptor, throttle } = this.deps;
     const isWanted = (storageKey: Uint8Array) =>
-      isRow(storageKey) &&
-      partitions.byPlacement[placementOfRow(storageKey)]?.has(partitionOfRow(storageKey, ring.partitions)) === true;
+      isStorageKey(storageKey) &&
+      partitions.byPlacement[placementIn(storageKey)]?.has(partitionIn(storageKey, ring.partitions)) === true;
     rpc.call(source, { kind: "agreement-records", floorUs: 0, from }, limits.syncDeadlineMs, (reply) => {
       if (reply?.kind !== "agreement-records-reply" || ring.topologyVersion !== this.topologyVersion)
         return onDone(undefined);

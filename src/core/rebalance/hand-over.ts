@@ -14,7 +14,7 @@ import type { Move } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import { agreementKeyOf } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
-import { partitionBounds } from "../replica/rows.js";
+import { partitionBounds } from "../replica/storage-keys.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type { DropDeps, Partition, PartitionDrop } from "./partition-drop.js";
 

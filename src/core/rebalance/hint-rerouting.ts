@@ -11,7 +11,7 @@ import type { SyncDeps } from "../repair/blocks.js";
 import type { SentHint } from "../replica/hint-index.js";
 import type { HintStore } from "../replica/hints.js";
 import { ownsAt } from "../replica/readiness.js";
-import { partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { Ring } from "../ring/ring.js";
 
 export interface ReroutingDeps
@@ -72,7 +72,7 @@ export function rerouteHints(
 function reroute(deps: ReroutingDeps, { target, sent }: Stranded, onDone: (isRerouted: boolean) => void): void {
   const { hints, ring, replica, isAlive, entryAges } = deps;
   const { entry } = sent;
-  const replicas = ring.replicasOf(placementOfRow(entry.storageKey), partitionOfRow(entry.storageKey, ring.partitions));
+  const replicas = ring.replicasOf(placementIn(entry.storageKey), partitionIn(entry.storageKey, ring.partitions));
   const takers = replicas.filter((replicaId) => replicaId !== target && (!isOutside(ring) || isAlive(replicaId)));
   const give = (replicaId: NodeId, onTaken: (isTaken: boolean) => void) =>
     replicaId === ring.self

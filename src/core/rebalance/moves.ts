@@ -13,7 +13,7 @@ import type { Cancel } from "../ports.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import { ALL_AGREEMENTS, agreementKeysFrom } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
-import { positionAfter } from "../replica/rows.js";
+import { positionAfter } from "../replica/storage-keys.js";
 import { replicasIn } from "../ring/layout.js";
 import type { PartitionSet } from "../ring/ring.js";
 import { FIRST_TOPOLOGY_VERSION, isSameStage, type Progress, type Topology } from "../ring/topology.js";

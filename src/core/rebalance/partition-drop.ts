@@ -5,14 +5,14 @@
 import { each } from "../../util/each.js";
 import { busy, done, idle, type Job, type JobStep, type Outcome } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import type { Read, Row } from "../ports.js";
+import type { Read, StoreEntry } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import { agreementKeyOf, agreementKeysFrom } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";
-import { partitionBounds, stateOfRecord } from "../replica/rows.js";
 import { readSlice, type SliceSize } from "../replica/slice.js";
+import { partitionBounds, stateOfRecord } from "../replica/storage-keys.js";
 import type { PartitionSet } from "../ring/ring.js";
 
 export interface DropDeps extends SyncDeps {
@@ -71,10 +71,10 @@ export class PartitionDrop implements Job {
     const { order, cursor, to } = present;
     if (order.isOver()) return step.end(this.end(order, idle()));
     if (cursor === undefined) return this.dropRecords(step, present);
-    const { rows, next } = readSlice(this.deps.storage, cursor, to, this.sliceSize);
-    step.count(rows.length);
-    const dropRecord = (record: Row, onDone: (isDeleted: boolean) => void) => this.dropRecord(record, onDone);
-    each(rows, dropRecord, (deleted) => {
+    const { entries, next } = readSlice(this.deps.storage, cursor, to, this.sliceSize);
+    step.count(entries.length);
+    const dropRecord = (record: StoreEntry, onDone: (isDeleted: boolean) => void) => this.dropRecord(record, onDone);
+    each(entries, dropRecord, (deleted) => {
       present.cursor = next;
       if (deleted.includes(false) || order.isOver()) step.end(this.end(order, idle()));
       else if (next === undefined) this.dropRecords(step, present);
@@ -101,7 +101,7 @@ export class PartitionDrop implements Job {
     return busy();
   }
 
-  private dropRecord({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
+  private dropRecord({ key, value }: StoreEntry, onDone: (isDeleted: boolean) => void): void {
     const { storage, merkle, replica, shelf } = this.deps;
     // A newcomer takes writes meanwhile, so a newer record may be pending.
     const record = unlessDamaged(() => storage.latest(key), value);

@@ -13,7 +13,7 @@ import type { Limits } from "../config/limits.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { JobRunner } from "../jobs/runner.js";
 import type { Throttle } from "../jobs/throttle.js";
-import type { Clock, Log, Meter, NodeId, Row, Storage } from "../ports.js";
+import type { Clock, Log, Meter, NodeId, Storage, StoreEntry } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { Marks } from "../replica/marks.js";
 import { addRecord, countOf, digestOfSum, newSum, type Sum } from "../replica/merkle/leaves.js";
@@ -22,18 +22,18 @@ import type { Merkle } from "../replica/merkle/tree.js";
 import { whenCached } from "../replica/read-ahead.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
+import { readSlice, SCAN_COST_RECORDS, type Slice } from "../replica/slice.js";
 import {
-  bucketOfRow,
+  bucketIn,
   digestOfRecord,
-  partitionOfRow,
-  placementOfRow,
+  partitionIn,
+  placementIn,
   recordBounds,
   SPACE,
   TOKEN_BITS,
   TOKEN_OFFSET,
-  tokenOfStorageKey,
-} from "../replica/rows.js";
-import { readSlice, SCAN_COST_RECORDS, type Slice } from "../replica/slice.js";
+  tokenIn,
+} from "../replica/storage-keys.js";
 import type { Tombstones } from "../replica/tombstones.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 import type { BlockSum, ListedRecord, Span, SummedBlock, TokenBlock } from "../rpc/messages.js";
@@ -80,7 +80,7 @@ export interface SyncDeps {
 
 /** Whether a record is so new that a difference is most likely a write on its way to the other replica. */
 function isYoung(deps: SyncDeps, storageKey: Uint8Array, record: Uint8Array): boolean {
-  const lattice = deps.latticeOf(bucketOfRow(storageKey));
+  const lattice = deps.latticeOf(bucketIn(storageKey));
   try {
     // Without checking the checksum: that takes milliseconds for a large value, and a wrong result only delays a
     // repair.
@@ -139,10 +139,10 @@ export function restOf(placement: number, block: SummedBlock): Span {
  * Validates two positions from a peer: they must be in this order, and have the records of one placement between them.
  */
 export function isBoundedSpan(from: Uint8Array, to: Uint8Array): boolean {
-  if (from[0] !== SPACE.rows || from.length < TOKEN_END || compareBytes(from, to) >= 0) return false;
-  const placement = placementOfRow(from);
+  if (from[0] !== SPACE.records || from.length < TOKEN_END || compareBytes(from, to) >= 0) return false;
+  const placement = placementIn(from);
   const isAtEnd = equalBytes(to, boundsOf(placement, WHOLE_RING).to);
-  return isAtEnd || (to[0] === SPACE.rows && to.length >= TOKEN_END && placementOfRow(to) === placement);
+  return isAtEnd || (to[0] === SPACE.records && to.length >= TOKEN_END && placementIn(to) === placement);
 }
 
 /** Whether so many records of a span are listed, and not split into parts. */
@@ -226,8 +226,8 @@ export class Blocks {
       parts: subBlocksOf(block).map(newSum),
       records: [],
     };
-    const take = ({ rows }: Slice) => {
-      for (const record of rows) this.add(running, record);
+    const take = ({ entries }: Slice) => {
+      for (const record of entries) this.add(running, record);
       return true;
     };
     this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onRead({ ...running, isDamaged }) }, from);
@@ -250,7 +250,7 @@ export class Blocks {
   private findSegments(span: Span, rowsMax: number, untilMs: number, onFound: (found: SegmentsFound) => void): void {
     const { clock, limits, merkle, storage, throttle } = this.deps;
     const { segments } = merkle;
-    const shared = this.shared[placementOfRow(span.from)] as ReadonlySet<number>;
+    const shared = this.shared[placementIn(span.from)] as ReadonlySet<number>;
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
     const look = (mayRead: boolean): void => {
       if (!segments.hasSums(span)) return onFound("unknown");
@@ -267,7 +267,7 @@ export class Blocks {
   /** Lists the first records of a span, as many as fit into one message. Covered cells are left out. */
   list({ from, to }: Span, onListed: (listing: BlockListing) => void): void {
     const { scanRowsMax, syncBatchBytesMax } = this.deps.limits;
-    const placement = placementOfRow(from);
+    const placement = placementIn(from);
     const records: ListedRecord[] = [];
     let bytes = 0;
     // These count toward the size of the page, or one request would read a whole cleared range.
@@ -275,7 +275,7 @@ export class Blocks {
     let next: Uint8Array | undefined;
     const take = (slice: Slice) => {
       const covered = new CoveredCells(this.deps);
-      for (const { key, value } of slice.rows) {
+      for (const { key, value } of slice.entries) {
         if (bytes >= syncBatchBytesMax) {
           next = key;
           return false;
@@ -313,24 +313,24 @@ export class Blocks {
     if (slice.gapFrom !== undefined || slice.hasDisorder) walk.isDamaged = true;
     // Rebuilt at once: until then nothing here can be compared, and the scrubber may take days to find this.
     if (slice.hasDisorder) onDisorder();
-    allowance.records -= SCAN_COST_RECORDS + slice.rows.length;
-    for (const { value } of slice.rows) allowance.bytes -= value.length;
+    allowance.records -= SCAN_COST_RECORDS + slice.entries.length;
+    for (const { value } of slice.entries) allowance.bytes -= value.length;
     if (walk.take(slice) && slice.next !== undefined) this.walk(walk, slice.next);
     else walk.onEnd(walk.isDamaged);
   }
 
-  private add(running: RunningRead, { key: storageKey, value: record }: Row): void {
+  private add(running: RunningRead, { key: storageKey, value: record }: StoreEntry): void {
     const { placement, block, parts, sum } = running;
     if (!this.isShared(placement, storageKey)) return;
     addRecord(sum, record);
     const shift = BigInt(TOKEN_BITS - block.bits) - BigInt(Math.log2(parts.length));
-    addRecord(parts[Number((tokenOfStorageKey(storageKey) - block.from) >> shift)] as Sum, record);
+    addRecord(parts[Number((tokenIn(storageKey) - block.from) >> shift)] as Sum, record);
     if (countOf(sum) > running.listedMax) running.records = undefined;
     running.records?.push(this.listed(storageKey, record));
   }
 
   private isShared(placement: number, storageKey: Uint8Array): boolean {
-    return (this.shared[placement] as ReadonlySet<number>).has(partitionOfRow(storageKey, this.deps.ring.partitions));
+    return (this.shared[placement] as ReadonlySet<number>).has(partitionIn(storageKey, this.deps.ring.partitions));
   }
 
   private listed(storageKey: Uint8Array, record: Uint8Array): ListedRecord {

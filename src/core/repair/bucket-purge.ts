@@ -10,12 +10,12 @@ import { each } from "../../util/each.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import type { Read, Row } from "../ports.js";
-import { rowOfAgreementKey } from "../replica/acceptor.js";
+import type { Read, StoreEntry } from "../ports.js";
+import { storageKeyOfAgreement } from "../replica/acceptor.js";
 import { BucketWalk, type BucketWalkDeps, findRecord } from "../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
 import { stateInRecord } from "../replica/derived.js";
-import { bucketOfRow, isRow, isSoundRecord, placementOfRow, SPACE } from "../replica/rows.js";
+import { bucketIn, isSoundRecord, isStorageKey, placementIn, SPACE } from "../replica/storage-keys.js";
 import { type Definition, isSameDefinition } from "../replica/stored-buckets.js";
 import { isDropped, isForgotten } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
@@ -82,12 +82,12 @@ export class BucketPurge implements Job {
    * The scrubber has read these records. Only this finds a generation whose note is missing, and single records that do
    * not fit.
    */
-  onScrubbed(records: readonly Row[]): void {
+  onScrubbed(records: readonly StoreEntry[]): void {
     const { topology } = this.deps.ring;
     for (const record of records) {
-      const bucket = bucketOfRow(record.key);
+      const bucket = bucketIn(record.key);
       const isDue = isForgotten(topology, bucket) ? isSoundRecord(record.key, record.value) : this.isMisfit(record);
-      if (isDue) this.enqueue(bucket, placementOfRow(record.key));
+      if (isDue) this.enqueue(bucket, placementIn(record.key));
     }
   }
 
@@ -107,7 +107,7 @@ export class BucketPurge implements Job {
     step.count(read.length);
 
     const records = this.isWhole ? read : read.filter((record) => this.isMisfit(record));
-    const removeOne = (record: Row, onDone: (isRemoved: boolean) => void) => this.remove(record, onDone);
+    const removeOne = (record: StoreEntry, onDone: (isRemoved: boolean) => void) => this.remove(record, onDone);
     each(records, removeOne, (removed) => {
       if (!removed.includes(false)) return step.end(busy());
       this.walk = undefined;
@@ -148,13 +148,13 @@ export class BucketPurge implements Job {
   }
 
   /** Whether a record does not fit the definition that the cluster log gives its bucket. */
-  private isMisfit({ key, value }: Row): boolean {
+  private isMisfit({ key, value }: StoreEntry): boolean {
     const { buckets, replica } = this.deps;
-    if (buckets.loggedDefinition(bucketOfRow(key)) === undefined) return false;
+    if (buckets.loggedDefinition(bucketIn(key)) === undefined) return false;
     // The scrubber asks for each record, so the checksum is verified last.
-    if (isRow(key)) return replica.isStray(key, value.subarray(DIGEST_BYTES)) && isSoundRecord(key, value);
+    if (isStorageKey(key)) return replica.isStray(key, value.subarray(DIGEST_BYTES)) && isSoundRecord(key, value);
     const state = unlessUnusable(() => stateInRecord(key, value), undefined);
-    return state !== undefined && replica.isStray(rowOfAgreementKey(key), state);
+    return state !== undefined && replica.isStray(storageKeyOfAgreement(key), state);
   }
 
   private beginWalk(step: JobStep): void {
@@ -201,10 +201,10 @@ export class BucketPurge implements Job {
     }
   }
 
-  private remove({ key, value }: Row, onDone: (isRemoved: boolean) => void): void {
+  private remove({ key, value }: StoreEntry, onDone: (isRemoved: boolean) => void): void {
     const { storage, merkle, ring, shelf, buckets } = this.deps;
     const onCommitted = (error: unknown) => onDone(error === undefined);
-    const bucket = bucketOfRow(key);
+    const bucket = bucketIn(key);
     const isMeantByDrop = isForgotten(ring.topology, bucket) && !buckets.isOrphaned(bucket);
     // Another job may be deleting the record.
     const record = unlessDamaged(() => storage.latest(key), value);

@@ -9,7 +9,7 @@ import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { clearCell } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { type Marks, markKeyOf, type StoredMark } from "../replica/marks.js";
-import { bucketOfRow, isRow, sortOfRow } from "../replica/rows.js";
+import { bucketIn, isStorageKey, sortIn } from "../replica/storage-keys.js";
 
 interface CoveredCellsDeps {
   readonly marks: Marks;
@@ -26,11 +26,11 @@ export class CoveredCells {
 
   /** Whether this node's mark leaves nothing of a cell in this state. A covered cell with idempotency keys is still needed. */
   isCovered(storageKey: Uint8Array, state: Uint8Array): boolean {
-    if (!isRow(storageKey)) return false;
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
-    if (lattice.hasMarks !== true || sortOfRow(storageKey).length === 0) return false;
+    if (!isStorageKey(storageKey)) return false;
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
+    if (lattice.hasMarks !== true || sortIn(storageKey).length === 0) return false;
     const mark = this.markOf(storageKey);
-    const stamp = mark === "damaged" ? undefined : mark?.stampAt(sortOfRow(storageKey));
+    const stamp = mark === "damaged" ? undefined : mark?.stampAt(sortIn(storageKey));
     try {
       return stamp !== undefined && clearCell(lattice, state, stamp).isImplied;
     } catch (error) {

@@ -88,7 +88,7 @@ export class CrowdedBlock {
       case "damaged":
         this.host.onNotSynced();
         return this.next();
-      case "rows":
+      case "records":
         return this.compareRecords(span, response);
       case "split":
         return arePartsOf(span, response.parts) ? this.compareParts(span, response.parts, 0, []) : this.host.onBroken();

@@ -5,7 +5,7 @@
 
 import { asBuffer, bytesToMapKey } from "../../util/bytes.js";
 import type { Cancel, Clock, Log, Storage } from "../ports.js";
-import { bucketOfRow, keyOfRow, partitionOfRow } from "../replica/rows.js";
+import { bucketIn, keyIn, partitionIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 
 const INTERVAL_MS = 60_000;
@@ -28,13 +28,13 @@ export class DamageLog {
 
   add(storageKey: Uint8Array): void {
     const { log, ring, storage } = this.deps;
-    const bucket = publicNameOf(bucketOfRow(storageKey));
+    const bucket = publicNameOf(bucketIn(storageKey));
     this.found.set(bytesToMapKey(storageKey), bucket);
     if (this.cancelSum !== undefined) return;
     const place = {
       bucket,
-      key: asBuffer(keyOfRow(storageKey)).toString(),
-      partition: partitionOfRow(storageKey, ring.partitions),
+      key: asBuffer(keyIn(storageKey)).toString(),
+      partition: partitionIn(storageKey, ring.partitions),
     };
     const sentence = `a stored record of bucket ${bucket} is damaged; the copies of the other replicas replace it`;
     log.warn(sentence, { ...place, file: storage.file });

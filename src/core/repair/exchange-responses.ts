@@ -7,7 +7,7 @@
 
 import { equalBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
-import { TOKEN_BITS } from "../replica/rows.js";
+import { TOKEN_BITS } from "../replica/storage-keys.js";
 import type { BlockResponse, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
 import {
@@ -87,7 +87,7 @@ export class BlockResponses {
   private list(theirs: SummedBlock, onResponse: (response: BlockResponse) => void): void {
     this.blocks.list(restOf(this.request.placement, theirs), ({ records, next, isDamaged }) => {
       if (isDamaged) onResponse({ kind: "damaged" });
-      else onResponse(next === undefined ? { kind: "rows", records } : { kind: "first-rows", records, next });
+      else onResponse(next === undefined ? { kind: "records", records } : { kind: "first-records", records, next });
     });
   }
 }
@@ -96,6 +96,6 @@ function responseOf(theirs: BlockSum, read: BlockRead): BlockResponse {
   if (read.isDamaged) return { kind: "damaged" };
   const ours = blockSum(read.sum);
   if (equalBytes(ours.digest, theirs.digest)) return { kind: "same" };
-  if (read.records !== undefined) return { kind: "rows", records: read.records };
+  if (read.records !== undefined) return { kind: "records", records: read.records };
   return { kind: "split", parts: read.parts.map(blockSum) };
 }

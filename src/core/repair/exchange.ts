@@ -20,7 +20,7 @@
 import { equalBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
-import { bucketOfRow, partitionOfRow, placementOfRow, TOKEN_BITS } from "../replica/rows.js";
+import { bucketIn, partitionIn, placementIn, TOKEN_BITS } from "../replica/storage-keys.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type {
   BlockResponse,
@@ -156,7 +156,7 @@ export class SyncSession {
       move: order.move,
       isExtra: () => host.isExtra(),
       call: (request, onReply) => this.call(request, onReply),
-      onNotSynced: (storageKey) => this.notSynced.add(nameOf(placementOfRow(storageKey), this.partitionOf(storageKey))),
+      onNotSynced: (storageKey) => this.notSynced.add(nameOf(placementIn(storageKey), this.partitionOf(storageKey))),
     });
   }
 
@@ -339,8 +339,8 @@ export class SyncSession {
       case "damaged":
         this.markNotSynced(placement, block);
         return onDone([]);
-      case "rows":
-      case "first-rows":
+      case "records":
+      case "first-records":
         return this.blocks.list(restOf(placement, block), (ours) => {
           const rest = this.compareRecords(pending, ours, response);
           onDone(rest === undefined ? [] : [{ ...pending, block: { ...block, rest } }]);
@@ -448,14 +448,14 @@ export class SyncSession {
     // Each replica purges a dropped bucket at its own pace.
     if (this.deps.replica.isForgotten(storageKey)) return;
     const { bucket, isCheck } = this.order;
-    if (bucket !== undefined && bucketOfRow(storageKey) !== bucket) return this.markRecordNotSynced(storageKey);
+    if (bucket !== undefined && bucketIn(storageKey) !== bucket) return this.markRecordNotSynced(storageKey);
     this.differing++;
     if (isCheck) this.markRecordNotSynced(storageKey);
     else this.transfer[direction](storageKey);
   }
 
   private markRecordNotSynced(storageKey: Uint8Array): void {
-    this.notSynced.add(nameOf(placementOfRow(storageKey), this.partitionOf(storageKey)));
+    this.notSynced.add(nameOf(placementIn(storageKey), this.partitionOf(storageKey)));
   }
 
   private markNotSynced(placement: number, { from, bits }: TokenBlock): void {
@@ -501,7 +501,7 @@ export class SyncSession {
   }
 
   private partitionOf(storageKey: Uint8Array): number {
-    return partitionOfRow(storageKey, this.deps.ring.partitions);
+    return partitionIn(storageKey, this.deps.ring.partitions);
   }
 
   private partitionAt(token: bigint): number {

@@ -9,8 +9,8 @@ import { compareBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { whenCached } from "../replica/read-ahead.js";
 import { ownsAt } from "../replica/readiness.js";
-import { ALL_ROWS, isRow, isSoundRecord } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
+import { ALL_RECORDS, isSoundRecord, isStorageKey } from "../replica/storage-keys.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
 import { CoveredCells } from "./covered-cells.js";
@@ -22,14 +22,14 @@ export function serveFetch(
 ): void {
   const { storage, limits, ring, replica, throttle } = deps;
   const isAmongRecords =
-    compareBytes(ALL_ROWS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_ROWS.to) <= 0;
+    compareBytes(ALL_RECORDS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_RECORDS.to) <= 0;
   if (!isAmongRecords) return reply({ kind: "refused", reason: "malformed" });
   const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
   const respond = () => {
     const slice = readSlice(storage, from, to, size);
     const covered = new CoveredCells(deps);
-    const records = slice.rows
-      .filter(({ key, value }) => isRow(key) && ownsAt(ring, key) && isSoundRecord(key, value))
+    const records = slice.entries
+      .filter(({ key, value }) => isStorageKey(key) && ownsAt(ring, key) && isSoundRecord(key, value))
       .filter(({ key, value }) => !covered.leavesOut(key, value.subarray(DIGEST_BYTES)))
       .map(({ key, value }) => ({
         storageKey: key,

@@ -11,7 +11,7 @@ import type { EntryAges } from "../replica/entry-age.js";
 import type { HintCounts, SentHint } from "../replica/hint-index.js";
 import type { HintStore } from "../replica/hints.js";
 import type { Replica } from "../replica/replica.js";
-import { bucketOfRow } from "../replica/rows.js";
+import { bucketIn } from "../replica/storage-keys.js";
 import { canDecode } from "../replica/stored-buckets.js";
 import type { Ring } from "../ring/ring.js";
 import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
@@ -135,7 +135,7 @@ export class HintDelivery {
     const entries = sent.map(({ entry }) => entry);
     rpc.call(target, { kind: "merge", cause: "hint", entries }, limits.syncDeadlineMs, (reply) => {
       const results = reply?.kind === "merge-reply" && reply.results.length === sent.length ? reply.results : [];
-      this.onAnswered(target, sent, results);
+      this.onResponded(target, sent, results);
     });
   }
 
@@ -144,7 +144,7 @@ export class HintDelivery {
     this.freeAtMs = fromMs + (1000 * bytes) / this.deps.limits.hintSecondBytes;
   }
 
-  private onAnswered(target: NodeId, sent: readonly SentHint[], results: readonly MergeResult[]): void {
+  private onResponded(target: NodeId, sent: readonly SentHint[], results: readonly MergeResult[]): void {
     let done = 0;
     for (const [index, { status }] of results.entries()) {
       const hint = sent[index] as SentHint;
@@ -178,7 +178,7 @@ export class HintDelivery {
     return (
       ring.topologyVersion === FIRST_TOPOLOGY_VERSION ||
       replica.isStray(storageKey, state) ||
-      !canDecode(latticeOf(bucketOfRow(storageKey)), state)
+      !canDecode(latticeOf(bucketIn(storageKey)), state)
     );
   }
 

@@ -11,19 +11,19 @@ import { equalBytes } from "../../util/bytes.js";
 import { type ClearMark, purgedCell } from "../crdt/clear-mark.js";
 import { blocked, busy, done, type Job, type JobStep, type Outcome, UNTIL_REPAIRED } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import { type Read, type Row, type Storage, StorageDamage } from "../ports.js";
+import { type Read, type Storage, StorageDamage, type StoreEntry } from "../ports.js";
 import { isUnusable } from "../replica/damage.js";
 import { type Marks, PURGE_NOTES, type PurgeNote, putPurgeNote } from "../replica/marks.js";
-import {
-  bucketOfRow,
-  encodeRecord,
-  isRow,
-  positionAfter,
-  rowWithSort,
-  sortOfRow,
-  stateOfRecord,
-} from "../replica/rows.js";
 import { readSlice, SCAN_COST_RECORDS, type SliceSize } from "../replica/slice.js";
+import {
+  bucketIn,
+  encodeRecord,
+  isStorageKey,
+  positionAfter,
+  sortIn,
+  stateOfRecord,
+  withSortKey,
+} from "../replica/storage-keys.js";
 import type { SyncDeps } from "./blocks.js";
 
 type PurgeDeps = Pick<SyncDeps, "storage" | "limits" | "meter" | "merkle" | "latticeOf" | "jobs"> & {
@@ -75,7 +75,7 @@ export class Purge implements Job {
     const rowsMax = this.deps.limits.scanRowsMax + (this.credit?.records ?? 0);
     const bytesMax = this.deps.limits.scanBytesMax + (this.credit?.bytes ?? 0);
     const from = this.lastCell;
-    return from === undefined ? [] : [{ from, to: rowWithSort(from, Uint8Array.of(0xff)), rowsMax, bytesMax }];
+    return from === undefined ? [] : [{ from, to: withSortKey(from, Uint8Array.of(0xff)), rowsMax, bytesMax }];
   }
 
   step(step: JobStep): void {
@@ -110,7 +110,7 @@ export class Purge implements Job {
   private onStored(storageKey: Uint8Array, record: Uint8Array | undefined): void {
     const { credit } = this;
     const { limits, latticeOf } = this.deps;
-    if (credit === undefined || record === undefined || latticeOf(bucketOfRow(storageKey)).hasMarks !== true) return;
+    if (credit === undefined || record === undefined || latticeOf(bucketIn(storageKey)).hasMarks !== true) return;
     credit.records = Math.min(credit.records + CREDIT_PER_WRITE, CREDIT_SCANS_MAX * limits.scanRowsMax);
     credit.bytes = Math.min(credit.bytes + CREDIT_PER_WRITE * record.length, CREDIT_SCANS_MAX * limits.scanBytesMax);
   }
@@ -125,31 +125,31 @@ export class Purge implements Job {
   }
 
   /** Purges the next slice of the key with this note, and notes what is left. Returns the records that it has read. */
-  private purgeSome(noteKey: Uint8Array, size: SliceSize): readonly Row[] {
+  private purgeSome(noteKey: Uint8Array, size: SliceSize): readonly StoreEntry[] {
     const { storage, marks, merkle } = this.deps;
     const markKey = noteKey.subarray(PURGE_NOTES.from.length);
     const left = marks.leftToPurge(markKey);
     // A flipped bit may have changed the key of the note.
-    const mark = isRow(markKey) ? marks.of(markKey, "latest") : undefined;
+    const mark = isStorageKey(markKey) ? marks.of(markKey, "latest") : undefined;
     if (left === undefined || mark === "damaged") return [];
     if (mark === undefined) {
       this.advance(markKey, undefined);
       return [];
     }
     const { present } = left;
-    const from = present.from.length === 0 ? positionAfter(markKey) : rowWithSort(markKey, present.from);
-    const { rows, next, gapFrom } = readSlice(storage, from, rowWithSort(markKey, present.to), size);
-    const mayBeOutdated = rows.length > 0 && merkle.hasPendingBeside(markKey);
-    const unpurged = rows.filter((record) => !this.purgeCell(record, mark, mayBeOutdated))[0]?.key;
+    const from = present.from.length === 0 ? positionAfter(markKey) : withSortKey(markKey, present.from);
+    const { entries, next, gapFrom } = readSlice(storage, from, withSortKey(markKey, present.to), size);
+    const mayBeOutdated = entries.length > 0 && merkle.hasPendingBeside(markKey);
+    const unpurged = entries.filter((record) => !this.purgeCell(record, mark, mayBeOutdated))[0]?.key;
     // While the mark is pending, so may be cells that it covers, and a scan does not show those.
     if (gapFrom !== undefined || isPending(storage, markKey)) {
       this.hasAdvanced ||= gapFrom === undefined;
-    } else if (unpurged === undefined || unpurged !== rows[0]?.key) {
+    } else if (unpurged === undefined || unpurged !== entries[0]?.key) {
       const position = unpurged ?? next;
       if (position === undefined) this.advance(markKey, left.next && { present: left.next });
-      else this.advance(markKey, { ...left, present: { from: sortOfRow(position), to: present.to } });
+      else this.advance(markKey, { ...left, present: { from: sortIn(position), to: present.to } });
     }
-    return rows;
+    return entries;
   }
 
   private advance(markKey: Uint8Array, left: PurgeNote | undefined): void {
@@ -161,13 +161,13 @@ export class Purge implements Job {
    * Deletes a cell if it is covered. Returns false if that cannot be decided now. The cell is read again only if a pending commit
    * may have outdated its scanned record, because that read costs about as much as the delete.
    */
-  private purgeCell({ key: storageKey, value: record }: Row, mark: ClearMark, mayBeOutdated: boolean): boolean {
+  private purgeCell({ key: storageKey, value: record }: StoreEntry, mark: ClearMark, mayBeOutdated: boolean): boolean {
     const { storage, merkle, meter, latticeOf } = this.deps;
-    const stamp = mark.stampAt(sortOfRow(storageKey));
+    const stamp = mark.stampAt(sortIn(storageKey));
     if (stamp === undefined) return true;
     try {
       const stored = stateOfRecord(storageKey, record);
-      const state = purgedCell(latticeOf(bucketOfRow(storageKey)), stored, stamp);
+      const state = purgedCell(latticeOf(bucketIn(storageKey)), stored, stamp);
       if (state === stored) return true;
       const latest = mayBeOutdated ? storage.latest(storageKey) : record;
       if (latest === undefined || !equalBytes(latest, record)) return false;

@@ -159,7 +159,7 @@ export class RecentSync {
     const theirs = responses[index];
     if (theirs === undefined) return this.compareGuesses();
     const { within, block } = this.guesses.shift() as Guess;
-    if (theirs.kind !== "rows") return this.takeResponses(responses, index + 1);
+    if (theirs.kind !== "records") return this.takeResponses(responses, index + 1);
     this.host.blocks.list(boundsOf(this.placement, block), (ours) => {
       const difference = differenceOf(ours, theirs);
       within.hasYoung ||= [...difference.ours, ...difference.theirs].some(({ young }) => young);

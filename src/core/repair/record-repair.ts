@@ -9,7 +9,7 @@ import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { RecordRepairResult } from "../replica/replica.js";
-import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { bucketIn, partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { RecordResponse } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
 import { DamageLog } from "./damage-log.js";
@@ -24,7 +24,7 @@ export function readOthers(
   timeoutMs: number,
   onResponses: (responses: ReadonlyMap<NodeId, RecordResponse>, ready: Set<NodeId>) => void,
 ): void {
-  const replicas = ring.readReplicasOf(placementOfRow(storageKey), partitionOfRow(storageKey, ring.partitions));
+  const replicas = ring.readReplicasOf(placementIn(storageKey), partitionIn(storageKey, ring.partitions));
   const others = replicas.filter((replica) => replica !== ring.self);
   const responses = new Map<NodeId, RecordResponse>();
   const ready = new Set<NodeId>();
@@ -145,9 +145,9 @@ export class RecordRepair {
     this.isRunning = true;
     const [, damaged] = first;
     const { entryAges, latticeOf, limits, readiness, ring } = this.deps;
-    const responseAges = new ResponseAges(entryAges, latticeOf(bucketOfRow(damaged.storageKey)));
-    const placement = placementOfRow(damaged.storageKey);
-    const partition = partitionOfRow(damaged.storageKey, ring.partitions);
+    const responseAges = new ResponseAges(entryAges, latticeOf(bucketIn(damaged.storageKey)));
+    const placement = placementIn(damaged.storageKey);
+    const partition = partitionIn(damaged.storageKey, ring.partitions);
     readOthers(this.deps, damaged.storageKey, limits.syncDeadlineMs, (responses, ready) => {
       // The operator has given up what only the dead members had, and their removal waits for this record.
       const givenUp = ready.size > 0 ? (ring.topology.dead ?? []) : [];
@@ -162,7 +162,7 @@ export class RecordRepair {
   private replace(damaged: Damaged, responses: ReadonlyMap<NodeId, RecordResponse>, responseAges: ResponseAges): void {
     const { replica, latticeOf, hybridClock } = this.deps;
     const { storageKey, actor } = damaged;
-    const lattice = latticeOf(bucketOfRow(storageKey));
+    const lattice = latticeOf(bucketIn(storageKey));
     let merged = lattice.bottom;
     for (const { state: bytes, isReady } of responses.values()) {
       const state = bytes === undefined ? lattice.bottom : lattice.decode(bytes);

@@ -22,7 +22,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { type EntryAges, skewMsMax, writtenAtUs } from "../replica/entry-age.js";
 import { type ChangingOwnership, isReadyIn, type Readiness } from "../replica/readiness.js";
-import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { bucketIn, partitionIn, placementIn } from "../replica/storage-keys.js";
 import type { Entry } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
 import { readOthers } from "./record-repair.js";
@@ -61,7 +61,7 @@ export class RestoredRecords {
     if (readiness.isEmptied && readiness.isNewcomer(...this.placeOf(storageKey))) return readUs;
     const isReadyHere = readiness.isReady(...this.placeOf(storageKey));
     if (!isReadyHere && this.doOthersDecide(storageKey) === false) return readUs;
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     return writtenAtUs(lattice, lattice.decode(state), readUs);
   }
 
@@ -76,7 +76,7 @@ export class RestoredRecords {
     // The timeout is short, because the sync waits.
     readOthers(deps, storageKey, limits.peerSilenceMsMax, (responses, ready) => {
       if (!this.doCover(storageKey, ready)) return onDecided(false);
-      const lattice = latticeOf(bucketOfRow(storageKey));
+      const lattice = latticeOf(bucketIn(storageKey));
       const states = [...ready]
         .flatMap((replica) => responses.get(replica)?.state ?? [])
         .map((each) => lattice.decode(each));
@@ -115,6 +115,6 @@ export class RestoredRecords {
   }
 
   private placeOf(storageKey: Uint8Array): [placement: number, partition: number] {
-    return [placementOfRow(storageKey), partitionOfRow(storageKey, this.deps.ownership.partitions)];
+    return [placementIn(storageKey), partitionIn(storageKey, this.deps.ownership.partitions)];
   }
 }

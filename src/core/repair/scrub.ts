@@ -22,20 +22,20 @@ import { bytesToMapKey, compareBytes, equalBytes } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { blocked, busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import { type Read, type Row, StorageDamage, type StorageError } from "../ports.js";
+import { type Read, StorageDamage, type StorageError, type StoreEntry } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { hasLeaf, LeafCheck } from "../replica/merkle/check.js";
+import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
 import {
-  ALL_ROWS,
-  bucketOfRow,
-  isRow,
+  ALL_RECORDS,
+  bucketIn,
   isSoundRecord,
-  keyOfRow,
+  isStorageKey,
+  keyIn,
   orderedToken,
   positionAfter,
-  tokenOfStorageKey,
-} from "../replica/rows.js";
-import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
+  tokenIn,
+} from "../replica/storage-keys.js";
 import { isForgotten } from "../ring/generations.js";
 import type { SyncDeps } from "./blocks.js";
 
@@ -46,7 +46,7 @@ type ScrubDeps = Pick<
   readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked" | "isCopyOfRunning">;
   readonly onDamaged: (storageKey: Uint8Array) => void;
   /** Called with the records of each step, unless the walk repairs nothing. */
-  readonly onScrubbed: (records: readonly Row[]) => void;
+  readonly onScrubbed: (records: readonly StoreEntry[]) => void;
   /** Records are missing here: sync with the peers at once. */
   readonly onMissing: () => void;
   /** Whether a peer has said since the start what it remembers of this store, so that the store is no old copy. */
@@ -105,7 +105,7 @@ export class Scrub implements Job {
   private readonly job: JobRun;
   private readonly leaves: LeafCheck;
   private pass: Pass;
-  private position: Uint8Array = ALL_ROWS.from;
+  private position: Uint8Array = ALL_RECORDS.from;
   /** The position is the beginning of a leaf. */
   private isAtLeaf = true;
   /**
@@ -160,10 +160,10 @@ export class Scrub implements Job {
    * Checks a slice that was read for the hash trees at the start. One with any damage is left to the walk. So is what
    * follows the last record of a range: a damaged key may have ended the reading too early.
    */
-  onReadAtStart(from: Uint8Array, { rows, gapFrom, hasDisorder }: Slice): void {
-    const last = rows.at(-1);
+  onReadAtStart(from: Uint8Array, { entries, gapFrom, hasDisorder }: Slice): void {
+    const last = entries.at(-1);
     if (!this.deps.hybridClock.isUnchecked || last === undefined || gapFrom !== undefined || hasDisorder) return;
-    if (!rows.every(({ key, value }) => isSoundRecord(key, value))) return;
+    if (!entries.every(({ key, value }) => isSoundRecord(key, value))) return;
     const range = this.sound.at(-1);
     const to = positionAfter(last.key);
     if (range !== undefined && equalBytes(range.to, from)) range.to = to;
@@ -216,7 +216,7 @@ export class Scrub implements Job {
   }
 
   nextReads(): Read[] {
-    return this.hasBegun ? [{ from: this.position, to: ALL_ROWS.to, ...this.sliceSize }] : [];
+    return this.hasBegun ? [{ from: this.position, to: ALL_RECORDS.to, ...this.sliceSize }] : [];
   }
 
   step(step: JobStep): void {
@@ -231,7 +231,7 @@ export class Scrub implements Job {
     const { storage, meter } = this.deps;
     if (this.pass.onEnd === undefined) this.hasRenewed = false;
     const first = this.leaves.numberOf(this.position);
-    const slice = readSlice(storage, this.position, ALL_ROWS.to, this.sliceSize);
+    const slice = readSlice(storage, this.position, ALL_RECORDS.to, this.sliceSize);
     const records = this.checkSlice(slice, first);
     this.pass.records += records.length;
     meter.count("murmur_scrubbed_rows_total", {}, records.length);
@@ -277,23 +277,23 @@ export class Scrub implements Job {
   }
 
   /** Checks the leaves that the slice has read to their end, and moves on behind them; returns their records. */
-  private checkSlice({ rows, next, gapFrom, hasDisorder }: Slice, first: number): readonly Row[] {
+  private checkSlice({ entries, next, gapFrom, hasDisorder }: Slice, first: number): readonly StoreEntry[] {
     const isWhole = this.isAtLeaf;
     if (hasDisorder) this.onDisorder();
     const end = next === undefined ? this.leaves.total : this.leaves.numberOf(next);
     if (gapFrom !== undefined) {
       this.leaves.giveUp();
       this.onGap(this.leaves.numberOf(gapFrom), end + 1);
-      this.moveTo(next ?? ALL_ROWS.to, false);
-      return rows;
+      this.moveTo(next ?? ALL_RECORDS.to, false);
+      return entries;
     }
     if (next !== undefined && end === first) {
-      this.leaves.readPart(first, rows, isWhole);
+      this.leaves.readPart(first, entries, isWhole);
       this.moveTo(next, false);
-      return rows;
+      return entries;
     }
     this.moveTo(this.leaves.startOf(end), true);
-    const complete = next === undefined ? rows : rows.filter(({ key }) => this.leaves.numberOf(key) < end);
+    const complete = next === undefined ? entries : entries.filter(({ key }) => this.leaves.numberOf(key) < end);
     if (isWhole) this.checkLeaves(first, end, complete);
     else {
       this.leaves.readPart(first, complete, false);
@@ -314,8 +314,8 @@ export class Scrub implements Job {
     if (!this.pass.isCheck) this.leaves.recheck(first, end);
   }
 
-  private checkLeaves(first: number, end: number, records: readonly Row[]): void {
-    const isCounted = ({ key }: Row) => this.leaves.numberOf(key) >= first && this.leaves.numberOf(key) < end;
+  private checkLeaves(first: number, end: number, records: readonly StoreEntry[]): void {
+    const isCounted = ({ key }: StoreEntry) => this.leaves.numberOf(key) >= first && this.leaves.numberOf(key) < end;
     if (!this.leaves.areTrue(first, end, records.filter(isCounted))) this.onWrongLeaf(first, end);
   }
 
@@ -327,13 +327,12 @@ export class Scrub implements Job {
     this.deps.onMissing();
   }
 
-  private checkRecords(records: readonly Row[]): void {
+  private checkRecords(records: readonly StoreEntry[]): void {
     const { bucket } = this.pass;
-    for (const record of records)
-      if (bucket === undefined || bucketOfRow(record.key) === bucket) this.checkRecord(record);
+    for (const record of records) if (bucket === undefined || bucketIn(record.key) === bucket) this.checkRecord(record);
   }
 
-  private checkRecord({ key, value }: Row): void {
+  private checkRecord({ key, value }: StoreEntry): void {
     let found: Uint8Array | undefined;
     try {
       found = this.deps.storage.durable(key);
@@ -345,7 +344,7 @@ export class Scrub implements Job {
     if (isSoundRecord(key, value)) return;
     // A flipped name may look like that of a dropped generation. No repair takes such a record, and no purge finds it.
     const { ring } = this.deps;
-    if (isPossibleStorageKey(ring, key) && !isForgotten(ring.topology, bucketOfRow(key))) this.onDamagedRecord(key);
+    if (isPossibleStorageKey(ring, key) && !isForgotten(ring.topology, bucketIn(key))) this.onDamagedRecord(key);
     else this.onStray(key);
   }
 
@@ -394,9 +393,9 @@ export class Scrub implements Job {
 /** Whether a record can have been written here under this key. */
 export function isPossibleStorageKey(ring: ScrubDeps["ring"], storageKey: Uint8Array): boolean {
   return (
-    isRow(storageKey) &&
+    isStorageKey(storageKey) &&
     hasLeaf(ring, storageKey) &&
-    tokenOfStorageKey(storageKey) === orderedToken(tokenOf(keyOfRow(storageKey)))
+    tokenIn(storageKey) === orderedToken(tokenOf(keyIn(storageKey)))
   );
 }
 

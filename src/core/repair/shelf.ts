@@ -10,15 +10,15 @@
 import type { Limits } from "../config/limits.js";
 import { blocked, busy, done, type Job, type JobStep, UNTIL_WOKEN, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
-import type { Clock, Log, Meter, Read, Row, Storage, StorageError, Write } from "../ports.js";
-import { rowOfAgreementKey } from "../replica/acceptor.js";
+import type { Clock, Log, Meter, Read, Storage, StorageError, StoreEntry, Write } from "../ports.js";
+import { storageKeyOfAgreement } from "../replica/acceptor.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
 import { stateInRecord } from "../replica/derived.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { Merkle } from "../replica/merkle/tree.js";
-import { isPageRow } from "../replica/page-rows.js";
-import { bucketOfRow, positionAfter, SPACE } from "../replica/rows.js";
+import { isPageKey } from "../replica/page-records.js";
 import { shelfWrite, shelvedRecordIn, WHOLE_SHELF } from "../replica/shelf-records.js";
+import { bucketIn, positionAfter, SPACE } from "../replica/storage-keys.js";
 import { latticeOfStoredType, type StoredBuckets, typeOfState } from "../replica/stored-buckets.js";
 import type { Span } from "../rpc/messages.js";
 
@@ -79,11 +79,11 @@ export class Shelf implements Job {
   }
 
   /** Moves the latest record of a key or of an agreement to the shelf, in one commit. A key's record must be sound. */
-  move({ key, value }: Row, onDone: OnCommitted): void {
+  move({ key, value }: StoreEntry, onDone: OnCommitted): void {
     const { storage, merkle } = this.deps;
     const isAgreement = key[0] === SPACE.agreements;
     const state = unlessUnusable(() => stateInRecord(key, value), undefined);
-    const writes = state === undefined ? [] : this.writesFor(isAgreement ? rowOfAgreementKey(key) : key, state);
+    const writes = state === undefined ? [] : this.writesFor(isAgreement ? storageKeyOfAgreement(key) : key, state);
 
     const onCommitted = this.countingAfter(writes, onDone);
     if (isAgreement) storage.commit([...writes, { key, value: undefined }], onCommitted);
@@ -100,13 +100,13 @@ export class Shelf implements Job {
   }
 
   /** The first records of a span, as many as one turn may read. Throws StorageDamage. */
-  read({ from, to }: Span): Row[] {
+  read({ from, to }: Span): StoreEntry[] {
     const { storage, limits } = this.deps;
     return storage.scan(from, to, limits.scanRowsMax, limits.scanBytesMax);
   }
 
   /** Deletes records that `read` has returned. */
-  discard(records: readonly Row[], onDone: OnCommitted): void {
+  discard(records: readonly StoreEntry[], onDone: OnCommitted): void {
     const deletes = records.map(({ key }) => ({ key, value: undefined }));
     this.deps.storage.commit(deletes, this.countingAfter(deletes, onDone));
   }
@@ -184,8 +184,8 @@ export class Shelf implements Job {
 
   /** Tombstones, expired values and pages of ids have nothing that an export could show, so they are not kept. */
   private writesFor(storageKey: Uint8Array, state: Uint8Array): Write[] {
-    if (isPageRow(storageKey)) return [];
-    const type = typeOfState(storageKey, state, this.deps.notes.all.get(bucketOfRow(storageKey))?.type) ?? "unknown";
+    if (isPageKey(storageKey)) return [];
+    const type = typeOfState(storageKey, state, this.deps.notes.all.get(bucketIn(storageKey))?.type) ?? "unknown";
     return this.expiryMsOf(type, state) === undefined ? [] : [shelfWrite(storageKey, type, state)];
   }
 

@@ -8,7 +8,7 @@
 import type { NodeId } from "../ports.js";
 import { countOf } from "../replica/merkle/leaves.js";
 import { type Segment, sumOfSegments } from "../replica/merkle/segments.js";
-import { placementOfRow } from "../replica/rows.js";
+import { placementIn } from "../replica/storage-keys.js";
 import type { MessageOf, Refused, Span, SpanPart } from "../rpc/messages.js";
 import { Blocks, blockSum, isBoundedSpan, isSmallSpan, PARTS, responseDueMs, type SyncDeps } from "./blocks.js";
 import { partitionsIn } from "./sync-scope.js";
@@ -21,14 +21,14 @@ export function serveSpan(
   request: MessageOf<"sync-span">,
   reply: (reply: SpanReply | Refused) => void,
 ): void {
-  if (!isBoundedSpan(request.from, request.to) || placementOfRow(request.from) >= deps.ring.placements) {
+  if (!isBoundedSpan(request.from, request.to) || placementIn(request.from) >= deps.ring.placements) {
     return reply({ kind: "refused", reason: "malformed" });
   }
   const blocks = new Blocks(deps, partitionsIn(deps.ring, from, request.scope));
   const respond = (given: SpanReply["response"]) => reply({ kind: "sync-span-reply", response: given });
   const list = () =>
     blocks.list(request, ({ records, next, isDamaged }) =>
-      respond(isDamaged ? { kind: "damaged" } : { kind: "rows", records, next }),
+      respond(isDamaged ? { kind: "damaged" } : { kind: "records", records, next }),
     );
   if (request.wantsRecords) return list();
   blocks.smallSegmentsOf(request, responseDueMs(deps), (segments) => {

@@ -16,7 +16,7 @@ import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
 import type { Cancel, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { Replica } from "../replica/replica.js";
-import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { bucketIn, partitionIn, placementIn } from "../replica/storage-keys.js";
 import { digestOfIds, isAtRest } from "../replica/tombstones.js";
 import type { Ring } from "../ring/ring.js";
 import type { SyncDeps } from "./blocks.js";
@@ -96,7 +96,7 @@ export class SurplusIds {
     const replicas = this.replicasOf(storageKey);
     const encoded = replicas.every(isAlive) ? replica.latestRecord(storageKey)?.state : undefined;
     if (encoded === undefined) return undefined;
-    const lattice = latticeOf(bucketOfRow(storageKey));
+    const lattice = latticeOf(bucketIn(storageKey));
     const state = lattice.decode(encoded);
     // Each replica votes only for a time that has passed by its own clock.
     const passedUs = (entryAges.passedMs - CLOCKS_DIFFER_MS) * 1000;
@@ -121,9 +121,7 @@ export class SurplusIds {
   private replicasOf(storageKey: Uint8Array): NodeId[] {
     const { ring } = this.deps;
     return [
-      ...new Set(
-        ring.writeReplicaSetsOf(placementOfRow(storageKey), partitionOfRow(storageKey, ring.partitions)).flat(),
-      ),
+      ...new Set(ring.writeReplicaSetsOf(placementIn(storageKey), partitionIn(storageKey, ring.partitions)).flat()),
     ];
   }
 }

@@ -15,7 +15,7 @@ import { each } from "../../util/each.js";
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
 import { markKeyOf } from "../replica/marks.js";
-import { bucketOfRow, isRow } from "../replica/rows.js";
+import { bucketIn, isStorageKey } from "../replica/storage-keys.js";
 import {
   type Entry,
   type MergeResult,
@@ -140,7 +140,7 @@ export class Transfer {
     const isAsked = (storageKey: Uint8Array) =>
       compareBytes(request.from, storageKey) <= 0 && compareBytes(storageKey, request.to) < 0;
     this.host.call(request, (page) => {
-      const responses = page.records.filter(({ storageKey }) => isRow(storageKey) && isAsked(storageKey));
+      const responses = page.records.filter(({ storageKey }) => isStorageKey(storageKey) && isAsked(storageKey));
       const entries = this.entriesOf(
         responses.map(({ storageKey }) => storageKey),
         responses,
@@ -223,7 +223,7 @@ export class Transfer {
       const storageKey = storageKeys[index] as Uint8Array;
       // A stray record goes to the shelf when its partition is deleted.
       if (!state || replica.isStray(storageKey, state)) return [];
-      const lattice = latticeOf(bucketOfRow(storageKey));
+      const lattice = latticeOf(bucketIn(storageKey));
       return [
         {
           storageKey,

@@ -9,7 +9,7 @@ import { Reader, Writer } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Storage, World, Write } from "../ports.js";
 import { unlessDamaged } from "./damage.js";
-import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "./storage-keys.js";
 
 const RECORD_KEY = ownKey("agreement-member");
 const NOBODY: Actor = 0n;

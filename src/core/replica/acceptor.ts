@@ -25,7 +25,7 @@ import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { hasWaitingChange } from "../crdt/slot.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
-import { type Row, type Storage, StorageDamage, type StorageError, type World, type Write } from "../ports.js";
+import { type Storage, StorageDamage, type StorageError, type StoreEntry, type World, type Write } from "../ports.js";
 import type {
   Accept,
   AgreementRecord,
@@ -41,7 +41,7 @@ import { isUnusable, unlessDamaged } from "./damage.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Replica } from "./replica.js";
-import { bucketOfRow, encodeRecord, SPACE, stateOfRecord } from "./rows.js";
+import { bucketIn, encodeRecord, SPACE, stateOfRecord } from "./storage-keys.js";
 
 const RECORD_FORMAT = 1;
 /**
@@ -115,7 +115,7 @@ export class Acceptor {
 
   /** Notes the promises that earlier processes have stored under these keys. */
   noteStoredPromises(keys: readonly Uint8Array[]): void {
-    for (const key of keys) this.noteRecord(this.readOrNothing(rowOfAgreementKey(key)));
+    for (const key of keys) this.noteRecord(this.readOrNothing(storageKeyOfAgreement(key)));
   }
 
   /**
@@ -199,7 +199,7 @@ export class Acceptor {
     const undecided: Uint8Array[] = [];
     const deleted: Write[] = [];
     for (const key of keys) {
-      const storageKey = rowOfAgreementKey(key);
+      const storageKey = storageKeyOfAgreement(key);
       const fate = this.fateOf(storageKey);
       if (fate === "delete") {
         deleted.push({ key, value: undefined });
@@ -215,7 +215,7 @@ export class Acceptor {
   private fateOf(storageKey: Uint8Array): "keep" | "delete" | "settle" {
     // The purge moves the accepted states of an orphaned generation to the shelf.
     if (this.deps.replica.isForgotten(storageKey))
-      return this.deps.isOrphaned?.(bucketOfRow(storageKey)) ? "keep" : "delete";
+      return this.deps.isOrphaned?.(bucketIn(storageKey)) ? "keep" : "delete";
     try {
       const { promised, accepted } = this.read(storageKey, "latest");
       if (promised.timeUs > this.floorUs) return "keep";
@@ -327,7 +327,7 @@ export class Acceptor {
     if (!replica[role](storageKey) || !isAdmitted()) return "not-member";
     if (!isConfirmed()) return "unconfirmed";
     if (entryAges.isClockOff) return "clock-skew";
-    const bucket = bucketOfRow(storageKey);
+    const bucket = bucketIn(storageKey);
     const isAgreed = latticeOf(bucket).tag === agreed.tag && replica.hasShapeOfBucket(storageKey);
     return isAgreed && bucketRefusal(bucket) === undefined ? undefined : "other-writes";
   }
@@ -427,9 +427,9 @@ export function agreementKeyOf(storageKey: Uint8Array): Uint8Array {
   return key;
 }
 
-export function rowOfAgreementKey(key: Uint8Array): Uint8Array {
+export function storageKeyOfAgreement(key: Uint8Array): Uint8Array {
   const storageKey = copyOf(key);
-  storageKey[0] = SPACE.rows;
+  storageKey[0] = SPACE.records;
   return storageKey;
 }
 
@@ -445,9 +445,9 @@ function writeOf(storageKey: Uint8Array, { promised, state, isCopy }: Agreement)
  * Whether a record may lack an acknowledged write: its agreement has a later state, or the change of a
  * transaction waits in it. Throws if either is damaged.
  */
-export function isAheadOfRecord(storage: Pick<Storage, "durable">, { key, value }: Row): boolean {
+export function isAheadOfRecord(storage: Pick<Storage, "durable">, { key, value }: StoreEntry): boolean {
   const { accepted } = agreementIn(stateOfRecord(key, value));
-  const storageKey = rowOfAgreementKey(key);
+  const storageKey = storageKeyOfAgreement(key);
   const record = storage.durable(storageKey);
   const decided = record === undefined ? undefined : decoded(stateOfRecord(storageKey, record));
   return compareStamps(stampOf(accepted), stampOf(decided)) > 0 || hasWaitingChange(decided?.slot);

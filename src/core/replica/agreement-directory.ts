@@ -4,7 +4,7 @@
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
-import { bucketOfRow } from "./rows.js";
+import { bucketIn } from "./storage-keys.js";
 
 /** A bucket that has once had more agreements than this is left out. */
 const RECORDS_MAX = 256;
@@ -15,14 +15,14 @@ export class AgreementDirectory {
   private readonly byBucket = new Map<string, Set<string> | "busy">();
 
   add(storageKey: Uint8Array): void {
-    const bucket = bucketOfRow(storageKey);
+    const bucket = bucketIn(storageKey);
     const storageKeys = this.byBucket.get(bucket) ?? new Set<string>();
     if (storageKeys !== "busy")
       this.byBucket.set(bucket, storageKeys.add(bytesToMapKey(storageKey)).size > RECORDS_MAX ? "busy" : storageKeys);
   }
 
   delete(storageKey: Uint8Array): void {
-    const storageKeys = this.byBucket.get(bucketOfRow(storageKey));
+    const storageKeys = this.byBucket.get(bucketIn(storageKey));
     if (storageKeys !== "busy") storageKeys?.delete(bytesToMapKey(storageKey));
   }
 

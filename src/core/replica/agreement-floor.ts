@@ -12,7 +12,7 @@ import type { Stamp } from "../crdt/stamp.js";
 import type { Storage, Write } from "../ports.js";
 import { unlessDamaged } from "./damage.js";
 import type { HybridClock } from "./hybrid-clock.js";
-import { ownKey, ownRecord, stateOfRecord } from "./rows.js";
+import { ownKey, ownRecord, stateOfRecord } from "./storage-keys.js";
 
 export const FLOOR_KEY = ownKey("agreement-floor");
 const LAST_ACTOR = 2n ** 64n - 1n;

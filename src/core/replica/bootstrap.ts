@@ -14,7 +14,7 @@ import type { Cancel, World } from "../ports.js";
 import type { EmptyDisk } from "./empty-disk.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Readiness } from "./readiness.js";
-import { holdsRows } from "./rows.js";
+import { holdsRecords } from "./storage-keys.js";
 
 interface BootstrapDeps {
   readonly world: Pick<World, "storage" | "clock" | "log">;
@@ -38,7 +38,7 @@ export class Bootstrap {
   /** The node was started with `--new-cluster`. */
   begin(): void {
     const { world, hybridClock, emptyDisk } = this.deps;
-    if (emptyDisk.isReplaced || holdsRows(world.storage)) {
+    if (emptyDisk.isReplaced || holdsRecords(world.storage)) {
       const cause = emptyDisk.isReplaced ? "its peers remember an earlier store of it" : "it has stored data";
       world.log.info(`--new-cluster is ignored, because this node is not new: ${cause}`);
       return;

@@ -4,14 +4,14 @@
  */
 
 import type { Limits } from "../config/limits.js";
-import type { Read, Row, Storage } from "../ports.js";
+import type { Read, Storage, StoreEntry } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
 import { unlessDamaged } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
-import { isPageRow } from "./page-rows.js";
-import { bucketOfRow, isSoundRecord, positionAfter, positionAt, recordBounds, SPACE, TOKEN_MAX } from "./rows.js";
+import { isPageKey } from "./page-records.js";
 import { readSlice, type SliceSize, shareOfWalk } from "./slice.js";
+import { bucketIn, isSoundRecord, positionAfter, positionAt, recordBounds, SPACE, TOKEN_MAX } from "./storage-keys.js";
 
 export interface BucketWalkDeps {
   readonly storage: Pick<Storage, "scan">;
@@ -51,7 +51,7 @@ export class BucketWalk {
 
   get shareDone(): number {
     const { position, placement } = this;
-    return position?.[0] === SPACE.rows ? shareOfWalk(position, placement + 1) * (placement + 1) - placement : 0;
+    return position?.[0] === SPACE.records ? shareOfWalk(position, placement + 1) * (placement + 1) - placement : 0;
   }
 
   nextReads(): Read[] {
@@ -59,9 +59,9 @@ export class BucketWalk {
   }
 
   /** The next records of the bucket. There may be none although the walk is not over. */
-  next(): Row[] {
+  next(): StoreEntry[] {
     const read = this.position?.[0] === SPACE.agreements ? this.nextAgreements() : this.nextRecords();
-    return read.filter(({ key }) => bucketOfRow(key) === this.bucket);
+    return read.filter(({ key }) => bucketIn(key) === this.bucket);
   }
 
   private nextSpans(): Span[] {
@@ -77,7 +77,7 @@ export class BucketWalk {
     return spans;
   }
 
-  private nextAgreements(): Row[] {
+  private nextAgreements(): StoreEntry[] {
     const [{ from, to }] = this.nextSpans() as [Span];
     const { rowsMax, bytesMax } = this.size;
     const records = unlessDamaged(() => this.deps.storage.scan(from, to, rowsMax, bytesMax), undefined);
@@ -88,18 +88,18 @@ export class BucketWalk {
   }
 
   /** The next records that the walk reads, once it is past the agreements. Some may be of other buckets. */
-  nextRecords(): Row[] {
+  nextRecords(): StoreEntry[] {
     const spans = this.nextSpans();
     const left = { ...this.size };
     const isLast = spans.length <= left.rowsMax;
-    const read: Row[] = [];
+    const read: StoreEntry[] = [];
     for (const { from, to } of spans) {
-      const { rows, next, gapFrom } = readSlice(this.deps.storage, from, to, left);
+      const { entries, next, gapFrom } = readSlice(this.deps.storage, from, to, left);
       this.hasGaps ||= gapFrom !== undefined;
       this.position = next ?? (to === this.end ? undefined : to);
-      read.push(...rows);
-      left.rowsMax -= rows.length;
-      for (const { value } of rows) left.bytesMax -= value.length;
+      read.push(...entries);
+      left.rowsMax -= entries.length;
+      for (const { value } of entries) left.bytesMax -= value.length;
       if (next !== undefined) return read;
     }
     if (isLast) this.position = undefined;
@@ -112,12 +112,12 @@ const SEARCH_SLICES_MAX = 8;
 const SEARCH_SLICE: SliceSize = { rowsMax: 16, bytesMax: 256 * 1024 };
 
 /** Looks for a sound record of a bucket. Where the key directory is complete, the first slice tells. */
-export function findRecord(deps: BucketWalkDeps, bucket: string, placement: number): Row | "none" | "unknown" {
+export function findRecord(deps: BucketWalkDeps, bucket: string, placement: number): StoreEntry | "none" | "unknown" {
   const walk = new BucketWalk(deps, bucket, placement, positionAt(placement, 0n, bucket), SEARCH_SLICE);
   let hasSkipped = false;
   for (let slice = 0; slice < SEARCH_SLICES_MAX && !walk.isOver; slice++) {
     const records = walk.next();
-    const found = records.find(({ key, value }) => isSoundRecord(key, value) && !isPageRow(key));
+    const found = records.find(({ key, value }) => isSoundRecord(key, value) && !isPageKey(key));
     if (found !== undefined) return found;
     hasSkipped ||= records.length > 0;
   }

@@ -10,7 +10,7 @@ import type { Limits } from "../config/limits.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { World } from "../ports.js";
 import { skewMsMax } from "./entry-age.js";
-import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "./storage-keys.js";
 
 const RECORD_KEY = ownKey("cell-stamps");
 /** How far the stored bound is ahead of the stamps. It saves writes, and has mostly passed by the time that a node has restarted. */

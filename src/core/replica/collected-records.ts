@@ -9,7 +9,7 @@
 import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock } from "../ports.js";
-import { digestOfRecord, encodeRecord } from "./rows.js";
+import { digestOfRecord, encodeRecord } from "./storage-keys.js";
 
 interface CollectedRecord {
   readonly digest: Uint8Array;

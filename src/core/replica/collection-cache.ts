@@ -16,7 +16,7 @@ import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Clock } from "../ports.js";
 import type { TreeWatcher } from "./merkle/tree.js";
-import { bucketOfRow, digestOfRecord, recordDigest } from "./rows.js";
+import { bucketIn, digestOfRecord, recordDigest } from "./storage-keys.js";
 
 export interface CacheBounds {
   /** Smaller collections are not cached. */
@@ -105,7 +105,7 @@ export class CollectionCache implements TreeWatcher {
 
   /** Notes what the disk has just returned for a record. Undefined means that the record is absent or damaged. */
   onRead(storageKey: Uint8Array, bytes: Uint8Array | undefined): void {
-    const lattice = this.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.latticeOf(bucketIn(storageKey));
     if (bytes === undefined || !this.isCacheable(lattice, bytes)) return this.forget(storageKey);
     const durable = stateWith(this.use(storageKey), bytes) ?? this.newState(bytesToMapKey(storageKey), lattice, bytes);
     this.put(storageKey, { lattice, recent: durable, durable, verifiedMs: this.clock.nowMs() });
@@ -168,7 +168,7 @@ export class CollectionCache implements TreeWatcher {
 
     this.remove(name);
     // The cluster log may have given the bucket another type since.
-    if (cached.lattice !== (lattice ?? this.latticeOf(bucketOfRow(storageKey)))) return undefined;
+    if (cached.lattice !== (lattice ?? this.latticeOf(bucketIn(storageKey)))) return undefined;
     this.add(name, cached);
     return cached;
   }

@@ -12,7 +12,7 @@ import { NO_BYTES, newBytes, Reader, Writer } from "../../util/bytes.js";
 import type { Storage, Write } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
 import { unlessUnusable } from "./damage.js";
-import { ALL_ROWS, ownRecord, readOwnRecord, SPACE } from "./rows.js";
+import { ALL_RECORDS, ownRecord, readOwnRecord, SPACE } from "./storage-keys.js";
 
 /** The bytes of a placement and a token. */
 const PLACE_BYTES = 9;
@@ -41,7 +41,7 @@ export function putEntry(entry: Uint8Array): Write {
 
 /** The bounds of the records for which an entry stands. */
 export function recordsOfEntry(entry: Uint8Array): Span {
-  const from = Buffer.concat([ALL_ROWS.from, entry.subarray(-PLACE_BYTES), entry.subarray(1, -PLACE_BYTES)]);
+  const from = Buffer.concat([ALL_RECORDS.from, entry.subarray(-PLACE_BYTES), entry.subarray(1, -PLACE_BYTES)]);
   return { from, to: Buffer.concat([from, HIGHEST]) };
 }
 

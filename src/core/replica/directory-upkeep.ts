@@ -10,7 +10,7 @@ import { equalBytes, wordAt } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
-import { type Read, type Row, StorageDamage, type World, type Write } from "../ports.js";
+import { type Read, StorageDamage, type StoreEntry, type World, type Write } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
 import { unlessDamaged } from "./damage.js";
 import {
@@ -29,17 +29,17 @@ import type { HybridClock } from "./hybrid-clock.js";
 import { countOf } from "./merkle/leaves.js";
 import type { Merkle } from "./merkle/tree.js";
 import type { Ownership } from "./readiness.js";
+import { shareOfWalk } from "./slice.js";
 import {
-  ALL_ROWS,
-  bucketOfRow,
-  isRow,
+  ALL_RECORDS,
+  bucketIn,
   isSoundRecord,
-  placementOfRow,
+  isStorageKey,
+  placementIn,
   positionAfter,
   SPACE,
   TOKEN_OFFSET,
-} from "./rows.js";
-import { shareOfWalk } from "./slice.js";
+} from "./storage-keys.js";
 
 export interface DirectoryDeps {
   readonly world: World;
@@ -104,19 +104,19 @@ export class DirectoryUpkeep implements Job {
   add(storageKey: Uint8Array): Write {
     // Tokens are random, so no bucket needs a counter.
     if (wordAt(storageKey, TOKEN_OFFSET + 4) % this.sampleSize === 0) {
-      this.growing = bucketOfRow(storageKey);
+      this.growing = bucketIn(storageKey);
       this.job.wake();
     }
     return putEntry(entryOf(storageKey));
   }
 
   /** A listing of the bucket has read these records. */
-  onListed(bucket: string, records: readonly Row[]): void {
+  onListed(bucket: string, records: readonly StoreEntry[]): void {
     if (!this.isLarge(bucket)) return;
     const counts = this.listed.get(bucket) ?? { read: 0, own: 0 };
     this.listed.set(bucket, counts);
     counts.read += records.length;
-    for (const { key } of records) if (bucketOfRow(key) === bucket) counts.own++;
+    for (const { key } of records) if (bucketIn(key) === bucket) counts.own++;
     if (counts.read < LARGE_SCANS * this.deps.limits.scanRowsMax) return;
     this.listed.delete(bucket);
     if (counts.own * SPARSE_RATIO >= counts.read) return;
@@ -125,7 +125,7 @@ export class DirectoryUpkeep implements Job {
   }
 
   /** The scrubber has read these records. Only this finds an entry that the disk has lost without an error. */
-  onScrubbed(records: readonly Row[]): void {
+  onScrubbed(records: readonly StoreEntry[]): void {
     if (!this.isTrusted) return this.job.wake();
     const lacking = this.withoutEntries(records, (bucket) => !isBeingBuilt(this.coverage, bucket));
     if (lacking.some(({ key, value }) => isSoundRecord(key, value))) this.onDamaged();
@@ -141,7 +141,7 @@ export class DirectoryUpkeep implements Job {
 
   shareDone(): number {
     const { build } = this.coverage;
-    return build?.position[0] === SPACE.rows ? shareOfWalk(build.position, this.deps.ownership.placements) : 0;
+    return build?.position[0] === SPACE.records ? shareOfWalk(build.position, this.deps.ownership.placements) : 0;
   }
 
   nextReads(): Read[] {
@@ -150,7 +150,7 @@ export class DirectoryUpkeep implements Job {
     const { build } = this.coverage;
     if (dropped !== undefined) return [{ ...entriesOfBucket(dropped), rowsMax, bytesMax }];
     if (build === undefined) return [];
-    const { to } = build.position[0] === SPACE.rows ? ALL_ROWS : ALL_ENTRIES;
+    const { to } = build.position[0] === SPACE.records ? ALL_RECORDS : ALL_ENTRIES;
     return [{ from: build.position, to, rowsMax, bytesMax }];
   }
 
@@ -167,7 +167,7 @@ export class DirectoryUpkeep implements Job {
     if (growing !== undefined && !this.isLarge(growing) && this.seemsLarge(growing)) this.exclude(step, growing);
     else if (this.undropped[0] !== undefined) this.dropEntries(step, this.undropped[0]);
     else if (coverage.build === undefined) this.includeSparse(step);
-    else if (coverage.build.position[0] === SPACE.rows) this.buildNext(step, coverage.build);
+    else if (coverage.build.position[0] === SPACE.records) this.buildNext(step, coverage.build);
     else this.clearNext(step, coverage.build.position);
   }
 
@@ -198,17 +198,17 @@ export class DirectoryUpkeep implements Job {
     const deletes = this.deletesIn({ from, to: ALL_ENTRIES.to });
     const last = deletes[this.deps.limits.scanRowsMax - 1];
     step.count(deletes.length);
-    this.advance(step, deletes, { buckets: "all", position: last ? positionAfter(last.key) : ALL_ROWS.from });
+    this.advance(step, deletes, { buckets: "all", position: last ? positionAfter(last.key) : ALL_RECORDS.from });
   }
 
   /** A record that cannot be read blocks the build, because its bucket is unknown. */
   private buildNext(step: JobStep, { buckets, position }: Build): void {
     const { storage } = this.deps.world;
     const { scanRowsMax, scanBytesMax, healRetryMs } = this.deps.limits;
-    const records = storage.scan(position, ALL_ROWS.to, scanRowsMax, scanBytesMax);
+    const records = storage.scan(position, ALL_RECORDS.to, scanRowsMax, scanBytesMax);
     // A damaged key could lead the walk past other records, or end a scan before them.
     const last = records.findLast(({ key, value }) => isSoundRecord(key, value));
-    if (last === undefined && storage.scan(position, ALL_ROWS.to, 1, scanBytesMax, "descending").length > 0) {
+    if (last === undefined && storage.scan(position, ALL_RECORDS.to, 1, scanBytesMax, "descending").length > 0) {
       return step.end(blocked(UNTIL_REPAIRED, healRetryMs));
     }
     const lacking = this.withoutEntries(records, (bucket) => isBeingBuilt(this.coverage, bucket));
@@ -228,11 +228,11 @@ export class DirectoryUpkeep implements Job {
   }
 
   /** One record for each entry that is missing or damaged, in those buckets that are wanted and not large. */
-  private withoutEntries(records: readonly Row[], isWanted: (bucket: string) => boolean): Row[] {
+  private withoutEntries(records: readonly StoreEntry[], isWanted: (bucket: string) => boolean): StoreEntry[] {
     let previous: Uint8Array | undefined;
     return records.filter(({ key: storageKey }) => {
-      const bucket = bucketOfRow(storageKey);
-      if (this.isLarge(bucket) || !isWanted(bucket) || !isRow(storageKey)) return false;
+      const bucket = bucketIn(storageKey);
+      if (this.isLarge(bucket) || !isWanted(bucket) || !isStorageKey(storageKey)) return false;
       const entry = entryOf(storageKey);
       if (previous !== undefined && equalBytes(previous, entry)) return false;
       previous = entry;
@@ -251,13 +251,13 @@ export class DirectoryUpkeep implements Job {
     const last = unlessDamaged(() => world.storage.scan(from, to, this.sampleSize), [])[this.sampleSize - 1];
     if (last === undefined || !isSoundRecord(last.key, last.value) || !merkle.isBuilt) return false;
     const position = recordsOfEntry(last.key).from;
-    if (placementOfRow(position) >= ownership.placements) return false;
+    if (placementIn(position) >= ownership.placements) return false;
     const reached = (wordAt(position, TOKEN_OFFSET) / 2 ** 32) * ownership.partitions;
     let records = 0;
     let partitions = 0;
     let sampled = 0;
     for (let partition = 0; partition < ownership.partitions; partition++) {
-      const count = countOf(merkle.leaves.root(placementOfRow(position), partition));
+      const count = countOf(merkle.leaves.root(placementIn(position), partition));
       if (count === 0) continue;
       records += count;
       partitions++;
@@ -283,7 +283,7 @@ export class DirectoryUpkeep implements Job {
     const buckets = large.filter((bucket, index) => index < surplus || this.sparse.has(bucket));
     if (buckets.length === 0) return step.end(idle());
     const others = large.filter((bucket) => !buckets.includes(bucket));
-    this.setLarge(step, others, { buckets, position: ALL_ROWS.from });
+    this.setLarge(step, others, { buckets, position: ALL_RECORDS.from });
   }
 
   private setLarge(step: JobStep, large: readonly string[], build: Build | undefined): void {

@@ -14,7 +14,7 @@ import { MalformedBytes, Reader, setBit, Writer } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, Storage, Write } from "../ports.js";
 import { type Loss, readBitmaps, writeBitmaps } from "./lost-data.js";
-import { holdsRows, ownKey, ownRecord, readOwnRecord } from "./rows.js";
+import { holdsRecords, ownKey, ownRecord, readOwnRecord } from "./storage-keys.js";
 
 /** The key of the record of readiness.ts, under an old name that existing stores have. */
 export const READINESS_KEY = ownKey("votes");
@@ -71,7 +71,7 @@ export class EmptyDisk {
     const { actor, nowUs } = options;
     this.note = readNote(readOwnRecord(storage, RECORD_KEY));
     // Other records of the node prove nothing: it may have been killed during its first start.
-    if (readOwnRecord(storage, READINESS_KEY) === undefined && !holdsRows(storage)) {
+    if (readOwnRecord(storage, READINESS_KEY) === undefined && !holdsRecords(storage)) {
       const flags = { wasReady: false, isReplaced: false, isConfirmedNew: false };
       this.note ??= { beganUs: nowUs, actors: [], ...flags, majority: this.blank(), all: this.blank() };
     }

@@ -6,10 +6,10 @@
 
 import { bytesToMapKey, Reader, utf8, Writer } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
-import { type NodeId, type Row, StorageDamage, type World } from "../ports.js";
+import { type NodeId, StorageDamage, type StoreEntry, type World } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
 import type { Ownership } from "./readiness.js";
-import { encodeRecord, isRow, placementOfRow, positionAfter, SPACE, stateOfRecord } from "./rows.js";
+import { encodeRecord, isStorageKey, placementIn, positionAfter, SPACE, stateOfRecord } from "./storage-keys.js";
 
 export interface Hint {
   /** The storage key, as a map key. */
@@ -159,9 +159,9 @@ export function hintKey(target: NodeId, storageKey: Uint8Array): Uint8Array {
 }
 
 /** The replica and the storage key of a hint. Only for keys that `hintKey` has made. */
-export function partsOfHintKey(key: Uint8Array): { target: NodeId; row: Uint8Array } {
+export function partsOfHintKey(key: Uint8Array): { target: NodeId; storageKey: Uint8Array } {
   const reader = new Reader(key.subarray(1));
-  return { target: Buffer.from(reader.short()).toString("utf8"), row: reader.rest() };
+  return { target: Buffer.from(reader.short()).toString("utf8"), storageKey: reader.rest() };
 }
 
 export function encodeHint(key: Uint8Array, { createdAtUs, state }: KeptHint): Uint8Array {
@@ -211,13 +211,13 @@ function searchFrom(deps: SearchDeps, from: Uint8Array, found: Map<NodeId, Hint[
 }
 
 /** Adds a stored hint to `found`. Returns false if the hint is damaged. */
-function isAdded({ ownership }: SearchDeps, { key, value }: Row, found: Map<NodeId, Hint[]>): boolean {
+function isAdded({ ownership }: SearchDeps, { key, value }: StoreEntry, found: Map<NodeId, Hint[]>): boolean {
   try {
     const { createdAtUs } = hintOfRecord(key, value);
-    const { target, row } = partsOfHintKey(key);
-    if (!isRow(row) || placementOfRow(row) >= ownership.placements) return false;
+    const { target, storageKey } = partsOfHintKey(key);
+    if (!isStorageKey(storageKey) || placementIn(storageKey) >= ownership.placements) return false;
     const hints = found.get(target) ?? [];
-    hints.push({ mapKey: bytesToMapKey(row), createdAtUs, bytes: value.length, first: 0, last: 0 });
+    hints.push({ mapKey: bytesToMapKey(storageKey), createdAtUs, bytes: value.length, first: 0, last: 0 });
     found.set(target, hints);
     return true;
   } catch (error) {
@@ -226,7 +226,7 @@ function isAdded({ ownership }: SearchDeps, { key, value }: Row, found: Map<Node
   }
 }
 
-function drop({ meter, storage }: World, entries: readonly Row[]): void {
+function drop({ meter, storage }: World, entries: readonly StoreEntry[]): void {
   meter.count("murmur_hints_dropped_total", { reason: "damaged" }, entries.length);
   storage.commit(
     entries.map(({ key }) => ({ key, value: undefined })),

@@ -33,7 +33,7 @@ import {
 import type { HybridClock } from "./hybrid-clock.js";
 import { ownsAt } from "./readiness.js";
 import type { RequiredAbilities } from "./required-abilities.js";
-import { bucketOfRow, isRow } from "./rows.js";
+import { bucketIn, isStorageKey } from "./storage-keys.js";
 
 export interface HintDeps extends SearchDeps {
   readonly latticeOf: (bucket: string) => AnyLattice;
@@ -195,10 +195,10 @@ export class HintStore {
   private keepEntry(target: NodeId, entry: Entry, onDone: (refusal?: Refusal) => void): void {
     const { latticeOf, bucketRefusal, entryAges, hybridClock, ownership } = this.deps;
     const { storageKey, state, createdAtUs } = entry;
-    if (target === ownership.self || !isRow(storageKey) || !ownsAt(ownership, storageKey, target))
+    if (target === ownership.self || !isStorageKey(storageKey) || !ownsAt(ownership, storageKey, target))
       return onDone("malformed");
     if (entryAges.refuses(createdAtUs)) return onDone("age");
-    const bucket = bucketOfRow(storageKey);
+    const bucket = bucketIn(storageKey);
     if (this.deps.isForgotten?.(storageKey)) return onDone();
     if (bucketRefusal(bucket) !== undefined) return onDone("busy");
 
@@ -216,7 +216,7 @@ export class HintStore {
     const present = this.stored(hintKey(target, storageKey));
     if (present === undefined) return this.commit(target, storageKey, added, onDone);
 
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     const before = lattice.decode(present.state);
     const incoming = lattice.decode(added.state);
     const merged = lattice.merge(before, incoming);

@@ -14,7 +14,7 @@
 import { Reader, Writer } from "../../util/bytes.js";
 import type { World } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
-import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "./storage-keys.js";
 
 const RECORD_KEY = ownKey("feed-horizon");
 

@@ -12,7 +12,7 @@
 
 import { countBits, equalBytes, hasBit, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Log, Meter, NodeId, Storage } from "../ports.js";
-import { ownKey, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
+import { ownKey, ownRecord, partitionIn, placementIn, readOwnRecord } from "./storage-keys.js";
 
 /** A set of partitions, as one bitmap per placement with one bit for each partition. */
 export type Bitmaps = readonly Uint8Array[];
@@ -74,8 +74,8 @@ export class LostData {
   covers(storageKeyOf: () => Uint8Array): boolean {
     if (this.summary.empty === 0) return false;
     const storageKey = storageKeyOf();
-    const placement = placementOfRow(storageKey);
-    const partition = partitionOfRow(storageKey, this.partitions);
+    const placement = placementIn(storageKey);
+    const partition = partitionIn(storageKey, this.partitions);
     return [...this.losses.values()].some(({ all }) => hasBit(all[placement] ?? NO_BYTES, partition));
   }
 

@@ -20,7 +20,7 @@ import { BEHIND_ALL_SORTS, ClearMark, containsRange, type SortRange } from "../c
 import { type Storage, StorageDamage, type Write } from "../ports.js";
 import { isUnusable } from "./damage.js";
 import type { RequiredAbilities } from "./required-abilities.js";
-import { ownKey, ownRecord, positionAfter, rowWithSort, sortOfRow, stateOfRecord } from "./rows.js";
+import { ownKey, ownRecord, positionAfter, sortIn, stateOfRecord, withSortKey } from "./storage-keys.js";
 
 /**
  * The storage keys of purge notes: `from`, followed by the storage key of a mark. `to` is `from` with its last letter
@@ -32,7 +32,7 @@ const ALL_SORTS: SortRange = { from: NO_BYTES, to: BEHIND_ALL_SORTS };
 
 /** The storage key of the mark that belongs to a cell, or to a position among the cells of a key. */
 export function markKeyOf(storageKey: Uint8Array): Uint8Array {
-  return rowWithSort(storageKey, NO_BYTES);
+  return withSortKey(storageKey, NO_BYTES);
 }
 
 function purgeNoteKeyOf(markKey: Uint8Array): Uint8Array {
@@ -105,7 +105,7 @@ export class Marks {
    * now.
    */
   onCovered(storageKey: Uint8Array): void {
-    const sort = sortOfRow(storageKey);
+    const sort = sortIn(storageKey);
     const left = this.leftToPurge(markKeyOf(storageKey));
     const note = withRange(left, { from: sort, to: positionAfter(sort) });
     if (note !== left) this.notePurge(markKeyOf(storageKey), note, []);

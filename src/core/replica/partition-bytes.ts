@@ -9,8 +9,8 @@ import type { Storage } from "../ports.js";
 import { countOf, placementsOf } from "./merkle/leaves.js";
 import type { Merkle } from "./merkle/tree.js";
 import type { Ownership } from "./readiness.js";
-import { partitionBounds } from "./rows.js";
 import { readSlice } from "./slice.js";
+import { partitionBounds } from "./storage-keys.js";
 
 const SAMPLED_PARTITIONS = 32;
 const SAMPLE = { rowsMax: 32, bytesMax: 256 * 1024 };
@@ -24,7 +24,7 @@ export function partitionBytes(storage: Storage, ownership: Ownership, merkle: M
     const sampled = [...counts.keys()].filter((partition) => counts[partition] !== 0).slice(0, SAMPLED_PARTITIONS);
     const records = sampled.flatMap((partition) => {
       const { from, to } = partitionBounds(placement, ownership.partitions, partition);
-      return readSlice(storage, from, to, SAMPLE).rows;
+      return readSlice(storage, from, to, SAMPLE).entries;
     });
     const meanBytes =
       records.reduce((sum, { key, value }) => sum + key.length + value.length, 0) / Math.max(1, records.length);

@@ -8,7 +8,7 @@ import type { Cancel, Read, Storage } from "../ports.js";
 import { bytesOfKeyChange } from "../rpc/codec-fields.js";
 import type { MessageOf, Refused, Request } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
-import { isRow } from "./rows.js";
+import { isStorageKey } from "./storage-keys.js";
 
 /** Calls `schedule`, which sets a timer for a turn of background work, as soon as that turn will find `read` cached. */
 export function whenCached(storage: Pick<Storage, "readAhead">, read: Read, schedule: () => Cancel): Cancel {
@@ -83,7 +83,7 @@ function readsOf(request: Request, { scanRowsMax, rangeBytesMax }: Limits): read
     items.map(({ storageKey }) => storageKey);
   const withRecords = (storageKeys: readonly Uint8Array[]) => [
     ...storageKeys,
-    ...storageKeys.filter(isRow).map(agreementKeyOf),
+    ...storageKeys.filter(isStorageKey).map(agreementKeyOf),
   ];
   /** The records that one page may read. The pages of one message share their limits. */
   const shareOf = (wanted: number, pages: number) => Math.min(wanted, Math.ceil(scanRowsMax / pages));

@@ -27,7 +27,7 @@ import type { Ring } from "../ring/ring.js";
 import { isSameStage, layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
 import { readBitmaps, writeBitmaps } from "./lost-data.js";
-import { ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
+import { ownRecord, partitionIn, placementIn, readOwnRecord } from "./storage-keys.js";
 
 const RECORD_FORMAT = 1;
 const NO_BITMAPS: readonly Uint8Array[] = [];
@@ -51,9 +51,9 @@ export type ChangingOwnership = Ownership & Pick<Ring, "topology" | "readReplica
  * Whether the layout makes a node a replica of a storage key or position. False for a placement that does not exist.
  */
 export function ownsAt(ownership: Ownership, storageKey: Uint8Array, node = ownership.self): boolean {
-  const placement = placementOfRow(storageKey);
+  const placement = placementIn(storageKey);
   if (placement >= ownership.placements) return false;
-  return ownership.replicasOf(placement, partitionOfRow(storageKey, ownership.partitions)).includes(node);
+  return ownership.replicasOf(placement, partitionIn(storageKey, ownership.partitions)).includes(node);
 }
 
 /** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */

@@ -9,7 +9,7 @@
 import { utf8 } from "../../util/bytes.js";
 import { ABILITIES, type Ability, type Storage, type Write } from "../ports.js";
 import { unlessDamaged } from "./damage.js";
-import { ownKey, ownRecord } from "./rows.js";
+import { ownKey, ownRecord } from "./storage-keys.js";
 
 /** The storage format of a store that requires any ability. */
 export const FORMAT_WITH_REQUIREMENTS = 4;

@@ -9,32 +9,32 @@ import { isDue } from "../crdt/agreed-expiry.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
 import { strippedIfExpired } from "../crdt/stripped.js";
-import { type Read, type Row, StorageDamage } from "../ports.js";
+import { type Read, StorageDamage, type StoreEntry } from "../ports.js";
 import type { Range, RangePage, RangeReply, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
-import { agreementKeyOf, rowOfAgreementKey } from "./acceptor.js";
+import { agreementKeyOf, storageKeyOfAgreement } from "./acceptor.js";
 import { isUnusable } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
 import { markKeyOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaDeps } from "./replica.js";
+import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 import {
-  bucketOfRow,
+  bucketIn,
   digestOfRecord,
   isPosition,
-  isRow,
   isSpan,
-  partitionOfRow,
+  isStorageKey,
+  partitionIn,
   partitionTokens,
-  placementOfRow,
+  placementIn,
   positionAfter,
   positionAt,
   recordBounds,
-  sortOfRow,
+  sortIn,
   stateOfRecord,
   TOKEN_MAX,
-  tokenOfStorageKey,
-} from "./rows.js";
-import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
+  tokenIn,
+} from "./storage-keys.js";
 import { isUnsettled, unsettledIn } from "./unsettled.js";
 
 /** Records and bytes that one message may still read. */
@@ -163,24 +163,29 @@ export class KeyScanner {
     const slice = readSlice(world.storage, agreementKeyOf(position), agreementKeyOf(end), size);
     if (slice.gapFrom !== undefined) return NOT_MINE;
     const keys = new Map(page.keys.map((key) => [bytesToMapKey(key.storageKey), key]));
-    for (const record of slice.rows) {
+    for (const record of slice.entries) {
       allowance.records--;
       allowance.bytes -= record.value.length;
-      const storageKey = rowOfAgreementKey(record.key);
-      if (bucketOfRow(storageKey) !== bucket || !isUnsettled(world.storage, record)) continue;
+      const storageKey = storageKeyOfAgreement(record.key);
+      if (bucketIn(storageKey) !== bucket || !isUnsettled(world.storage, record)) continue;
       keys.set(bytesToMapKey(storageKey), { storageKey, digest: undefined });
     }
-    const last = slice.next === undefined ? undefined : slice.rows.at(-1);
-    const cut = last === undefined ? undefined : positionBehind(rowOfAgreementKey(last.key), bucket);
+    const last = slice.next === undefined ? undefined : slice.entries.at(-1);
+    const cut = last === undefined ? undefined : positionBehind(storageKeyOfAgreement(last.key), bucket);
     const next = cut !== undefined && compareBytes(cut, end) < 0 ? cut : page.next;
     return { ...page, keys: [...keys.values()], next };
   }
 
   /** Adds the keys of `bucket` that have a value among `records`. Returns the position behind the last record read. */
-  private take(bucket: string, keysMax: number, records: readonly Row[], keys: ScannedKey[]): Uint8Array | undefined {
+  private take(
+    bucket: string,
+    keysMax: number,
+    records: readonly StoreEntry[],
+    keys: ScannedKey[],
+  ): Uint8Array | undefined {
     const markOf = this.markReader(bucket);
     for (const record of records) {
-      if (bucketOfRow(record.key) !== bucket) continue;
+      if (bucketIn(record.key) !== bucket) continue;
       const scanned = this.scanned(bucket, record, markOf(record.key));
       if (scanned !== undefined) keys.push(scanned);
       if (keys.length === keysMax) return positionAfter(record.key);
@@ -197,7 +202,7 @@ export class KeyScanner {
     if (this.deps.latticeOf(bucket).hasMarks !== true) return () => undefined;
     let last: { readonly markKey: Uint8Array; readonly mark: StoredMark } | undefined;
     return (storageKey) => {
-      if (!isRow(storageKey)) return undefined;
+      if (!isStorageKey(storageKey)) return undefined;
       const markKey = markKeyOf(storageKey);
       if (last === undefined || !equalBytes(last.markKey, markKey))
         last = { markKey, mark: this.deps.marks.of(storageKey, "durable") };
@@ -206,7 +211,11 @@ export class KeyScanner {
   }
 
   /** The entry of a record in a page, or undefined for a record without a value. */
-  private scanned(bucket: string, { key: storageKey, value: record }: Row, mark: StoredMark): ScannedKey | undefined {
+  private scanned(
+    bucket: string,
+    { key: storageKey, value: record }: StoreEntry,
+    mark: StoredMark,
+  ): ScannedKey | undefined {
     if (mark === "damaged") return { storageKey, digest: undefined };
     const { latticeOf, hybridClock } = this.deps;
     const lattice = latticeOf(bucket);
@@ -217,7 +226,7 @@ export class KeyScanner {
         return { storageKey, digest: undefined };
       const isAbsent =
         lattice.isAbsent(state, hybridClock.nowMs()) ||
-        mark?.covers(sortOfRow(storageKey), lattice.lastStamp(state)) === true;
+        mark?.covers(sortIn(storageKey), lattice.lastStamp(state)) === true;
       if (isAbsent) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
       return isAbsent ? undefined : { storageKey, digest: copyOf(digestOfRecord(record)) };
     } catch (error) {
@@ -230,13 +239,13 @@ export class KeyScanner {
   private isReadyFor(position: Uint8Array): boolean {
     const { ownership, readiness } = this.deps;
     if (!isPosition(position) || !ownsAt(ownership, position)) return false;
-    return readiness.isReady(placementOfRow(position), partitionOfRow(position, ownership.partitions));
+    return readiness.isReady(placementIn(position), partitionIn(position, ownership.partitions));
   }
 
   private endOfPartition(position: Uint8Array): Uint8Array {
     const { partitions } = this.deps.ownership;
-    const { from, to } = partitionTokens(partitions, partitionOfRow(position, partitions));
-    return recordBounds(placementOfRow(position), from, to).to;
+    const { from, to } = partitionTokens(partitions, partitionIn(position, partitions));
+    return recordBounds(placementIn(position), from, to).to;
   }
 }
 
@@ -245,16 +254,16 @@ export class KeyScanner {
  * bucket: it is the start of this bucket's records for the same token, or for the next one.
  */
 function positionBehind(storageKey: Uint8Array, bucket: string): Uint8Array | undefined {
-  if (bucketOfRow(storageKey) === bucket) return positionAfter(storageKey);
-  const here = positionAt(placementOfRow(storageKey), tokenOfStorageKey(storageKey), bucket);
+  if (bucketIn(storageKey) === bucket) return positionAfter(storageKey);
+  const here = positionAt(placementIn(storageKey), tokenIn(storageKey), bucket);
   if (compareBytes(storageKey, here) < 0) return here;
-  const next = tokenOfStorageKey(storageKey) + 1n;
-  return next > TOKEN_MAX ? undefined : positionAt(placementOfRow(storageKey), next, bucket);
+  const next = tokenIn(storageKey) + 1n;
+  return next > TOKEN_MAX ? undefined : positionAt(placementIn(storageKey), next, bucket);
 }
 
 interface ReadCells {
   /** All records that were read from the disk. */
-  readonly records: readonly Row[];
+  readonly records: readonly StoreEntry[];
   /** The undamaged cells in ascending order, also in a reverse range. */
   readonly cells: Cell<Uint8Array>[];
   /** The bound of the cells that are left, or undefined if none is left. */
@@ -294,7 +303,7 @@ export class RangeReader {
     for (const span of spans) {
       if (allowance.records <= 0 || allowance.bytes <= 0) break;
       const page = this.page(request, span, Math.max(1, cellsMax), allowance);
-      const isAgreed = page.isReady && this.deps.latticeOf(bucketOfRow(span.from)).tag === agreed.tag;
+      const isAgreed = page.isReady && this.deps.latticeOf(bucketIn(span.from)).tag === agreed.tag;
       pages.push(isAgreed && wantsUnsettled ? this.searched(kind, span, page, unsettled) : page);
       // An empty page costs something too.
       allowance.records--;
@@ -320,10 +329,10 @@ export class RangeReader {
     const { ownership, readiness } = this.deps;
     const { from, to } = span;
     if (!isSpan(from, to) || !ownsAt(ownership, from)) return NO_RESPONSE;
-    const { hasMarks } = this.deps.latticeOf(bucketOfRow(from));
+    const { hasMarks } = this.deps.latticeOf(bucketIn(from));
     const mark = hasMarks ? this.deps.marks.of(from, "durable") : undefined;
     if (mark === "damaged") return NO_RESPONSE;
-    const ofCells = mark !== undefined && sortOfRow(from).length === 0 ? { from: positionAfter(from), to } : span;
+    const ofCells = mark !== undefined && sortIn(from).length === 0 ? { from: positionAfter(from), to } : span;
     const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.records), bytesMax: allowance.bytes };
     const { records, cells, next, hasDamage } =
       kind === "range" ? this.firstCells(ofCells, size) : this.lastCells(ofCells, size);
@@ -333,10 +342,10 @@ export class RangeReader {
     if (next !== undefined && cells.length === 0) return NO_RESPONSE;
     const isAtEnd =
       next === undefined || (kind === "range" ? compareBytes(next, to) >= 0 : compareBytes(next, from) <= 0);
-    const sent = mark === undefined ? cells : this.underMark(bucketOfRow(from), mark, cells);
+    const sent = mark === undefined ? cells : this.underMark(bucketIn(from), mark, cells);
     return {
-      isReady: readiness.isReady(placementOfRow(from), partitionOfRow(from, ownership.partitions)),
-      state: sent.length === 0 ? undefined : encodeCells(this.stripped(bucketOfRow(from), sent, expiredByMs)),
+      isReady: readiness.isReady(placementIn(from), partitionIn(from, ownership.partitions)),
+      state: sent.length === 0 ? undefined : encodeCells(this.stripped(bucketIn(from), sent, expiredByMs)),
       next: isAtEnd ? undefined : next,
     };
   }
@@ -357,29 +366,29 @@ export class RangeReader {
   }
 
   private firstCells({ from, to }: Span, size: SliceSize): ReadCells {
-    const { rows, next, gapFrom } = readSlice(this.deps.world.storage, from, to, size);
-    const { cells, stoppedAt } = this.soundCells(rows);
+    const { entries, next, gapFrom } = readSlice(this.deps.world.storage, from, to, size);
+    const { cells, stoppedAt } = this.soundCells(entries);
     const damagedFrom = stoppedAt ?? gapFrom;
-    return { records: rows, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
+    return { records: entries, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
   }
 
   private lastCells({ from, to }: Span, size: SliceSize): ReadCells {
     const slice = readReverseSlice(this.deps.world.storage, from, to, size);
     if (slice === undefined) return { records: [], cells: [], next: to, hasDamage: true };
-    const { rows } = slice;
-    const { cells, stoppedAt } = this.soundCells(rows);
+    const { entries } = slice;
+    const { cells, stoppedAt } = this.soundCells(entries);
     const hasDamage = stoppedAt !== undefined;
-    const next = hasDamage ? (rows[cells.length - 1]?.key ?? to) : slice.next;
-    return { records: rows, cells: cells.reverse(), next, hasDamage };
+    const next = hasDamage ? (entries[cells.length - 1]?.key ?? to) : slice.next;
+    return { records: entries, cells: cells.reverse(), next, hasDamage };
   }
 
   /** The cells before the first damaged one. */
-  private soundCells(records: readonly Row[]): { cells: Cell<Uint8Array>[]; stoppedAt?: Uint8Array } {
+  private soundCells(records: readonly StoreEntry[]): { cells: Cell<Uint8Array>[]; stoppedAt?: Uint8Array } {
     const cells: Cell<Uint8Array>[] = [];
     for (const { key: storageKey, value: record } of records) {
       const state = this.soundState(storageKey, record);
       if (state === undefined) return { cells, stoppedAt: storageKey };
-      cells.push({ sort: sortOfRow(storageKey), state });
+      cells.push({ sort: sortIn(storageKey), state });
     }
     return { cells };
   }

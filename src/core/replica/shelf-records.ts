@@ -10,11 +10,11 @@
 
 import { Reader, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
-import type { Row, Write } from "../ports.js";
+import type { StoreEntry, Write } from "../ports.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Span } from "../rpc/messages.js";
 import { unlessUnusable } from "./damage.js";
-import { bucketOfRow, keyOfRow, ownKey, ownRecord, sortOfRow, stateOfRecord } from "./rows.js";
+import { bucketIn, keyIn, ownKey, ownRecord, sortIn, stateOfRecord } from "./storage-keys.js";
 
 export interface ShelvedRecord {
   /** The public name of the bucket. */
@@ -32,9 +32,9 @@ export const WHOLE_SHELF: Span = { from: ownKey("shelf"), to: ownKey("shelg") };
 const DIGEST_SEED = 0x7368656c;
 
 export function shelfWrite(storageKey: Uint8Array, type: string, state: Uint8Array): Write {
-  const storedName = bucketOfRow(storageKey);
-  const { from } = shelfSpan(publicNameOf(storedName), keyOfRow(storageKey));
-  const key = new Writer().raw(from).long(sortOfRow(storageKey)).text(storedName).text(type);
+  const storedName = bucketIn(storageKey);
+  const { from } = shelfSpan(publicNameOf(storedName), keyIn(storageKey));
+  const key = new Writer().raw(from).long(sortIn(storageKey)).text(storedName).text(type);
   return ownRecord(key.raw(hash128(DIGEST_SEED, state)).finish(), state);
 }
 
@@ -47,7 +47,7 @@ export function shelfSpan(bucket: string, key?: Uint8Array): Span {
 }
 
 /** Returns undefined if the record is damaged. */
-export function shelvedRecordIn({ key, value }: Row): ShelvedRecord | undefined {
+export function shelvedRecordIn({ key, value }: StoreEntry): ShelvedRecord | undefined {
   return unlessUnusable(() => {
     const state = stateOfRecord(key, value);
     const reader = new Reader(key.subarray(WHOLE_SHELF.from.length));

@@ -11,8 +11,8 @@ import type { Ring } from "../ring/ring.js";
 import { countOf, placementsOf } from "./merkle/leaves.js";
 import type { Merkle } from "./merkle/tree.js";
 import { partitionBytes } from "./partition-bytes.js";
-import { bucketOfRow, partitionBounds } from "./rows.js";
 import { readSlice, type SliceSize } from "./slice.js";
+import { bucketIn, partitionBounds } from "./storage-keys.js";
 
 const SAMPLE: SliceSize = { rowsMax: 20_000, bytesMax: 32 * 1024 * 1024 };
 const SLICE: SliceSize = { rowsMax: 256, bytesMax: 256 * 1024 };
@@ -104,10 +104,10 @@ function* readSample({ world: { storage }, ring, merkle }: SamplerDeps): Generat
       for (let position: Uint8Array | undefined = from; position !== undefined && wanted > 0; ) {
         yield;
         const slice = readSlice(storage, position, to, { ...SLICE, rowsMax: Math.min(wanted, SLICE.rowsMax) });
-        for (const { key, value } of slice.rows)
-          addSize(sizes, { bucket: bucketOfRow(key), rows: weight, bytes: weight * (key.length + value.length) });
+        for (const { key, value } of slice.entries)
+          addSize(sizes, { bucket: bucketIn(key), rows: weight, bytes: weight * (key.length + value.length) });
         estimated ||= slice.gapFrom !== undefined;
-        wanted -= slice.rows.length;
+        wanted -= slice.entries.length;
         position = slice.next;
       }
     }

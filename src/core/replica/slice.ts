@@ -8,11 +8,11 @@
  */
 
 import { Writer, wordAt } from "../../util/bytes.js";
-import { type Row, type ScanOrder, type Storage, StorageDamage } from "../ports.js";
-import { ALL_ROWS, placementOfRow, positionAfter, SPACE, TOKEN_OFFSET } from "./rows.js";
+import { type ScanOrder, type Storage, StorageDamage, type StoreEntry } from "../ports.js";
+import { ALL_RECORDS, placementIn, positionAfter, SPACE, TOKEN_OFFSET } from "./storage-keys.js";
 
 export interface Slice {
-  readonly rows: readonly Row[];
+  readonly entries: readonly StoreEntry[];
   /** The position where the next slice begins, or undefined at the end. */
   readonly next: Uint8Array | undefined;
   /** The entries from here up to `next`, or to the end, could not be read. */
@@ -47,9 +47,9 @@ export function readSlice(storage: Scannable, from: Uint8Array, to: Uint8Array, 
     }
     const last = entries.at(-1);
     const isEnd = last === undefined || isAll(entries, rowsMax, size.bytesMax);
-    return { rows: entries, next: isEnd ? undefined : positionAfter(last.key), gapFrom: undefined, hasDisorder };
+    return { entries, next: isEnd ? undefined : positionAfter(last.key), gapFrom: undefined, hasDisorder };
   }
-  return { rows: [], ...gapAt(storage, from, to), hasDisorder };
+  return { entries: [], ...gapAt(storage, from, to), hasDisorder };
 }
 
 /**
@@ -61,11 +61,11 @@ export function readReverseSlice(
   from: Uint8Array,
   to: Uint8Array,
   size: SliceSize,
-): Pick<Slice, "rows" | "next"> | undefined {
+): Pick<Slice, "entries" | "next"> | undefined {
   for (let rowsMax = size.rowsMax; rowsMax >= 1; rowsMax >>= 1) {
     const entries = readable(storage, from, to, rowsMax, size.bytesMax, "descending");
     if (entries instanceof StorageDamage) continue;
-    return { rows: entries, next: isAll(entries, rowsMax, size.bytesMax) ? undefined : entries.at(-1)?.key };
+    return { entries, next: isAll(entries, rowsMax, size.bytesMax) ? undefined : entries.at(-1)?.key };
   }
   return undefined;
 }
@@ -73,11 +73,11 @@ export function readReverseSlice(
 /** How far a walk over all placements has come at the position of an entry or its agreement, from 0 to 1. */
 export function shareOfWalk(position: Uint8Array, placements: number): number {
   if (position.length < TOKEN_OFFSET) return 0;
-  return Math.min(1, (placementOfRow(position) + wordAt(position, TOKEN_OFFSET) / 2 ** 32) / placements);
+  return Math.min(1, (placementIn(position) + wordAt(position, TOKEN_OFFSET) / 2 ** 32) / placements);
 }
 
 /** Whether a scan has ended before one of its limits. */
-function isAll(entries: readonly Row[], rowsMax: number, bytesMax: number): boolean {
+function isAll(entries: readonly StoreEntry[], rowsMax: number, bytesMax: number): boolean {
   return entries.length < rowsMax && entries.reduce((sum, { value }) => sum + value.length, 0) < bytesMax;
 }
 
@@ -88,7 +88,7 @@ function readable(
   rowsMax: number,
   bytesMax: number,
   order?: ScanOrder,
-): Row[] | StorageDamage {
+): StoreEntry[] | StorageDamage {
   try {
     return storage.scan(from, to, rowsMax, bytesMax, order);
   } catch (error) {
@@ -134,16 +134,16 @@ function lastFalse(low: bigint, high: bigint, is: (place: bigint) => boolean): b
  * Placement and token of a position as one number; a position behind all entries gives a number above all of theirs.
  */
 function placeOf(position: Uint8Array): bigint {
-  if ((position[0] as number) > SPACE.rows) return 1n << PLACE_BITS;
+  if ((position[0] as number) > SPACE.records) return 1n << PLACE_BITS;
   const place = Buffer.alloc(PLACE_BYTES);
   place.set(position.subarray(1, 1 + PLACE_BYTES));
   return BigInt(`0x${place.toString("hex")}`);
 }
 
 function positionOf(place: bigint): Uint8Array {
-  if (place >> PLACE_BITS > 0n) return ALL_ROWS.to;
+  if (place >> PLACE_BITS > 0n) return ALL_RECORDS.to;
   return new Writer(1 + PLACE_BYTES)
-    .u8(SPACE.rows)
+    .u8(SPACE.records)
     .u8(Number(place >> 64n))
     .u64(BigInt.asUintN(64, place))
     .finish();

@@ -10,10 +10,10 @@ import { Reader, Writer } from "../../util/bytes.js";
 import { type BucketConfig, latticeNameOf } from "../config/cluster.js";
 import { agreed } from "../crdt/agreed.js";
 import { type AnyLattice, BUILT_TYPES, CLEARABLE_CELLS, latticeNamed, ROW } from "../crdt/registry.js";
-import type { Row, Storage } from "../ports.js";
+import type { Storage, StoreEntry } from "../ports.js";
 import { unlessDamaged, unlessUnusable } from "./damage.js";
-import { isPageRow } from "./page-rows.js";
-import { bucketOfRow, hasSortKey, ownKey, ownRecord, placementOfRow, stateOfRecord } from "./rows.js";
+import { isPageKey } from "./page-records.js";
+import { bucketIn, hasSortKey, ownKey, ownRecord, placementIn, stateOfRecord } from "./storage-keys.js";
 
 /** The settings of a bucket on which its stored records depend. */
 export interface Definition {
@@ -119,16 +119,16 @@ export class StoredBuckets {
 
   /** Called before a record is committed. */
   onRecord(storageKey: Uint8Array): void {
-    const bucket = bucketOfRow(storageKey);
+    const bucket = bucketIn(storageKey);
     // A page has a sort key, although its bucket may have no cells.
-    if (this.noted.has(bucket) || isPageRow(storageKey)) return;
+    if (this.noted.has(bucket) || isPageKey(storageKey)) return;
     const { latticeOf, isDeclared, lacksClusterState } = this.deps;
     if (this.isFull && !isDeclared(bucket)) return this.recordOverflow();
 
     const { name, hasMarks } = latticeOf(bucket);
     // A mark has no sort key, although its bucket has cells.
     const type = hasSortKey(storageKey) || hasMarks ? OF_CELLS + name : name;
-    this.note({ bucket, type, placement: placementOfRow(storageKey), isUnconfirmed: lacksClusterState() });
+    this.note({ bucket, type, placement: placementIn(storageKey), isUnconfirmed: lacksClusterState() });
   }
 
   note(stored: StoredBucket): void {
@@ -169,11 +169,11 @@ export function storedBuckets(storage: Pick<Storage, "scan">): StoredBucket[] {
 
 /** All notes, with undefined in the place of damage. */
 function readNotes(storage: Pick<Storage, "scan">): (StoredBucket | undefined)[] {
-  const readOne = (record: Row) => unlessUnusable(() => noteIn(record), undefined);
+  const readOne = (record: StoreEntry) => unlessUnusable(() => noteIn(record), undefined);
   return unlessDamaged(() => storage.scan(PREFIX, END, Number.MAX_SAFE_INTEGER).map(readOne), [undefined]);
 }
 
-function noteIn({ key, value }: Row): StoredBucket | undefined {
+function noteIn({ key, value }: StoreEntry): StoredBucket | undefined {
   const reader = new Reader(stateOfRecord(key, value));
   if (reader.u8() !== RECORD_FORMAT) return undefined;
   const note = { bucket: reader.text(), type: reader.text(), placement: reader.u8() };

@@ -10,7 +10,7 @@
 
 import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Log, Storage, Write } from "../ports.js";
-import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "./storage-keys.js";
 
 const RECORD_KEY = ownKey("tokens");
 const RECORD_FORMAT = 1;

@@ -24,7 +24,7 @@
  *
  * The mark of cleared ranges counts as a tombstone once the replica has purged the cells that it covers (marks.ts).
  *
- * A page of ids needs no step 2, because its record never had another state. page-rows.ts deletes overdue ones without
+ * A page of ids needs no step 2, because its record never had another state. page-records.ts deletes overdue ones without
  * a vote.
  *
  * Nothing is collected while the layout changes, or while a former replica has records: it would hand older states
@@ -48,18 +48,18 @@ import type { Collectable, TombstoneReply } from "../rpc/messages.js";
 import type { Acceptor } from "./acceptor.js";
 import { isUnusable } from "./damage.js";
 import type { FeedHorizon } from "./horizon.js";
-import { isPageRow } from "./page-rows.js";
+import { isPageKey } from "./page-records.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaDeps } from "./replica.js";
 import {
-  bucketOfRow,
+  bucketIn,
   digestOfRecord,
   encodeRecord,
-  isRow,
-  partitionOfRow,
-  placementOfRow,
+  isStorageKey,
+  partitionIn,
+  placementIn,
   stateOfRecord,
-} from "./rows.js";
+} from "./storage-keys.js";
 
 /** What is collected: a whole record (`upToUs` is 0), or its idempotency keys up to that time. */
 type RecordOrIds = Pick<Collectable, "storageKey" | "upToUs">;
@@ -94,9 +94,9 @@ export class Tombstones {
     const { ownership, limits } = this.deps;
     const isInFeed = ({ storageKey, upToUs }: Collectable) =>
       upToUs === 0 &&
-      isRow(storageKey) &&
-      !isPageRow(storageKey) &&
-      ownership.topology.features?.get(bucketOfRow(storageKey))?.feed !== undefined;
+      isStorageKey(storageKey) &&
+      !isPageKey(storageKey) &&
+      ownership.topology.features?.get(bucketIn(storageKey))?.feed !== undefined;
     if (records.some(isInFeed)) this.horizon.raise(limits.carrierAgeMaxMs);
     const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
       const record = actor === votedAs ? this.matchingRecord(dead) : undefined;
@@ -126,7 +126,7 @@ export class Tombstones {
   }
 
   private recordWithoutIds(storageKey: Uint8Array, record: Uint8Array, upToUs: number): Uint8Array {
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     return encodeRecord(
       storageKey,
       lattice.encode(lattice.forget(lattice.decode(stateOfRecord(storageKey, record)), upToUs)),
@@ -143,7 +143,7 @@ export class Tombstones {
 
   /** Whether a whole record is collectable, as far as this node can tell. Throws StorageDamage. */
   isDead(storageKey: Uint8Array, record: Uint8Array): boolean {
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     if (judgeUnchecked(lattice, record, (state) => this.seemsDead(lattice, state)) !== true) return false;
     stateOfRecord(storageKey, record);
     return true;
@@ -155,7 +155,7 @@ export class Tombstones {
    * StorageDamage if the record is damaged, but only when something seems collectable.
    */
   collectable(storageKey: Uint8Array, record: Uint8Array, votedUpToUs: number | undefined): Collectable | undefined {
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     return judgeUnchecked(lattice, record, (state) => {
       const isDead = this.seemsDead(lattice, state);
       const upToUs = isDead ? 0 : this.votableUs(lattice, state, record, votedUpToUs);
@@ -204,7 +204,7 @@ export class Tombstones {
 
   /** Whether nothing older than this tombstone can be agreed on any more. */
   private isPast(storageKey: Uint8Array, record: Uint8Array): boolean {
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     if (lattice.tag !== agreed.tag) return true;
     const stamp = lattice.lastStamp(lattice.decode(stateOfRecord(storageKey, record)));
     return stamp !== undefined && this.acceptor.mayForget(storageKey, stamp);
@@ -217,9 +217,9 @@ export class Tombstones {
    */
   private recordWithIds({ storageKey, digest, upToUs }: Collectable): Uint8Array | undefined {
     const { world, latticeOf, ownership, entryAges } = this.deps;
-    if (!isRow(storageKey) || !ownsAt(ownership, storageKey) || entryAges.isClockOff) return undefined;
+    if (!isStorageKey(storageKey) || !ownsAt(ownership, storageKey) || entryAges.isClockOff) return undefined;
     if (upToUs > entryAges.passedMs * 1000) return undefined;
-    const lattice = latticeOf(bucketOfRow(storageKey));
+    const lattice = latticeOf(bucketIn(storageKey));
     const matches = (record: Uint8Array | undefined) =>
       record !== undefined &&
       equalBytes(digestOfIds(lattice, storageKey, lattice.decode(stateOfRecord(storageKey, record)), upToUs), digest);
@@ -249,8 +249,8 @@ export class Tombstones {
 
   private isReadyFor(storageKey: Uint8Array): boolean {
     const { ownership, readiness } = this.deps;
-    if (!isRow(storageKey) || !ownsAt(ownership, storageKey)) return false;
-    return readiness.isReady(placementOfRow(storageKey), partitionOfRow(storageKey, ownership.partitions));
+    if (!isStorageKey(storageKey) || !ownsAt(ownership, storageKey)) return false;
+    return readiness.isReady(placementIn(storageKey), partitionIn(storageKey, ownership.partitions));
   }
 }
 

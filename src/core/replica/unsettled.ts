@@ -4,9 +4,9 @@
  * consensus.
  */
 
-import type { Row, Storage } from "../ports.js";
+import type { Storage, StoreEntry } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
-import { agreementKeyOf, isAheadOfRecord, rowOfAgreementKey } from "./acceptor.js";
+import { agreementKeyOf, isAheadOfRecord, storageKeyOfAgreement } from "./acceptor.js";
 import { unlessUnusable } from "./damage.js";
 import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 
@@ -24,12 +24,14 @@ export function unsettledIn(storage: Storage, span: Span, isReverse: boolean, si
   const slice = forward ?? readReverseSlice(storage, from, to, size);
   if (slice === undefined || forward?.gapFrom !== undefined) return undefined;
   return {
-    storageKeys: slice.rows.filter((record) => isUnsettled(storage, record)).map(({ key }) => rowOfAgreementKey(key)),
-    next: slice.next === undefined ? undefined : rowOfAgreementKey(slice.next),
+    storageKeys: slice.entries
+      .filter((record) => isUnsettled(storage, record))
+      .map(({ key }) => storageKeyOfAgreement(key)),
+    next: slice.next === undefined ? undefined : storageKeyOfAgreement(slice.next),
   };
 }
 
-export function isUnsettled(storage: Storage, agreement: Row): boolean {
+export function isUnsettled(storage: Storage, agreement: StoreEntry): boolean {
   // The other replicas can tell.
   return unlessUnusable(() => isAheadOfRecord(storage, agreement), true);
 }

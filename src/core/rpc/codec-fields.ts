@@ -131,7 +131,7 @@ export const binary: Field<string> = byHand(longText, {
 });
 
 const redisEdit = variant("kind", {
-  set: { text: binary, expiresAtMs: optional(u53), keepsExpiry: bool, answersOld: bool },
+  set: { text: binary, expiresAtMs: optional(u53), keepsExpiry: bool, returnsOld: bool },
   delete: {},
   expire: { atMs: optional(u53), when: oneOf(EXPIRE_WHEN) },
   put: { type: oneOf(COLLECTIONS), entries: list(pair(binary, binary)) },

@@ -95,11 +95,11 @@ const blockResponse = variant("kind", {
   /** The sums of the replying node for each part of the block. */
   split: { parts: list(struct(blockSum)) },
   /** All records that the replying node has in the block. */
-  rows: { records: list(listedRecord) },
+  records: { records: list(listedRecord) },
   /** The replying node cannot read all its records, and so cannot say what it has. */
   damaged: {},
   /** As many records as fit into one message, and the position where more follow. */
-  "first-rows": { records: list(listedRecord), next: bytes },
+  "first-records": { records: list(listedRecord), next: bytes },
   /**
    * The block has too many records to list, and is to be compared by `sync-span`. This needs the ability "segments".
    */
@@ -112,7 +112,7 @@ const spanPart = struct({ from: bytes, ...blockSum });
 const spanResponse = variant("kind", {
   split: { parts: list(spanPart) },
   /** The first records of the span, and the position where more follow. */
-  rows: { records: list(listedRecord), next: bytesOrNone },
+  records: { records: list(listedRecord), next: bytesOrNone },
   /** The replying node cannot read all its records in the span. */
   damaged: {},
   /** The replying node is still reading its records to sum them up. It goes on when it is asked again. */

@@ -12,8 +12,8 @@ import { join } from "node:path";
 import { constants, gunzipSync, gzipSync } from "node:zlib";
 import type { ArchiveConfig } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import type { NodeId, Row, Storage, Write } from "../../core/ports.js";
-import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/rows.js";
+import type { NodeId, Storage, StoreEntry, Write } from "../../core/ports.js";
+import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/storage-keys.js";
 import type { Layout } from "../../core/ring/layout.js";
 import { asBuffer, bytesToMapKey, equalBytes, Reader, utf8, Writer } from "../../util/bytes.js";
 import type { BackedUpFile } from "../storage/backup-folder.js";
@@ -84,7 +84,7 @@ export function markedIdentityOf(storage: Pick<Storage, "durable">): string | un
 }
 
 /** The same for one record of a file. It is undefined if the record is no mark. */
-export function identityIn({ key, value }: Row): string | undefined {
+export function identityIn({ key, value }: StoreEntry): string | undefined {
   return equalBytes(key, MARK_KEY) ? markedIdentityOf({ durable: () => value }) : undefined;
 }
 
@@ -141,7 +141,7 @@ export function runsIn(nodeFolder: string): Runs {
 
 /** `changes` alternates keys and values. Only the last value of each key is kept. */
 export function encodeFile(header: Header, changes: Uint8Array): Uint8Array {
-  const last = new Map<string, Row>();
+  const last = new Map<string, StoreEntry>();
   for (const record of recordsIn(new Reader(changes))) last.set(bytesToMapKey(record.key), record);
 
   const writer = new Writer(changes.length).u8(FORMAT).text(JSON.stringify(header));
@@ -150,7 +150,7 @@ export function encodeFile(header: Header, changes: Uint8Array): Uint8Array {
 }
 
 /** Throws if the file is damaged, which the checksum of gzip shows. */
-export function readFile(nodeFolder: string, file: ArchiveFile): { header: Header; records: Iterable<Row> } {
+export function readFile(nodeFolder: string, file: ArchiveFile): { header: Header; records: Iterable<StoreEntry> } {
   const path = pathOf(nodeFolder, file);
   const reader = new Reader(gunzipSync(readFileSync(path)));
   if (reader.u8() !== FORMAT) throw new Error("a newer version of MurmurDB has written it");
@@ -159,6 +159,6 @@ export function readFile(nodeFolder: string, file: ArchiveFile): { header: Heade
   return { header, records: recordsIn(reader) };
 }
 
-function* recordsIn(reader: Reader): Generator<Row> {
+function* recordsIn(reader: Reader): Generator<StoreEntry> {
   while (reader.remaining > 0) yield { key: reader.long(), value: reader.long() };
 }

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import { lastReadyActorIn } from "../../core/replica/readiness.js";
-import { bucketOfRow, SPACE } from "../../core/replica/rows.js";
+import { bucketIn, SPACE } from "../../core/replica/storage-keys.js";
 import { kindOfStoredType, storedBuckets } from "../../core/replica/stored-buckets.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { messageOf } from "../../util/text.js";
@@ -62,7 +62,7 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
         return { reason: `${pathOf(nodeFolder, file)} cannot be read (${messageOf(error)})`, damaged: file };
       }
       for (const { key, value } of content.records) {
-        if (key[0] !== SPACE.rows || !skipped.has(bucketOfRow(key))) writer.put(key, value);
+        if (key[0] !== SPACE.records || !skipped.has(bucketIn(key))) writer.put(key, value);
       }
       settings = content.header.settings ?? settings;
       skewMs = content.header.skewMs;

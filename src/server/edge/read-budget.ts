@@ -180,8 +180,8 @@ class Attempt implements Allowance {
     return this.budget.isTight;
   }
 
-  get expectsLargeRows(): boolean {
-    return this.budget.expectsLargeRows;
+  get expectsLargeRecords(): boolean {
+    return this.budget.expectsLargeRecords;
   }
 
   wantsEstimate(): boolean {
@@ -272,7 +272,7 @@ export class ReadBudget {
     return this.waitingRequests > 0 || this.usedBytes > TIGHT_SHARE * this.limits.readBytesPendingMax;
   }
 
-  get expectsLargeRows(): boolean {
+  get expectsLargeRecords(): boolean {
     return this.readsSinceLarge < WARY_READS || this.isTight;
   }
 

@@ -3,7 +3,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { Problem } from "../../api/problem.js";
-import { type Command, kindOfRows } from "../../core/cluster-log/state.js";
+import { type Command, kindOfRecords } from "../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { isMade } from "../../core/node/bucket-definitions.js";
@@ -34,18 +34,18 @@ export function creation(
   const doubt = holder && !isKnown ? edge.node.unknownBucket(name) : undefined;
   if (doubt !== undefined) return new Problem("unavailable", doubt);
   const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
-  if (holder && kindOfRows(present) !== kindOfRows(settings)) {
+  if (holder && kindOfRecords(present) !== kindOfRecords(settings)) {
     const remedy =
       "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +
       `Or delete its keys with \`murmur bucket drop ${name}\`, and then create it, or change its line if cluster.yaml has one`;
     const isSameType = present.type === settings.type && present.cells === settings.cells;
     const difference = isSameType
       ? `${present.isAgreed ? "with" : "without"} \`writes: agreed\`, and \`writes\` never changes`
-      : `of the type ${kindOfRows(present)}, not ${kindOfRows(settings)}, and a type never changes`;
+      : `of the type ${kindOfRecords(present)}, not ${kindOfRecords(settings)}, and a type never changes`;
     return conflict(`${subject}, ${difference}: ${remedy}`);
   }
-  if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {
-    return conflict(`the bucket ${name} has indexes, for the type ${kindOfRows(present)}: drop them first`);
+  if (featuresIn(view, name).indexes.length > 0 && kindOfRecords(present) !== kindOfRecords(settings)) {
+    return conflict(`the bucket ${name} has indexes, for the type ${kindOfRecords(present)}: drop them first`);
   }
   if (holder && was !== wanted) {
     const command = `murmur layout set --replication ${wanted}${isKnown ? ` --bucket ${name}` : ""}`;
@@ -53,7 +53,7 @@ export function creation(
   }
   if (!isKnown) {
     const command = { kind: "bucket", name, settings } as const;
-    const keepsRecords = kindOfRows(present) === kindOfRows(settings) && was === wanted;
+    const keepsRecords = kindOfRecords(present) === kindOfRecords(settings) && was === wanted;
     // A dropped bucket has had no defaults, so its records would be those of a line that this node lacks.
     return keepsRecords && (holder || !wasDropped) ? command : withoutKeys(edge, view, command);
   }

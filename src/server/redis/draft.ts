@@ -75,7 +75,7 @@ export class Draft implements Editable {
   /** Adds the edits that make the key a copy of `value`, with its expiry. A collection without entries deletes it. */
   overwrite({ type, entries, expiresAtMs }: Value): void {
     if (type === "string") {
-      this.edit({ kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, answersOld: false });
+      this.edit({ kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, returnsOld: false });
       return;
     }
     const all = [...entries];
@@ -89,7 +89,7 @@ export class Draft implements Editable {
 
   /** Adds an edit whose effect depends on the present value. `toReply` is as in `edit`. */
   lookAndEdit(edit: DependentEdit, toReply: (text: string | undefined) => Reply): DeferredReply {
-    const { plain, answer: response } = resolveEdit(this.value, edit);
+    const { plain, response } = resolveEdit(this.value, edit);
     if (this.replicaLooks) {
       if (plain === undefined) this.needless++;
       else this.apply(plain);
@@ -103,7 +103,7 @@ export class Draft implements Editable {
 
   /** Takes the value that a script has made. An agreed key is written whole, so the edits need only show a change. */
   replace(value: Value | undefined, isNew: boolean): void {
-    this.edit({ kind: "set", text: "", expiresAtMs: undefined, keepsExpiry: false, answersOld: false });
+    this.edit({ kind: "set", text: "", expiresAtMs: undefined, keepsExpiry: false, returnsOld: false });
     this.value = value;
     this.isNew = isNew;
   }

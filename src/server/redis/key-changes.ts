@@ -160,17 +160,18 @@ export class KeyChanges {
 
   private async saveEdits(target: Target, level: Level, draft: Draft): Promise<void> {
     const { edits, nowMs } = draft;
-    const isPlain = edits.every((edit) => edit.kind === "set" && !edit.keepsExpiry && !edit.answersOld);
+    const isPlain = edits.every((edit) => edit.kind === "set" && !edit.keepsExpiry && !edit.returnsOld);
     const last = edits.at(-1);
     const op: Op =
       isPlain && last?.kind === "set"
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
-    const { answers: responses = draft.responses } = await this.requests.write(target, level, {
+    const { responses = draft.responses } = await this.requests.write(target, level, {
       op,
       context: EMPTY_CONTEXT,
     });
-    if (responses.length !== edits.length) throw new Refusal("INCOMPLETE a replica has answered other edits than these");
+    if (responses.length !== edits.length)
+      throw new Refusal("INCOMPLETE a replica has answered other edits than these");
     draft.responses = withRepeats(edits, responses);
   }
 

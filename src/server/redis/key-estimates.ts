@@ -4,7 +4,7 @@
  * Keys are listed in the order of their hashes. So the first page of a bucket is a random sample, and the place where it
  * ends tells its share of all keys. If the bucket fits into that page, the number of keys is exact.
  */
-import { TOKEN_MAX } from "../../core/replica/rows.js";
+import { TOKEN_MAX } from "../../core/replica/storage-keys.js";
 import { inspect } from "./commands/scan.js";
 import type { Draft } from "./draft.js";
 import { asRefusal } from "./reply.js";

@@ -16,9 +16,9 @@
  * record yet. They are restored as they are: only a majority of the replicas can tell whether their state was decided
  * (core/replica/acceptor.ts).
  */
-import { type Row, type Storage, StorageDamage } from "../../core/ports.js";
-import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, positionAfter, SPACE } from "../../core/replica/rows.js";
+import { type Storage, StorageDamage, type StoreEntry } from "../../core/ports.js";
 import { readSlice, type Slice } from "../../core/replica/slice.js";
+import { bucketIn, isSoundRecord, keyIn, ownKey, positionAfter, SPACE } from "../../core/replica/storage-keys.js";
 import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { errorCode } from "./errors.js";
@@ -64,7 +64,7 @@ const DAMAGED_LISTED_MAX = 100;
  */
 const CACHE_KIB = 1024;
 
-export const BACKED_UP_SPACES: readonly number[] = [SPACE.self, SPACE.rows, SPACE.hints, SPACE.agreements];
+export const BACKED_UP_SPACES: readonly number[] = [SPACE.self, SPACE.records, SPACE.hints, SPACE.agreements];
 const SPACES = BACKED_UP_SPACES.map((space) => ({ from: Uint8Array.of(space), to: Uint8Array.of(space + 1) }));
 const END = Uint8Array.of(SPACE.agreements + 1);
 /** The records of the store's identity: the name of its cluster, and its clock with the actor of the incarnation. */
@@ -72,7 +72,7 @@ const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
 /**
  * The digest of an entry. The node's own records are few, and some have no digest, so their whole values are compared.
  */
-const DIGEST = `CASE WHEN key < x'0${SPACE.rows}' THEN value ELSE coalesce(substr(value, 1, ${DIGEST_BYTES}), x'') END`;
+const DIGEST = `CASE WHEN key < x'0${SPACE.records}' THEN value ELSE coalesce(substr(value, 1, ${DIGEST_BYTES}), x'') END`;
 
 /** The files that a copy reads and writes. */
 export interface CopyPlan {
@@ -184,7 +184,7 @@ export class OpenChain {
   }
 
   /** The records with `from` <= key < `to`. Throws StorageDamage, since an older file must not fill a newer one's gap. */
-  records(from: Uint8Array, to: Uint8Array): Generator<Row> {
+  records(from: Uint8Array, to: Uint8Array): Generator<StoreEntry> {
     return newest(this.tables.map((table) => entriesBetween(table, from, to)));
   }
 
@@ -193,7 +193,7 @@ export class OpenChain {
   }
 }
 
-function* entriesBetween(table: Table, from: Uint8Array, to: Uint8Array): Generator<Row> {
+function* entriesBetween(table: Table, from: Uint8Array, to: Uint8Array): Generator<StoreEntry> {
   for (let next = from; ; ) {
     const entries = table.scan(next, to, STEP.rowsMax, SHORT_STEP_BYTES);
     const last = entries.at(-1);
@@ -226,19 +226,19 @@ function openReader(file: string): Connection {
 }
 
 /** All entries but those of the hash trees, in order, and the gaps between them. */
-function* walk(table: Table, ahead?: WalkAhead): Generator<Row | Gap> {
+function* walk(table: Table, ahead?: WalkAhead): Generator<StoreEntry | Gap> {
   for (const { from, to } of SPACES) {
     for (let next: Uint8Array | undefined = from; next !== undefined; ) {
       const read: () => Slice = readSlice.bind(undefined, table, next, to, STEP);
       const slice = ahead?.step(to, read) ?? read();
       if (slice.gapFrom !== undefined || slice.hasDisorder) yield { from: slice.gapFrom ?? next, to: slice.next ?? to };
-      yield* slice.rows;
+      yield* slice.entries;
       next = slice.next;
     }
   }
 }
 
-function* entriesIn(table: Table, onGap: () => void = () => {}): Generator<Row> {
+function* entriesIn(table: Table, onGap: () => void = () => {}): Generator<StoreEntry> {
   for (const item of walk(table)) {
     if ("to" in item) onGap();
     else yield item;
@@ -246,17 +246,18 @@ function* entriesIn(table: Table, onGap: () => void = () => {}): Generator<Row> 
 }
 
 /** The newest value of each entry that is not gone. The newest file comes last. */
-function* newest(files: readonly Iterator<Row>[]): Generator<Row> {
-  const next = (file: Iterator<Row>) => file.next().value as Row | undefined;
+function* newest(files: readonly Iterator<StoreEntry>[]): Generator<StoreEntry> {
+  const next = (file: Iterator<StoreEntry>) => file.next().value as StoreEntry | undefined;
   const heads = files.map(next);
   for (;;) {
-    let least: Row | undefined;
+    let least: StoreEntry | undefined;
     for (const head of heads) {
       if (head !== undefined && (least === undefined || compareBytes(head.key, least.key) <= 0)) least = head;
     }
     if (least === undefined) return;
     for (const [index, head] of heads.entries()) {
-      if (head !== undefined && equalBytes(head.key, least.key)) heads[index] = next(files[index] as Iterator<Row>);
+      if (head !== undefined && equalBytes(head.key, least.key))
+        heads[index] = next(files[index] as Iterator<StoreEntry>);
     }
     if (least.value.length > 0) yield least;
   }
@@ -264,9 +265,9 @@ function* newest(files: readonly Iterator<Row>[]): Generator<Row> {
 
 /** A position in a sequence of entries, which are in the order of their keys. */
 class Cursor {
-  private entry: Row | undefined;
+  private entry: StoreEntry | undefined;
 
-  constructor(private readonly entries: Iterator<Row>) {
+  constructor(private readonly entries: Iterator<StoreEntry>) {
     this.step();
   }
 
@@ -287,7 +288,7 @@ class Cursor {
   }
 
   private step(): void {
-    this.entry = this.entries.next().value as Row | undefined;
+    this.entry = this.entries.next().value as StoreEntry | undefined;
   }
 }
 
@@ -322,7 +323,7 @@ class CheckedWriter {
     if (!isOfBucket(key)) return;
     this.damaged++;
     if (this.firstDamaged.length === DAMAGED_LISTED_MAX) return;
-    this.firstDamaged.push({ bucket: bucketOfRow(key), key: asBuffer(keyOfRow(key)).toString("base64") });
+    this.firstDamaged.push({ bucket: bucketIn(key), key: asBuffer(keyIn(key)).toString("base64") });
   }
 
   remove(key: Uint8Array): void {
@@ -338,7 +339,7 @@ class CheckedWriter {
 
 /** Whether a key is the storage key of a bucket's record, and not that of a hint or another entry. */
 function isOfBucket(key: Uint8Array): boolean {
-  return key[0] === SPACE.rows;
+  return key[0] === SPACE.records;
 }
 
 function readable(read: () => Uint8Array | undefined): Uint8Array | undefined {

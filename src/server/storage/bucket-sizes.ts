@@ -3,8 +3,9 @@
  *
  * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
  */
-import { ALL_ROWS, bucketOfRow } from "../../core/replica/rows.js";
+
 import type { BucketSize } from "../../core/replica/size-sampler.js";
+import { ALL_RECORDS, bucketIn } from "../../core/replica/storage-keys.js";
 import { cacheFile } from "./cache-file.js";
 import { hasLargeTable, tableFormatOf } from "./format.js";
 import { type Connection, connectReader } from "./open.js";
@@ -37,8 +38,8 @@ function sizesOf(reader: Connection, source: string): BucketSize[] {
     `SELECT key, length(value) FROM ${source} WHERE key >= ? AND key < ?`,
   );
   const sizes = new Map<string, { bucket: string; rows: number; bytes: number }>();
-  for (const [key, valueBytes] of rows.raw().iterate(ALL_ROWS.from, ALL_ROWS.to)) {
-    const bucket = bucketOfRow(key);
+  for (const [key, valueBytes] of rows.raw().iterate(ALL_RECORDS.from, ALL_RECORDS.to)) {
+    const bucket = bucketIn(key);
     const size = sizes.get(bucket) ?? { bucket, rows: 0, bytes: 0 };
     size.rows++;
     size.bytes += key.length + valueBytes;

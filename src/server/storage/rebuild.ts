@@ -12,9 +12,9 @@
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
-import type { Row } from "../../core/ports.js";
-import { ALL_ROWS, isSoundRecord } from "../../core/replica/rows.js";
+import type { StoreEntry } from "../../core/ports.js";
 import { readSlice } from "../../core/replica/slice.js";
+import { ALL_RECORDS, isSoundRecord } from "../../core/replica/storage-keys.js";
 import { compareBytes, NO_BYTES } from "../../util/bytes.js";
 import { ThreadFile } from "../system/threads.js";
 import { damageOf, diskBroken, errorCode, hasNoRoom } from "./errors.js";
@@ -124,8 +124,8 @@ export class RowCopier {
     );
     const scan = (from: Uint8Array, to: Uint8Array, rowsMax: number) =>
       this.takeFrom(rowsFrom.iterate(from, to), from, rowsMax);
-    for (let from: Uint8Array | undefined = ALL_ROWS.from; from !== undefined; ) {
-      from = readSlice({ scan }, from, ALL_ROWS.to, STEP).next;
+    for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined; ) {
+      from = readSlice({ scan }, from, ALL_RECORDS.to, STEP).next;
     }
   }
 
@@ -167,8 +167,8 @@ export class RowCopier {
   /**
    * Returns up to `rowsMax` keys in order. Keys in a wrong place are left out: they do not show how far the search is.
    */
-  private takeFrom(entries: Iterable<Entry>, from: Uint8Array, rowsMax: number): Row[] {
-    const passed: Row[] = [];
+  private takeFrom(entries: Iterable<Entry>, from: Uint8Array, rowsMax: number): StoreEntry[] {
+    const passed: StoreEntry[] = [];
     try {
       for (const entry of entries) {
         const row = this.take(entry);
@@ -198,10 +198,10 @@ export class RowCopier {
 }
 
 /** Whether key and value are bytes. A flipped bit may have turned them into text or a number. */
-function areBytes(entry: Entry): entry is Row {
+function areBytes(entry: Entry): entry is StoreEntry {
   return entry.key instanceof Uint8Array && entry.value instanceof Uint8Array;
 }
 
-function isSound(entry: Entry): entry is Row {
+function isSound(entry: Entry): entry is StoreEntry {
   return areBytes(entry) && isSoundRecord(entry.key, entry.value);
 }

@@ -2,10 +2,10 @@
  * What the nodes must remove from the agreed bucket by themselves, once its clients have gone.
  */
 import { type Agreed, agreed } from "../../core/crdt/agreed.js";
-import { ALL_AGREEMENTS, agreementKeyOf, rowOfAgreementKey } from "../../core/replica/acceptor.js";
+import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../../core/replica/acceptor.js";
 import { unlessDamaged } from "../../core/replica/damage.js";
 import { stateInRecord } from "../../core/replica/derived.js";
-import { ALL_ROWS, bucketOfRow, keyOfRow } from "../../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, keyIn } from "../../core/replica/storage-keys.js";
 import { textOf } from "../../util/bytes.js";
 import { AGREED_BUCKET } from "../cells.js";
 import { SIM_ENTRIES_MAX } from "../invariants.js";
@@ -37,13 +37,13 @@ export function leftoversOf(cluster: SimCluster, collects: boolean): Leftover[] 
       const state = record && stateInRecord(key, record);
       return state && agreed.decode(state);
     };
-    const keys = [ALL_ROWS, ALL_AGREEMENTS].flatMap(({ from, to }) => disk.keys(from, to, SIM_ENTRIES_MAX));
-    return keys.map(rowOfAgreementKey).flatMap((storageKey) => {
-      if (bucketOfRow(storageKey) !== AGREED_BUCKET) return [];
+    const keys = [ALL_RECORDS, ALL_AGREEMENTS].flatMap(({ from, to }) => disk.keys(from, to, SIM_ENTRIES_MAX));
+    return keys.map(storageKeyOfAgreement).flatMap((storageKey) => {
+      if (bucketIn(storageKey) !== AGREED_BUCKET) return [];
       // A lock usually lies only in the acceptor's record.
       const accepted = unlessDamaged(() => stateAt(agreementKeyOf(storageKey)), undefined);
       const kind = kindOf(agreed.merge(stateAt(storageKey), accepted?.slot && accepted));
-      return kind === undefined ? [] : { kind, place: `${textOf(keyOfRow(storageKey))} at ${node}` };
+      return kind === undefined ? [] : { kind, place: `${textOf(keyIn(storageKey))} at ${node}` };
     });
   });
 }

@@ -6,7 +6,7 @@ import { type Cursor, placeOf } from "../../core/feed/feed-cursor.js";
 import { ALL_JOURNALS, entryIn, feedOfKey } from "../../core/feed/journal.js";
 import type { NodeId } from "../../core/ports.js";
 import { skewMsMax } from "../../core/replica/entry-age.js";
-import { isSoundRecord } from "../../core/replica/rows.js";
+import { isSoundRecord } from "../../core/replica/storage-keys.js";
 import type { ClockHistory } from "../clock-history.js";
 import { SIM_ENTRIES_MAX } from "../invariants.js";
 import type { LossHistory } from "../loss-history.js";

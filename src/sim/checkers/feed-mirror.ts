@@ -17,9 +17,9 @@ import type { Stamp } from "../../core/crdt/stamp.js";
 import type { FeedChange } from "../../core/feed/feed-api.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import { StorageDamage } from "../../core/ports.js";
-import { isPageRow } from "../../core/replica/page-rows.js";
+import { isPageKey } from "../../core/replica/page-records.js";
 import { ownsAt } from "../../core/replica/readiness.js";
-import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow, stateOfRecord } from "../../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, keyIn, sortIn, stateOfRecord } from "../../core/replica/storage-keys.js";
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES, textOf } from "../../util/bytes.js";
 import type { ClockHistory } from "../clock-history.js";
 import { SIM_ENTRIES_MAX } from "../invariants.js";
@@ -218,13 +218,11 @@ export class FeedMirror {
     for (const node of cluster.ids) {
       const member = cluster.runs(node) ? cluster.member(node) : undefined;
       const counts = member?.ring.topologyVersion === cluster.topology.step && member.describe().rebuilding === 0;
-      for (const storageKey of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX)) {
+      for (const storageKey of cluster.disk(node).keys(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX)) {
         const state =
-          bucketOfRow(storageKey) === this.bucket && !isPageRow(storageKey)
-            ? this.stateAt(node, storageKey)
-            : undefined;
-        if (state === undefined || !this.isFollowed(keyOfRow(storageKey))) continue;
-        const cell = { key: keyOfRow(storageKey), sort: sortOfRow(storageKey) };
+          bucketIn(storageKey) === this.bucket && !isPageKey(storageKey) ? this.stateAt(node, storageKey) : undefined;
+        if (state === undefined || !this.isFollowed(keyIn(storageKey))) continue;
+        const cell = { key: keyIn(storageKey), sort: sortIn(storageKey) };
         if (hasCells && cell.sort.length === 0) {
           const cleared = ClearMark.decode(state);
           this.clears.set(bytesToMapKey(cell.key), this.clears.get(bytesToMapKey(cell.key))?.merge(cleared) ?? cleared);

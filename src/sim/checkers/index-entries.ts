@@ -7,10 +7,10 @@ import { ALL_INDEXES, expiryOfEntry, keyAt } from "../../core/indexes/index-entr
 import { jsonOfContent, termOf } from "../../core/indexes/terms.js";
 import { tuplesOf } from "../../core/indexes/tuples.js";
 import { latticesOf } from "../../core/node/buckets.js";
-import type { NodeId, Row } from "../../core/ports.js";
-import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../core/replica/acceptor.js";
+import type { NodeId, StoreEntry } from "../../core/ports.js";
+import { ALL_AGREEMENTS, storageKeyOfAgreement } from "../../core/replica/acceptor.js";
 import { stateInRecord } from "../../core/replica/derived.js";
-import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, isSoundRecord } from "../../core/replica/storage-keys.js";
 import type { SimCluster } from "../sim-cluster.js";
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
@@ -23,23 +23,23 @@ export function wrongEntryAt(cluster: SimCluster, node: NodeId): string | undefi
   const statuses = cluster.member(node).indexStatus();
   const unbuilt = statuses.find(({ isBuilt }) => !isBuilt);
   if (unbuilt !== undefined) return `${node} has not built the index ${unbuilt.name}`;
-  const recordsIn = ({ from, to }: typeof ALL_ROWS) => cluster.disk(node).scan(from, to, NO_LIMIT, NO_LIMIT);
+  const recordsIn = ({ from, to }: typeof ALL_RECORDS) => cluster.disk(node).scan(from, to, NO_LIMIT, NO_LIMIT);
   const expected = new Map<string, number>();
   for (const { bucket, fields, number } of statuses) {
     const lattice = latticesOf(cluster.config)(bucket);
-    for (const { key, value } of [...recordsIn(ALL_ROWS), ...recordsIn(ALL_AGREEMENTS)]) {
-      const state = bucketOfRow(key) === bucket ? stateInRecord(key, value) : undefined;
+    for (const { key, value } of [...recordsIn(ALL_RECORDS), ...recordsIn(ALL_AGREEMENTS)]) {
+      const state = bucketIn(key) === bucket ? stateInRecord(key, value) : undefined;
       for (const content of state === undefined ? [] : lattice.view(lattice.decode(state), 0).contents) {
         const tuples = tuplesOf(parseFields(fields), jsonOfContent(content));
         const expiresAtMs = lattice.name === "agreed" ? undefined : content.expiresAtMs;
         for (const tuple of typeof tuples === "string" ? [] : tuples) {
-          const name = hexOf(keyAt(number, termOf(parseFields(fields), tuple), rowOfAgreementKey(key)));
+          const name = hexOf(keyAt(number, termOf(parseFields(fields), tuple), storageKeyOfAgreement(key)));
           expected.set(name, Math.max(expected.get(name) ?? 0, expiresAtMs ?? NO_LIMIT));
         }
       }
     }
   }
-  const isProgress = ({ key }: Row) => statuses.some(({ number }) => hexOf(keyAt(number)) === hexOf(key));
+  const isProgress = ({ key }: StoreEntry) => statuses.some(({ number }) => hexOf(keyAt(number)) === hexOf(key));
   for (const entry of recordsIn(ALL_INDEXES).filter((record) => !isProgress(record))) {
     const name = hexOf(entry.key);
     if (!expected.has(name)) return `${node} has the entry ${name}, which none of its values has`;

@@ -6,7 +6,7 @@ import type { ListPosition } from "../../core/coordinator/list.js";
 import { hasValue } from "../../core/crdt/lattice.js";
 import type { NodeId } from "../../core/ports.js";
 import { entryOf, isBeingBuilt, readCoverage } from "../../core/replica/directory-records.js";
-import { ALL_ROWS, bucketOfRow, isSoundRecord, keyOfRow, sortOfRow } from "../../core/replica/rows.js";
+import { ALL_RECORDS, bucketIn, isSoundRecord, keyIn, sortIn } from "../../core/replica/storage-keys.js";
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { areEqual, SIM_ENTRIES_MAX } from "../invariants.js";
 import type { SimCluster } from "../sim-cluster.js";
@@ -22,8 +22,8 @@ export function missingEntry(cluster: SimCluster, checks: Checks): string | unde
     const coverage = readCoverage({ durable: (key) => disk.peek(key) });
     if (!coverage.origin.endsWith(disk.identity())) continue;
     checks.count("directory");
-    for (const storageKey of disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX)) {
-      const bucket = bucketOfRow(storageKey);
+    for (const storageKey of disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX)) {
+      const bucket = bucketIn(storageKey);
       if (coverage.large.includes(bucket) || isBeingBuilt(coverage, bucket)) continue;
       if (
         disk.holds(bytesToMapKey(entryOf(storageKey))) ||
@@ -43,8 +43,8 @@ export function unlistedKey(cluster: SimCluster, checks: Checks): string | undef
   // A listing at ONE may lack a write that is still on its way.
   if (!checks.count("listedKeys", !areEqual(cluster))) return undefined;
   const disk = cluster.disk(node);
-  const records = disk.scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ENTRIES_MAX, Number.POSITIVE_INFINITY);
-  for (const bucket of new Set(records.map(({ key }) => bucketOfRow(key)))) {
+  const records = disk.scan(ALL_RECORDS.from, ALL_RECORDS.to, SIM_ENTRIES_MAX, Number.POSITIVE_INFINITY);
+  for (const bucket of new Set(records.map(({ key }) => bucketIn(key)))) {
     const listed = new Set<string>();
     let after: ListPosition | undefined;
     do {
@@ -54,9 +54,9 @@ export function unlistedKey(cluster: SimCluster, checks: Checks): string | undef
       after = page.next;
     } while (after !== undefined);
     for (const { key: storageKey, value } of records) {
-      const key = keyOfRow(storageKey);
-      if (bucketOfRow(storageKey) !== bucket || listed.has(bytesToMapKey(key))) continue;
-      const read = cluster.read(node, { ...how, bucket, key, sort: sortOfRow(storageKey), readRepair: false });
+      const key = keyIn(storageKey);
+      if (bucketIn(storageKey) !== bucket || listed.has(bytesToMapKey(key))) continue;
+      const read = cluster.read(node, { ...how, bucket, key, sort: sortIn(storageKey), readRepair: false });
       // The listing may have asked a replica by whose clock the value has expired.
       const isLasting = read.ok && hasValue(read.view) && read.view.contents.some((each) => !each.expiresAtMs);
       if (isLasting && disk.peek(storageKey) === value)

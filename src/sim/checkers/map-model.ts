@@ -127,7 +127,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
         if (view === undefined) return;
         for (const model of counters.values()) model.onSeen(asked, context);
         const parts = this.partsOf(asked, view);
-        for (const adding of sending.addings) this.onAnswered(asked, fields, adding, parts);
+        for (const adding of sending.addings) this.onResponded(asked, fields, adding, parts);
         fields.onSeen(asked, context, { shown: sending.addings, isHeld: true });
       },
       onRefused: () => {
@@ -180,7 +180,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
    * may have been made before, at an earlier try or by a replica that never responded, and the value may have been
    * replaced since.
    */
-  private onAnswered(
+  private onResponded(
     asked: ClientOperation,
     fields: ObservedRemoveModel,
     adding: AddedValue,

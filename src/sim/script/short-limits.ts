@@ -7,10 +7,10 @@
 
 import type { Limits } from "../../core/config/limits.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
-import type { NodeId, Row } from "../../core/ports.js";
+import type { NodeId, StoreEntry } from "../../core/ports.js";
 import { COLLECT_INTERVAL_SPREAD } from "../../core/repair/collection/tombstone-collection.js";
 import { entriesGoneAfterMs, skewMsMax } from "../../core/replica/entry-age.js";
-import { bucketOfRow, stateOfRecord } from "../../core/replica/rows.js";
+import { bucketIn, stateOfRecord } from "../../core/replica/storage-keys.js";
 import { pick, type Random } from "../../util/seeded-random.js";
 import type { Shape } from "./script.js";
 
@@ -77,12 +77,12 @@ export function forgetMsMax(limits: Limits, { commitMs, distanceMs }: Shape, row
  */
 export function deadRecord(
   node: NodeId,
-  stored: readonly Row[],
+  stored: readonly StoreEntry[],
   latticeOf: (bucket: string) => AnyLattice,
   wallMs: number,
 ): string | undefined {
   const dead = stored.find(({ key, value }) => {
-    const lattice = latticeOf(bucketOfRow(key));
+    const lattice = latticeOf(bucketIn(key));
     return lattice.isDead(lattice.decode(stateOfRecord(key, value)), wallMs);
   });
   return dead && `${node} has not forgotten row ${Buffer.from(dead.key).toString("hex")}`;

@@ -5,7 +5,7 @@
 import { contextText } from "../../../src/api/value-json.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Context } from "../../../src/core/crdt/causal-context.js";
-import { orderedToken } from "../../../src/core/replica/rows.js";
+import { orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { listingCursor } from "../../../src/server/http/feed/listing.js";
 import { openApi } from "../../../src/server/http/openapi.js";
 import { postKindOf } from "../../../src/server/http/operations.js";

@@ -8,7 +8,7 @@
  * node itself.
  */
 import fc from "fast-check";
-import { encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { readMessage, writeMessage } from "../../../src/core/rpc/codec.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { MalformedBytes, NO_BYTES, Reader, utf8, Writer } from "../../../src/util/bytes.js";
@@ -176,7 +176,7 @@ const NO_STATE = Uint8Array.of(0xff);
 function realRow(number: number): Uint8Array {
   const key = utf8(`garbage ${number % 100}`);
   const token = orderedToken(tokenOf(key));
-  return encodeRow({ placement: 0, token, bucket: "garbage", key, sort: NO_BYTES });
+  return encodeStorageKey({ placement: 0, token, bucket: "garbage", key, sort: NO_BYTES });
 }
 
 function flip(random: Random, bytes: Buffer): void {

@@ -1,21 +1,21 @@
 /** Reads the rows of running nodes directly from their database files. */
 import { join } from "node:path";
-import { type NodeId, type Row, StorageDamage } from "../../../src/core/ports.js";
-import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { type NodeId, StorageDamage, type StoreEntry } from "../../../src/core/ports.js";
+import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import { loadSqlite } from "../../../src/server/storage/sqlite-library.js";
 import { Table } from "../../../src/server/storage/table.js";
-import { differingRow } from "../../../src/sim/invariants.js";
+import { differingRecord } from "../../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
 
 /** Why the replicas are not equal; undefined if all owners have the same bytes, and each row matches its checksum. */
 export function apart(cluster: TorturedCluster): string | undefined {
-  const stored = new Map<NodeId, readonly Row[]>();
+  const stored = new Map<NodeId, readonly StoreEntry[]>();
   for (const id of cluster.ids) {
     const rows = readableRows(cluster.member(id).dataDir);
     if (rows === undefined || rows.some(isDamaged)) return `${id} still has a row that does not fit its checksum`;
     stored.set(id, rows);
   }
-  return differingRow(stored, cluster.layout);
+  return differingRecord(stored, cluster.layout);
 }
 
 /** Whether a row in the file does not match its checksum. */
@@ -25,7 +25,7 @@ export function isRotten(dataDir: string): boolean {
 }
 
 /** Undefined if SQLite cannot read the file. */
-function readableRows(dataDir: string): Row[] | undefined {
+function readableRows(dataDir: string): StoreEntry[] | undefined {
   try {
     return rowsOf(dataDir);
   } catch (error) {
@@ -35,17 +35,22 @@ function readableRows(dataDir: string): Row[] | undefined {
   }
 }
 
-function rowsOf(dataDir: string): Row[] {
+function rowsOf(dataDir: string): StoreEntry[] {
   const Database = loadSqlite();
   const database = new Database(join(dataDir, "store.db"), { readonly: true });
   try {
-    return new Table(database).scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY);
+    return new Table(database).scan(
+      ALL_RECORDS.from,
+      ALL_RECORDS.to,
+      Number.MAX_SAFE_INTEGER,
+      Number.POSITIVE_INFINITY,
+    );
   } finally {
     database.close();
   }
 }
 
-function isDamaged({ key, value }: Row): boolean {
+function isDamaged({ key, value }: StoreEntry): boolean {
   try {
     stateOfRecord(key, value);
     return false;

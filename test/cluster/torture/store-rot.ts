@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage } from "../../../src/core/ports.js";
-import { encodeRecord, encodeRow, orderedToken, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { encodeRecord, encodeStorageKey, orderedToken, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import { StorageOpenError } from "../../../src/server/storage/errors.js";
 import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
@@ -62,7 +62,7 @@ function rowsOf(): Rows {
   for (let number = 0; number < ROWS; number++) {
     const key = utf8(`key ${number}`);
     const token = orderedToken(tokenOf(key));
-    const row = encodeRow({ placement: 0, token, bucket: "rot", key, sort: new Uint8Array() });
+    const row = encodeStorageKey({ placement: 0, token, bucket: "rot", key, sort: new Uint8Array() });
     rows.set(row, encodeRecord(row, Buffer.alloc(VALUE_BYTES[number % 2] as number, `state ${number} `)));
   }
   return rows;

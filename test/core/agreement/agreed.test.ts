@@ -9,7 +9,7 @@ import { EMPTY_CONTEXT, lastStampOf } from "../../../src/core/crdt/causal-contex
 import type { Put } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
-import { ALL_ROWS, ownKey, ownRecord } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, ownKey, ownRecord } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8, Writer } from "../../../src/util/bytes.js";
 
@@ -314,7 +314,7 @@ test("a damaged row is fetched from the other owners when it is read", () => {
   const cluster = clusterOf({ seed: "damaged row" });
   assert.equal(kindOf(put(cluster, "n1", "a")), "ok");
   cluster.run(100);
-  const [storageKey = new Uint8Array()] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey = new Uint8Array()] = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   cluster.disk("n1").flip(storageKey, 0);
   assert.equal(get(cluster, "n1").value, "a");
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") === 1, 10_000);

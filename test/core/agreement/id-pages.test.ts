@@ -5,9 +5,9 @@ import { test } from "node:test";
 import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
 import { agreed } from "../../../src/core/crdt/agreed.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
-import { isPageRow } from "../../../src/core/replica/page-rows.js";
+import { isPageKey } from "../../../src/core/replica/page-records.js";
 import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { StoredBuckets } from "../../../src/core/replica/stored-buckets.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
@@ -49,7 +49,7 @@ class PagedCluster extends BusyCluster {
   }
 
   pagesAt(node: string): Uint8Array[] {
-    return this.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, 1000).filter(isPageRow);
+    return this.disk(node).keys(ALL_RECORDS.from, ALL_RECORDS.to, 1000).filter(isPageKey);
   }
 
   killProposer(): void {
@@ -60,7 +60,7 @@ class PagedCluster extends BusyCluster {
   /** Keeps new pages from all nodes but their proposer, until the returned function is called. */
   losePages(): () => void {
     return this.lose(
-      (message) => message.kind === "merge" && message.entries.some(({ storageKey }) => isPageRow(storageKey)),
+      (message) => message.kind === "merge" && message.entries.some(({ storageKey }) => isPageKey(storageKey)),
     );
   }
 }

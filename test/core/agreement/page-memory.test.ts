@@ -9,7 +9,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
 import { neededUntilMs, pageName } from "../../../src/core/crdt/id-page.js";
 import { KnownChanges } from "../../../src/core/crdt/known-changes.js";
-import { encodeRow } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey } from "../../../src/core/replica/storage-keys.js";
 import type { Reply, Request } from "../../../src/core/rpc/messages.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
@@ -22,7 +22,7 @@ const changes = Array.from({ length: 200 }, (_, serial) => ({ ...idOf(serial), v
 const BUSY: Agreed = { ...UNTOUCHED, known: KnownChanges.from(changes) };
 const CUT = cutOf(BUSY, 0, limits);
 const storageKeyOf = (key: number) =>
-  encodeRow({ placement: 0, token: 0n, bucket: "b", key: Uint8Array.of(key), sort: NO_BYTES });
+  encodeStorageKey({ placement: 0, token: 0n, bucket: "b", key: Uint8Array.of(key), sort: NO_BYTES });
 
 test("the pages in memory are bounded, and go when their time is over", () => {
   let nowMs = 0;

@@ -12,7 +12,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-cont
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
-import { bucketOfRow, SPACE } from "../../../src/core/replica/rows.js";
+import { bucketIn, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { awaitsFence, isForgotten, storedNameOf } from "../../../src/core/ring/generations.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
@@ -80,14 +80,14 @@ class Scene extends TransactionCluster {
   }
 
   /** The storage keys of one space. */
-  stored(node: string, space: number = SPACE.rows): Uint8Array[] {
+  stored(node: string, space: number = SPACE.records): Uint8Array[] {
     return this.disk(node).keys(Uint8Array.of(space, 0), Uint8Array.of(space + 1), 10_000);
   }
 
   /** The records and agreements of the first generation, on all disks. */
   get oldRecords(): number {
     const all = this.ids.flatMap((node) => [...this.stored(node), ...this.stored(node, SPACE.agreements)]);
-    return all.filter((key) => bucketOfRow(key) === TRIAL).length;
+    return all.filter((key) => bucketIn(key) === TRIAL).length;
   }
 
   get isForgotten(): boolean {
@@ -152,14 +152,14 @@ test("the purge reads only its own bucket, and goes on after a kill, through a w
   const scene = new Scene({ limits: { scanRowsMax: 16 }, buckets: { [TRIAL]: { type: "row", cells: "register" } } });
   scene.fill(60, { bucket: "other" });
   for (let index = 0; index < 80; index++) scene.set("wide", { sort: utf8(`c${index}`) });
-  const recordsOf = (bucket: string) => scene.stored("n1").filter((storageKey) => bucketOfRow(storageKey) === bucket);
+  const recordsOf = (bucket: string) => scene.stored("n1").filter((storageKey) => bucketIn(storageKey) === bucket);
   scene.disk("n1").flip(recordsOf(TRIAL)[70] as Uint8Array, 3);
   const storage = scene.storage("n3");
   const scan = storage.scan.bind(storage);
   let others = 0;
   storage.scan = (...bounds) => {
     const records = scan(...bounds);
-    if (bounds[2] <= 4) others += records.filter(({ key }) => bucketOfRow(key) === "other").length;
+    if (bounds[2] <= 4) others += records.filter(({ key }) => bucketIn(key) === "other").length;
     return records;
   };
   propose(scene, "n1", scene.member("n1").dropCommand(TRIAL));
@@ -289,8 +289,7 @@ test("an unfinished commit in a closed bucket moves with its partition", () => {
 test("a proposer makes no commit after the drop, though it was asked before", () => {
   const scene = new Scene(WITH_COORDINATOR);
   const heal = scene.lose(
-    (message) =>
-      message.kind === "prepare" && message.records.some(({ storageKey }) => bucketOfRow(storageKey) === TRIAL),
+    (message) => message.kind === "prepare" && message.records.some(({ storageKey }) => bucketIn(storageKey) === TRIAL),
   );
   scene.begin("n4", { writes: WRITES, timeoutMs: 10_000 });
   scene.run(100);
@@ -496,5 +495,5 @@ test("the scrubber removes a record whose damaged key spells a generation that l
   scene.run(100);
   scene.member("n1").repair({ isCheck: false, bucket: undefined });
   scene.run(10_000);
-  assert.deepEqual(scene.stored("n1").map(bucketOfRow), [bucketOfRow(storageKey)]);
+  assert.deepEqual(scene.stored("n1").map(bucketIn), [bucketIn(storageKey)]);
 });

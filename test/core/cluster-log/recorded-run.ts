@@ -6,7 +6,7 @@
 import { ClusterLog } from "../../../src/core/cluster-log/cluster-log.js";
 import { readStateRecord } from "../../../src/core/cluster-log/records.js";
 import type { NodeId, World } from "../../../src/core/ports.js";
-import { SPACE } from "../../../src/core/replica/rows.js";
+import { SPACE } from "../../../src/core/replica/storage-keys.js";
 import type { MessageOf, Reply } from "../../../src/core/rpc/messages.js";
 import type { Rpc } from "../../../src/core/rpc/rpc.js";
 import { SimDisk } from "../../../src/sim/disk.js";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { indispensable, type ProgressReports } from "../../../src/core/cluster-log/next-command.js";
-import { ALL_ROWS, ownKey, ownRecord } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, ownKey, ownRecord } from "../../../src/core/replica/storage-keys.js";
 import type { Phase } from "../../../src/core/ring/topology.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, Writer } from "../../../src/util/bytes.js";
@@ -187,7 +187,7 @@ test("a dead node is removed though another owner is killed, and misses a row be
   runUntilPhase(cluster, "copy");
   cluster.run(1000);
   cluster.crash("n2");
-  const [storageKey] = cluster.disk("n2").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = cluster.disk("n2").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   cluster.losePower("n2", 0);
   cluster.disk("n2").flipKey(storageKey as Uint8Array, 8 * 14);
   cluster.network.partition([["n2"], ["n1"]]);

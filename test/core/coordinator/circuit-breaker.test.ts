@@ -24,7 +24,7 @@ describe("a breaker", () => {
   test("opens at the tenth failure in a row, and an answer in between resets the count", () => {
     const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     assert.ok(!failed(breaker, 0, 9).includes(true));
-    assert.equal(breaker.onAnswered("n2", "write", 0), false, "it was not open");
+    assert.equal(breaker.onResponded("n2", "write", 0), false, "it was not open");
     assert.ok(!failed(breaker, 0, 9).includes(true));
     assert.deepEqual(failed(breaker, 0, 2), [true, false]);
     assert.ok(breaker.isOpen("n2", 69));
@@ -46,7 +46,7 @@ describe("a breaker", () => {
       assert.ok(breaker.onFailed("n2", "write", nowMs, nowMs));
       assert.ok(breaker.isOpen("n2", nowMs + least - 1) && !breaker.isOpen("n2", nowMs + most));
     }
-    assert.equal(breaker.onAnswered("n2", "write", nowMs), true);
+    assert.equal(breaker.onResponded("n2", "write", nowMs), true);
     assert.ok(!failed(breaker, nowMs, 9).includes(true));
   });
 
@@ -54,7 +54,7 @@ describe("a breaker", () => {
     const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     const silent = (askedMs: number, times: number) =>
       Array.from({ length: times }, () => breaker.onFailed("n2", "write", askedMs, 5000));
-    breaker.onAnswered("n2", "write", 4000);
+    breaker.onResponded("n2", "write", 4000);
     assert.ok(!silent(3999, 100).includes(true), "it died, came back and answered since");
     assert.ok(silent(4000, 10).includes(true), "it answered nothing that it was asked since");
     assert.ok(!breaker.isOpen("n2", 5200));
@@ -69,7 +69,7 @@ describe("a breaker", () => {
     breaker.onUp("n2", 50);
     assert.ok(!breaker.isOpen("n2", 50));
     assert.equal(breaker.onFailed("n2", "write", 49, 60), false, "sent before it was up");
-    assert.equal(breaker.onAnswered("n2", "write", 61), true);
+    assert.equal(breaker.onResponded("n2", "write", 61), true);
     breaker.onUp("n3", 70);
     assert.ok(!breaker.isOpen("n3", 70));
   });
@@ -77,12 +77,12 @@ describe("a breaker", () => {
   test("is opened by writes without an answer even if every read is answered, and a read does not close it", () => {
     const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     const openings = Array.from({ length: 10 }, (_, time) => {
-      breaker.onAnswered("n2", "read", 2000 * time + 1999);
+      breaker.onResponded("n2", "read", 2000 * time + 1999);
       return breaker.onFailed("n2", "write", 2000 * time, 2000 * (time + 1));
     });
     assert.equal(openings.indexOf(true), 9);
     assert.ok(breaker.isOpen("n2", 20_000));
-    assert.equal(breaker.onAnswered("n2", "read", 20_001), false);
+    assert.equal(breaker.onResponded("n2", "read", 20_001), false);
     assert.ok(breaker.isOpen("n2", 20_001));
   });
 

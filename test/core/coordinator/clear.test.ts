@@ -8,7 +8,7 @@ import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { markKeyOf } from "../../../src/core/replica/marks.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
-import { ALL_ROWS, sortOfRow } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, sortIn } from "../../../src/core/replica/storage-keys.js";
 import { storedBuckets } from "../../../src/core/replica/stored-buckets.js";
 import { areEqual } from "../../../src/sim/invariants.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
@@ -77,13 +77,13 @@ class Queue {
   storageKeys(node: string): Uint8Array[] {
     return this.cluster
       .disk(node)
-      .scan(ALL_ROWS.from, ALL_ROWS.to, 10_000, Number.POSITIVE_INFINITY)
+      .scan(ALL_RECORDS.from, ALL_RECORDS.to, 10_000, Number.POSITIVE_INFINITY)
       .map(({ key }) => key);
   }
 
   /** The sort keys of the records on a node's disk. */
   stored(node: string): string[] {
-    return this.storageKeys(node).map((storageKey) => textOf(sortOfRow(storageKey)));
+    return this.storageKeys(node).map((storageKey) => textOf(sortIn(storageKey)));
   }
 
   /** Runs `act` while a node is down. */

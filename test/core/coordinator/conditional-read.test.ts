@@ -9,7 +9,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { SetOrMap } from "../../../src/core/crdt/lattice.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { Skimmer } from "../../../src/core/crdt/skimmer.js";
-import { ALL_ROWS, isSoundRecord, SPACE } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, isSoundRecord, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
@@ -41,7 +41,7 @@ function sizeAt(cluster: SimCluster, node: string, request: Partial<ReadRequest>
 }
 
 function recordAt(cluster: SimCluster, node: string): Uint8Array {
-  return cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, 1)[0] as Uint8Array;
+  return cluster.disk(node).keys(ALL_RECORDS.from, ALL_RECORDS.to, 1)[0] as Uint8Array;
 }
 
 /** Counts the bytes that `work` sends, the records that it reads from disks, and the entries that it looks at. */
@@ -55,7 +55,7 @@ function costOf(cluster: SimCluster, work: () => void) {
   for (const storage of cluster.ids.map((node) => cluster.storage(node))) {
     const durable = storage.durable.bind(storage);
     storage.durable = (key) => {
-      if (key[0] === SPACE.rows) cost.records++;
+      if (key[0] === SPACE.records) cost.records++;
       return durable(key);
     };
   }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
@@ -20,7 +20,7 @@ function writeFour(ttlMs: number): { results: string[]; stored: string } {
     cluster.run(MINUTE_MS);
     return outcome.ok ? "ok" : outcome.failure.kind;
   });
-  const records = cluster.storage("n2").scan(ALL_ROWS.from, ALL_ROWS.to, 10);
+  const records = cluster.storage("n2").scan(ALL_RECORDS.from, ALL_RECORDS.to, 10);
   const texts = records.flatMap(({ value }) => Buffer.from(value).toString("latin1").match(/<.>/g) ?? []);
   return { results, stored: texts.join("") };
 }

@@ -8,7 +8,7 @@ import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/c
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { EditSet, Op } from "../../../src/core/crdt/operation.js";
-import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -233,7 +233,7 @@ for (const { type, what, first, second, third, left } of [
 /** The number of disks on which the record still has ids. */
 function disksWithIds(cluster: SimCluster): number {
   const bytes = (id: string) => {
-    const [record] = cluster.disk(id).scan(ALL_ROWS.from, ALL_ROWS.to, 10, Number.POSITIVE_INFINITY);
+    const [record] = cluster.disk(id).scan(ALL_RECORDS.from, ALL_RECORDS.to, 10, Number.POSITIVE_INFINITY);
     return record === undefined ? 0 : stateOfRecord(record.key, record.value).length;
   };
   return cluster.ids.filter((id) => bytes(id) > 300).length;

@@ -9,7 +9,7 @@ import type { ListOutcome, ListPosition } from "../../../src/core/coordinator/li
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { SPACE } from "../../../src/core/replica/rows.js";
+import { SPACE } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -287,7 +287,7 @@ test("a listing that finds nothing in long partitions reads each record at most 
   let records = 0;
   storage.scan = (...bounds) => {
     const found = scan(...bounds);
-    if (bounds[0][0] === SPACE.rows) records += found.length;
+    if (bounds[0][0] === SPACE.records) records += found.length;
     return found;
   };
   assert.deepEqual(listAll(cluster, "n1"), []);
@@ -304,7 +304,7 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
   let records = 0;
   storage.scan = (...bounds) => {
     const found = scan(...bounds);
-    if (bounds[0][0] === SPACE.rows) records += found.length;
+    if (bounds[0][0] === SPACE.records) records += found.length;
     return found;
   };
   let outcome: ListOutcome | undefined;

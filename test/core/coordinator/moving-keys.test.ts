@@ -7,7 +7,7 @@ import type { Level } from "../../../src/core/config/limits.js";
 import type { Failed } from "../../../src/core/coordinator/coordinator.js";
 import { planFor } from "../../../src/core/coordinator/quorum.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { firstTopology, type Topology } from "../../../src/core/ring/topology.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -67,7 +67,9 @@ class Move {
   }
 
   holders(): string[] {
-    return this.cluster.ids.filter((node) => this.cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, 1).length > 0);
+    return this.cluster.ids.filter(
+      (node) => this.cluster.disk(node).keys(ALL_RECORDS.from, ALL_RECORDS.to, 1).length > 0,
+    );
   }
 }
 

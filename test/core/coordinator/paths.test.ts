@@ -6,7 +6,7 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
 import type { Failure, ReadOutcome, WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { ALL_ROWS, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -53,7 +53,7 @@ function failureOf(outcome: ReadOutcome | WriteOutcome): Failure {
 function placeOf(cluster: SimCluster): { storageKey: Uint8Array; owners: readonly string[] } {
   const { ring } = cluster.member(cluster.ids[0] as string);
   const token = tokenOf(KEY);
-  const storageKey = encodeRow({
+  const storageKey = encodeStorageKey({
     placement: 0,
     token: orderedToken(token),
     bucket: "b",
@@ -432,7 +432,7 @@ test("two damaged rows of one partition are repaired one after the other", () =>
   const request = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", timeoutMs: DEADLINE_MS } as const;
   const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
   for (const key of ["k1", "k2"]) assert.ok(cluster.write("n1", { ...request, key: utf8(key), op }).ok);
-  const storageKeys = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 10);
+  const storageKeys = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 10);
   assert.equal(storageKeys.length, 2);
   for (const storageKey of storageKeys) cluster.disk("n1").damage(storageKey);
   const read = { bucket: "b", level: "ALL", timeoutMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true } as const;

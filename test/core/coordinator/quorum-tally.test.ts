@@ -23,24 +23,24 @@ function written(timeUs: number): Register {
 
 test("equal answers are enough", () => {
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
-  tally.onAnswered("n1", written(5), true);
+  tally.onResponded("n1", written(5), true);
   assert.ok(!tally.isEnough());
-  tally.onAnswered("n2", written(5), true);
+  tally.onResponded("n2", written(5), true);
   assert.ok(tally.isEnough());
   assert.deepEqual(tally.behind(), []);
 });
 
 test("two owners without the key agree: absence is an ordinary answer", () => {
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
-  tally.onAnswered("n1", undefined, true);
-  tally.onAnswered("n3", undefined, true);
+  tally.onResponded("n1", undefined, true);
+  tally.onResponded("n3", undefined, true);
   assert.ok(tally.isEnough() && tally.merged === undefined);
 });
 
 test("an owner that is behind counts once it has acknowledged its repair", () => {
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
-  tally.onAnswered("n1", written(5), true);
-  tally.onAnswered("n2", written(7), true);
+  tally.onResponded("n1", written(5), true);
+  tally.onResponded("n2", written(7), true);
   assert.ok(tally.hasResponse() && !tally.isEnough());
   assert.deepEqual(tally.behind(), ["n1"]);
   tally.onStored("n1", tally.merged, true);
@@ -49,41 +49,41 @@ test("an owner that is behind counts once it has acknowledged its repair", () =>
 
 test("a later, newer answer puts the earlier ones behind again", () => {
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
-  for (const node of ["n1", "n2"]) tally.onAnswered(node, written(5), true);
-  tally.onAnswered("n3", written(9), true);
+  for (const node of ["n1", "n2"]) tally.onResponded(node, written(5), true);
+  tally.onResponded("n3", written(9), true);
   assert.deepEqual(tally.behind(), ["n1", "n2"]);
   assert.ok(!tally.isEnough());
 });
 
 test("the answer of a rebuilding owner is merged and repaired, but never counts", () => {
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
-  tally.onAnswered("n1", undefined, false);
-  tally.onAnswered("n2", written(5), true);
+  tally.onResponded("n1", undefined, false);
+  tally.onResponded("n2", written(5), true);
   assert.equal(tally.received, 1);
   assert.deepEqual(tally.behind(), ["n1"]);
   tally.onStored("n1", written(5), false);
   assert.ok(!tally.isEnough());
-  tally.onAnswered("n3", written(5), true);
+  tally.onResponded("n3", written(5), true);
   assert.ok(tally.isEnough());
 });
 
 test("an acknowledged repair is no answer, even if the owner has become ready since", () => {
   // n1 became ready between its response and its acknowledgement. By now it may have more than it reported.
   const tally = new ReadTally(lattice, [group(2, "n1 n2 n3")]);
-  tally.onAnswered("n1", undefined, false);
-  tally.onAnswered("n2", written(5), true);
+  tally.onResponded("n1", undefined, false);
+  tally.onResponded("n2", written(5), true);
   tally.onStored("n1", written(5), true);
   assert.ok(!tally.isEnough());
-  tally.onAnswered("n3", written(7), true);
+  tally.onResponded("n3", written(7), true);
   assert.equal(register.lastStamp(tally.merged as Register)?.timeUs, 7);
 });
 
 test("every group needs its own answers", () => {
   const tally = new ReadTally(lattice, [group(2, "a1 a2 a3"), group(2, "b1 b2 b3")]);
-  for (const node of ["a1", "a2", "a3", "b1"]) tally.onAnswered(node, written(5), true);
+  for (const node of ["a1", "a2", "a3", "b1"]) tally.onResponded(node, written(5), true);
   assert.ok(!tally.isEnough());
   assert.equal(tally.received, 3);
-  tally.onAnswered("b2", written(5), true);
+  tally.onResponded("b2", written(5), true);
   assert.ok(tally.isEnough());
 });
 
@@ -164,7 +164,7 @@ test("the tally agrees with a slow and simple count, after any sequence of answe
       const newest = new Map<string, number>();
       const ready = new Map<string, boolean>();
       for (const [node, timeUs, isReady] of responses) {
-        tally.onAnswered(node, written(timeUs), isReady);
+        tally.onResponded(node, written(timeUs), isReady);
         newest.set(node, Math.max(timeUs, newest.get(node) ?? 0));
         ready.set(node, isReady);
       }

@@ -11,13 +11,13 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { type Register, register } from "../../../src/core/crdt/register.js";
 import {
-  encodeRow,
+  encodeStorageKey,
   orderedToken,
   recordBounds,
-  sortOfRow,
+  sortIn,
   stateOfRecord,
   TOKEN_MAX,
-} from "../../../src/core/replica/rows.js";
+} from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, compareBytes, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -118,7 +118,7 @@ const asCells = (sorts: readonly string[]) => sorts.map((sort) => `${sort}=${sor
 function rowOfCell(cluster: SimCluster, sort: string, key = "k"): Uint8Array {
   const placement = cluster.member("n1").ring.placementOf("b");
   const address = { placement, token: orderedToken(tokenOf(utf8(key))), bucket: "b", key: utf8(key), sort: utf8(sort) };
-  return encodeRow(address);
+  return encodeStorageKey(address);
 }
 
 for (const level of ["ONE", "QUORUM", "ALL", "LOCAL_QUORUM"] as const) {
@@ -349,8 +349,8 @@ function slowModel(cluster: SimCluster): Map<string, Register> {
   for (const id of cluster.ids) {
     for (const { key: storageKey, value } of cluster.storage(id).scan(from, to, 10_000)) {
       const state = register.decode(stateOfRecord(storageKey, value));
-      const name = bytesToMapKey(sortOfRow(storageKey));
-      model.set(name, { sort: sortOfRow(storageKey), state: register.merge(model.get(name)?.state, state) });
+      const name = bytesToMapKey(sortIn(storageKey));
+      model.set(name, { sort: sortIn(storageKey), state: register.merge(model.get(name)?.state, state) });
     }
   }
   const cells = [...model.values()].sort((a, b) => compareBytes(a.sort, b.sort));

@@ -18,7 +18,7 @@ function latenciesOf(): Latencies {
 function respond(latencies: Latencies, node: string, durationMs: number, count = 200, startMs = 0): number {
   for (let index = 0; index < count; index++) {
     const askedMs = startMs + index;
-    latencies.onAnswered(latencies.onAsked(node, askedMs), askedMs + durationMs);
+    latencies.onResponded(latencies.onAsked(node, askedMs), askedMs + durationMs);
   }
   return startMs + count + durationMs;
 }
@@ -63,7 +63,7 @@ test("a replica with a call older than usual is avoided until it answers", () =>
   assert.equal(latencies.isAvoided("a1", nowMs + 1, true), false);
   assert.equal(latencies.isAvoided("a1", nowMs + 10, true), true);
   assert.equal(latencies.isAvoided("a2", nowMs + 10, true), false);
-  latencies.onAnswered(call, nowMs + 50);
+  latencies.onResponded(call, nowMs + 50);
   assert.equal(latencies.isAvoided("a1", nowMs + 50, true), false);
 });
 
@@ -76,7 +76,7 @@ test("a replica whose last call got no answer is avoided until it answers, but s
   const probe = latencies.onAsked("a1", nowMs + 2000);
   assert.equal(latencies.isAvoided("a1", nowMs + 2001, true), true);
   assert.equal(latencies.isAvoided("a1", nowMs + 2000 + peerProbeIntervalMs, true), false, "the next probe");
-  latencies.onAnswered(probe, nowMs + 2003);
+  latencies.onResponded(probe, nowMs + 2003);
   assert.equal(latencies.isAvoided("a1", nowMs + 2003, true), false);
 });
 
@@ -109,7 +109,7 @@ test("a replica that is much slower than its neighbours is avoided until it is f
   while (latencies.describe("a3", probeMs).overdue) {
     assert.ok(probeMs < nowMs + 20 * latencyHalfLifeMs, "it is never restored");
     probeMs += peerProbeIntervalMs;
-    for (const node of ["a1", "a2", "a3"]) latencies.onAnswered(latencies.onAsked(node, probeMs - 2), probeMs);
+    for (const node of ["a1", "a2", "a3"]) latencies.onResponded(latencies.onAsked(node, probeMs - 2), probeMs);
   }
 });
 
@@ -133,7 +133,7 @@ function hedgedShare(seed: number, slowShare: number, slowMs: number, recalls: b
     if (durationMs > afterMs && recalls) {
       call.cancelledAtAgeMs = afterMs;
       latencies.onRefused(call, nowMs + durationMs);
-    } else latencies.onAnswered(call, nowMs + durationMs);
+    } else latencies.onResponded(call, nowMs + durationMs);
   }
   return hedged / asked;
 }
@@ -173,7 +173,7 @@ test("ended calls are forgotten, so memory does not grow with the number of call
 test("the usual time falls within seconds after a busy spell, however many calls that has had", () => {
   const latencies = latenciesOf();
   for (let index = 0; index < 50_000; index++)
-    latencies.onAnswered(latencies.onAsked("a1", index / 10), index / 10 + 15);
+    latencies.onResponded(latencies.onAsked("a1", index / 10), index / 10 + 15);
   const nowMs = respond(latencies, "a1", 3, 4000, 5015);
   assert.ok(latencies.usualMs("a1", 0.95, nowMs) <= 3 * QUANTILE_ERROR);
 });

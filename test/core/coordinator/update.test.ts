@@ -7,7 +7,7 @@ import type { Failure, WriteOutcome, WriteRequest } from "../../../src/core/coor
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -354,7 +354,7 @@ test("increments of a damaged row that are still in a hint are not lost when its
   cluster.run(2500);
   cluster.network.heal();
   cluster.runUntil(() => ["n2", "n3"].every((id) => cluster.member("n1").opinionOf(id).alive));
-  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   cluster.disk("n1").damage(storageKey as Uint8Array);
   read(cluster, "n1", "ONE");
   cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") > 0);
@@ -498,7 +498,7 @@ for (const type of ["counter", "siblings"]) {
  */
 function rotKeys(cluster: SimCluster, node: string): void {
   const disk = cluster.disk(node);
-  for (const storageKey of disk.keys(ALL_ROWS.from, ALL_ROWS.to, 100))
+  for (const storageKey of disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 100))
     disk.flipKey(storageKey, 8 * (storageKey.length - 1) + 6);
 }
 

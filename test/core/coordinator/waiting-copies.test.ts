@@ -6,7 +6,7 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
 import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { keyOfRow } from "../../../src/core/replica/rows.js";
+import { keyIn } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8, wordAt } from "../../../src/util/bytes.js";
 import { datacenters, messageIn } from "./datacenter-cluster.js";
@@ -46,7 +46,7 @@ class Writer {
     const { message } = messageIn({ frame });
     if (message.kind === "read") this.sent.push("read");
     if (message.kind !== "merge" && message.kind !== "relay") return;
-    this.sent.push(message.entries.map(({ storageKey }) => textOf(keyOfRow(storageKey))).join(" "));
+    this.sent.push(message.entries.map(({ storageKey }) => textOf(keyIn(storageKey))).join(" "));
     this.topologyVersions.push(wordAt(frame, 4));
   }
 

@@ -29,7 +29,7 @@ const set = (text: string, expiresAtMs?: number): Edit => ({
   text,
   expiresAtMs,
   keepsExpiry: false,
-  answersOld: false,
+  returnsOld: false,
 });
 const DEL: Edit = { kind: "delete" };
 const incr = (by = 1): Edit => ({ kind: "add", type: "string", name: "", by: String(by) });

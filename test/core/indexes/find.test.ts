@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { type BucketConfig, DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { FoundItem } from "../../../src/core/indexes/find.js";
 import type { IndexQuery } from "../../../src/core/indexes/terms.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { below, between, happens, pick, type Random } from "../../../src/util/seeded-random.js";
@@ -216,7 +216,7 @@ test("an agreed write is found while it is only accepted", () => {
   const outcome = cluster.write("n1", putOf("new", { n: 2 }));
   assert.ok(outcome.ok);
   for (const id of cluster.ids) cluster.crash(id);
-  for (const id of cluster.ids) assert.equal(cluster.disk(id).keys(ALL_ROWS.from, ALL_ROWS.to, 9).length, 1);
+  for (const id of cluster.ids) assert.equal(cluster.disk(id).keys(ALL_RECORDS.from, ALL_RECORDS.to, 9).length, 1);
   cluster.startAll();
   assert.deepEqual(cluster.keys(), ["k", "new"]);
   cluster.awaitRightEntries();

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { ALL_INDEXES, expiryOfEntry } from "../../../src/core/indexes/index-entries.js";
 import type { Write } from "../../../src/core/ports.js";
 import { entriesOfBucket } from "../../../src/core/replica/directory-records.js";
-import { ALL_ROWS, SPACE } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { wrongEntryAt } from "../../../src/sim/checkers/index-entries.js";
 import { bytesToMapKey, textOf, utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
@@ -41,7 +41,7 @@ test("a write that is pending when the index is created gets its entry", () => {
   cluster.run(300);
   cluster.member("n1").write({ ...putOf("k", { n: 1 }), stampUs: cluster.clock.wallMs() * 1000 }, () => {});
   cluster.run(20);
-  assert.equal(cluster.disk("n2").keys(ALL_ROWS.from, ALL_ROWS.to, 9).length, 1);
+  assert.equal(cluster.disk("n2").keys(ALL_RECORDS.from, ALL_RECORDS.to, 9).length, 1);
   cluster.build();
   assert.deepEqual(cluster.keys(), ["first", "k"]);
 });
@@ -71,7 +71,7 @@ test("a value that is only accepted gets its entry, also if an earlier process h
   for (const upMs of [undefined, 0, 15_000]) {
     const cluster = new IndexedCluster({ nodes: 1, newCluster: true }, { isAgreed: true }).fill(20);
     cluster.run(1000);
-    for (const key of cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 20))
+    for (const key of cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 20))
       writeBehindNode(cluster, { key, value: undefined });
     if (upMs !== undefined) {
       cluster.crash("n1");
@@ -221,7 +221,7 @@ test("an entry that the disk cannot read makes the node rebuild its store, and t
 
 test("the entries of a damaged row go when it is replaced", () => {
   const cluster = new IndexedCluster().fill(1).build();
-  cluster.disk("n1").flip(cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1)[0] as Uint8Array, 200);
+  cluster.disk("n1").flip(cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1)[0] as Uint8Array, 200);
   cluster.put("k0", { n: 7 });
   cluster.run(1000);
   cluster.awaitRightEntries();
@@ -229,7 +229,7 @@ test("the entries of a damaged row go when it is replaced", () => {
 
 test("the building waits for a damaged row and for room on the disk", () => {
   const cluster = new IndexedCluster().fill(5);
-  cluster.disk("n1").flip(cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1)[0] as Uint8Array, 200);
+  cluster.disk("n1").flip(cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1)[0] as Uint8Array, 200);
   cluster.disk("n2").hasReserveOnly = true;
   cluster.create();
   cluster.run(5000);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { keyAt } from "../../../src/core/indexes/index-entries.js";
-import { ownRecord, readOwnRecord } from "../../../src/core/replica/rows.js";
+import { ownRecord, readOwnRecord } from "../../../src/core/replica/storage-keys.js";
 import { bytesToMapKey, textOf } from "../../../src/util/bytes.js";
 import { IndexedCluster, putOf } from "../indexed-cluster.js";
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
 import type { Clock } from "../../../src/core/ports.js";
-import { ALL_ROWS, ownKey, SPACE, sortOfRow } from "../../../src/core/replica/rows.js";
 import { shelfWrite } from "../../../src/core/replica/shelf-records.js";
+import { ALL_RECORDS, ownKey, SPACE, sortIn } from "../../../src/core/replica/storage-keys.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
@@ -60,7 +60,7 @@ test("every job completes a pass on an overloaded node", () => {
     cluster.put(key, 1, { bucket: "row of register", sort: utf8("cell"), level: "ALL" });
   }
   const storage = cluster.storage("n1");
-  const records = storage.scan(ALL_ROWS.from, ALL_ROWS.to, 100);
+  const records = storage.scan(ALL_RECORDS.from, ALL_RECORDS.to, 100);
   storage.commit(
     records.map(({ key, value }) => shelfWrite(key, "unknown", value)),
     () => {},
@@ -122,8 +122,8 @@ for (const [name, keys, cells] of [
       for (const key of names) node.clear({ ...range, key: utf8(key) }, ({ ok }) => assert.ok(ok));
       cluster.run(LAG_MS);
     }
-    const records = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 2 * written, Number.POSITIVE_INFINITY);
-    const left = records.filter(({ key }) => sortOfRow(key).length > 0).length;
+    const records = cluster.disk("n1").scan(ALL_RECORDS.from, ALL_RECORDS.to, 2 * written, Number.POSITIVE_INFINITY);
+    const left = records.filter(({ key }) => sortIn(key).length > 0).length;
     assert.ok(left <= 4 * keys * cells, `${left} of ${written} cells are left`);
   });
 }

@@ -5,8 +5,8 @@ import { test } from "node:test";
 import type { NodeId } from "../../../src/core/ports.js";
 import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { HintStore } from "../../../src/core/replica/hints.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { WHOLE_SHELF } from "../../../src/core/replica/shelf-records.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { computeLayout, type Layout, partitionOf, replicasIn } from "../../../src/core/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../../src/core/ring/topology.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
@@ -166,7 +166,7 @@ test("a damaged record does not hold up the replacement of a dead node", () => {
   const it = new Changing({});
   it.cluster.crash("n3");
   const disk = it.cluster.disk("n2");
-  const [storageKey] = disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   disk.flip(storageKey as Uint8Array, 9);
   // While n3 may come back, it may have a write that n1 lacks.
   for (const key of KEYS) readOf(it.cluster, "n2", key, "ONE");
@@ -278,7 +278,7 @@ test("a row that no owner can read does not hold a change up for ever", () => {
   const it = new Changing({ nodes: 4, spares: 1, limits: { settleMs: 60_000 } }, []);
   it.writeOnlyAt("n3", "lone");
   const disk = it.cluster.disk("n3");
-  for (const key of disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1)) disk.damage(key);
+  for (const key of disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 1)) disk.damage(key);
   it.cluster.startAll(2000);
   it.plan({ members: ["n4"], replication: 1 }).goTo("read-new");
   assert.equal(it.cluster.member("n4").progress().unreadyNew, 0);
@@ -425,7 +425,7 @@ test("a placement that is added while nodes run gets trees, and becomes ready", 
 
 test("the bytes of partitions are estimated from their rows", () => {
   const { cluster } = new Changing({});
-  const records = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, KEYS.length, Number.POSITIVE_INFINITY);
+  const records = cluster.disk("n1").scan(ALL_RECORDS.from, ALL_RECORDS.to, KEYS.length, Number.POSITIVE_INFINITY);
   const stored = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   const estimated = cluster
     .member("n1")

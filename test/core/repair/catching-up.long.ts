@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { TombstoneCollection } from "../../../src/core/repair/collection/tombstone-collection.js";
-import { ALL_ROWS, SPACE } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
@@ -37,7 +37,7 @@ function filled(keys: number): SimCluster {
 /** Starts n3, checks that all replicas are soon equal, and counts what the nodes have read until then. */
 function readsOfStart(cluster: SimCluster): { rows: number; others: number } {
   const reads = { rows: 0, others: 0 };
-  const count = (key: Uint8Array) => reads[key[0] === SPACE.rows ? "rows" : "others"]++;
+  const count = (key: Uint8Array) => reads[key[0] === SPACE.records ? "rows" : "others"]++;
   for (const disk of cluster.ids.map((id) => cluster.disk(id))) {
     const { scan, read } = disk;
     disk.scan = (...bounds) => {
@@ -108,12 +108,12 @@ test("a torn copy that was written over the store is not ready before it has the
   cluster.run(5000);
   cluster.crash("n3");
   disk.restore("snapshot");
-  const [key] = disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1) as [Uint8Array];
+  const [key] = disk.keys(ALL_RECORDS.from, ALL_RECORDS.to, 1) as [Uint8Array];
   disk.write(new Map([[bytesToMapKey(key), { key, value: undefined }]]));
   cluster.start("n3");
   // The scrubber's reads never end here, because in a large store it would come hours later.
   const storage = cluster.storage("n3");
-  storage.readAhead = (reads) => reads.some((read) => "to" in read && read.to === ALL_ROWS.to);
+  storage.readAhead = (reads) => reads.some((read) => "to" in read && read.to === ALL_RECORDS.to);
   storage.isSlow = () => true;
   cluster.runUntil(() => cluster.member("n3").describe().rebuilding > 0);
   cluster.runUntil(() => cluster.member("n3").describe().rebuilding === 0);

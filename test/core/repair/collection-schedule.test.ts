@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Write } from "../../../src/core/ports.js";
-import { ALL_ROWS, ownKey, ownRecord, SPACE, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, ownKey, ownRecord, SPACE, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
 import { founded, planOf, propose, settle } from "../cluster-log/logged-cluster.js";
@@ -42,11 +42,11 @@ test("where nothing can be collected nothing is read, and a delete costs the sam
   writeMany(cluster, "lasting", 500, putOf("x"));
   writeMany(cluster, "later", 500, expiringIn(cluster, HOUR_MS));
   assert.equal(
-    readsDuring(t, cluster, [SPACE.rows, SPACE.schedule], () => cluster.run(10_000)),
+    readsDuring(t, cluster, [SPACE.records, SPACE.schedule], () => cluster.run(10_000)),
     0,
   );
   writeMany(cluster, "lasting", 10, DELETE);
-  assert.ok(readsDuring(t, cluster, [SPACE.rows], () => cluster.run(3000)) <= 100);
+  assert.ok(readsDuring(t, cluster, [SPACE.records], () => cluster.run(3000)) <= 100);
   assert.deepEqual(recordsOfAll(cluster), [990, 990, 990]);
   restart(cluster, "n1", "kill");
   cluster.run(3000);
@@ -62,7 +62,7 @@ test("a node that is down holds up only its own rows, which are counted and not 
   const { ring } = cluster.member("n1");
   const left = cluster
     .disk("n1")
-    .keys(ALL_ROWS.from, ALL_ROWS.to, 1000)
+    .keys(ALL_RECORDS.from, ALL_RECORDS.to, 1000)
     .map((storageKey) => ring.replicasOf(0, (storageKey[2] as number) >> 4));
   assert.ok(left.length > 0 && left.every((owners) => owners.includes("n5")));
   assert.ok(cluster.meter("n1").sum("murmur_tombstones_collected_total") > 0);
@@ -71,7 +71,7 @@ test("a node that is down holds up only its own rows, which are counted and not 
     left.filter(([leader]) => leader === "n1").length,
   );
   assert.equal(
-    readsDuring(t, cluster, [SPACE.rows, SPACE.schedule], () => cluster.run(5000)),
+    readsDuring(t, cluster, [SPACE.records, SPACE.schedule], () => cluster.run(5000)),
     0,
   );
 });

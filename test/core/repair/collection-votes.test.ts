@@ -5,8 +5,8 @@ import { layoutHistoryOf } from "../../../src/core/cluster-log/layout-history.js
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
-import type { Row } from "../../../src/core/ports.js";
-import { ALL_ROWS, encodeRecord, stateOfRecord } from "../../../src/core/replica/rows.js";
+import type { StoreEntry } from "../../../src/core/ports.js";
+import { ALL_RECORDS, encodeRecord, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
 import { founded, planOf, propose, stateOf } from "../cluster-log/logged-cluster.js";
@@ -113,7 +113,7 @@ function withLargeValue(options: Partial<SimClusterOptions> = {}) {
   const isLargeAt = (node: string) =>
     cluster
       .disk(node)
-      .scan(ALL_ROWS.from, ALL_ROWS.to, 1, 1)
+      .scan(ALL_RECORDS.from, ALL_RECORDS.to, 1, 1)
       .map(({ value }) => value.length > 1000);
   return { cluster, areLarge: () => cluster.ids.flatMap(isLargeAt) };
 }
@@ -164,7 +164,7 @@ for (const owner of [1, 2])
       cluster.run(100);
     };
     const lattice = latticeNamed("counter") as AnyLattice;
-    const stored = (node: string) => cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1, 1)[0] as Row;
+    const stored = (node: string) => cluster.disk(node).scan(ALL_RECORDS.from, ALL_RECORDS.to, 1, 1)[0] as StoreEntry;
     const stateAt = (node: string) => lattice.decode(stateOfRecord(stored(node).key, stored(node).value));
     for (let id = 0; id < 5; id++) add(id);
     // This is what is left when the leader is killed in the middle of a collection.

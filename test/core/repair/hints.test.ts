@@ -9,7 +9,7 @@ import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { ALL_HINTS, partsOfHintKey } from "../../../src/core/replica/hint-index.js";
-import { encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -25,7 +25,7 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
 
 function storageKeyOf(key: string): Uint8Array {
   const token = orderedToken(tokenOf(utf8(key)));
-  return encodeRow({ placement: 0, token, bucket: "b", key: utf8(key), sort: new Uint8Array(0) });
+  return encodeStorageKey({ placement: 0, token, bucket: "b", key: utf8(key), sort: new Uint8Array(0) });
 }
 
 /** The owners of a key in preference order, and all other nodes. */
@@ -189,7 +189,7 @@ test("an unreadable hint does not hold up the others", () => {
   const [oldest] = cluster
     .disk("n1")
     .keys(ALL_HINTS.from, ALL_HINTS.to, 10)
-    .filter((key) => Buffer.from(partsOfHintKey(key).row).equals(storageKeyOf("a")));
+    .filter((key) => Buffer.from(partsOfHintKey(key).storageKey).equals(storageKeyOf("a")));
   cluster.disk("n1").damage(oldest as Uint8Array);
   returnOf(cluster, "n3");
   assert.match(storedAt(cluster, "n3", "b") ?? "", /b$/);

@@ -4,7 +4,7 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Limits } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { StorageDamage } from "../../../src/core/ports.js";
-import { keyOfRow } from "../../../src/core/replica/rows.js";
+import { keyIn } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
@@ -221,7 +221,7 @@ test("a row that the disk does not store is tried again at ever longer intervals
   };
   cluster.disk("n2").damage(storageKey);
   const read = { bucket: "b", level: "ALL", timeoutMs: 100, hedge: DEFAULT_HEDGE, readRepair: true } as const;
-  const key = keyOfRow(storageKey);
+  const key = keyIn(storageKey);
   for (let second = 0; second < 40; second++) {
     cluster.read("n1", { ...read, key });
     cluster.run(1000);
@@ -404,7 +404,7 @@ test("the scrubber corrects a leaf that was summed while a bit of a digest was f
   cluster.disk("n2").flip(flickering, digestBit);
   // The repair of the other record makes the node sum their leaf again.
   cluster.disk("n2").flip(damaged, 0);
-  const request = { bucket: "b", key: keyOfRow(damaged), timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
+  const request = { bucket: "b", key: keyIn(damaged), timeoutMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
   cluster.read("n2", { ...request, level: "ALL" });
   cluster.run(100);
   cluster.disk("n2").flip(flickering, digestBit);

@@ -5,7 +5,7 @@ import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js"
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { SPACE } from "../../../src/core/replica/rows.js";
+import { SPACE } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf as putOfJson } from "../indexed-cluster.js";

@@ -8,7 +8,7 @@ import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { countIds } from "../../../src/core/crdt/idempotency.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -59,7 +59,7 @@ class BusyKey {
   }
 
   idsAt(node: string): number {
-    const [record] = this.cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY);
+    const [record] = this.cluster.disk(node).scan(ALL_RECORDS.from, ALL_RECORDS.to, 1, Number.POSITIVE_INFINITY);
     return record === undefined ? 0 : countIds(stateOfRecord(record.key, record.value));
   }
 

@@ -4,7 +4,7 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { treeKey } from "../../../src/core/replica/merkle/tree-record.js";
-import { isSoundRecord, keyOfRow } from "../../../src/core/replica/rows.js";
+import { isSoundRecord, keyIn } from "../../../src/core/replica/storage-keys.js";
 import { SimDisk } from "../../../src/sim/disk.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import { SimRandom } from "../../../src/sim/random.js";
@@ -409,7 +409,7 @@ for (const kind of ["unreadable", "changed"] as const) {
     cluster.storage("n2").release();
     cluster.run(10);
     if (kind === "unreadable") cluster.disk("n2").damage(victim.key);
-    const keyOf = keyOfRow(victim.key);
+    const keyOf = keyIn(victim.key);
     const readAll = () =>
       cluster.read("n1", {
         bucket: "b",

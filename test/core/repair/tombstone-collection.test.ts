@@ -5,8 +5,8 @@ import { test } from "node:test";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { KNOWN_CHANGE_BYTES } from "../../../src/core/crdt/known-changes.js";
-import type { Row } from "../../../src/core/ports.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import type { StoreEntry } from "../../../src/core/ports.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, recordCountOf, write } from "../replica/tombstone-cluster.js";
@@ -33,7 +33,7 @@ test("tombstones behind an unreadable row are collected", () => {
   // No other owner has this record, so it cannot be repaired.
   cluster.network.partition([[leader], others]);
   assert.ok(write(cluster, leader, "lone", putOf("x"), "ONE").ok);
-  const [lone] = cluster.disk(leader).keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [lone] = cluster.disk(leader).keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   cluster.disk(leader).damage(lone as Uint8Array);
   cluster.network.heal();
   cluster.run(3000);
@@ -50,7 +50,7 @@ test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends
     assert.ok(cluster.write("n1", { ...request, op: DELETE, id: changeIdOf("once", DELETE) }).ok);
     cluster.run(100);
     const disk = cluster.disk(cluster.member("n1").ring.replicasOf(0, 0)[0] as string);
-    const [record] = disk.scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY) as [Row];
+    const [record] = disk.scan(ALL_RECORDS.from, ALL_RECORDS.to, 1, Number.POSITIVE_INFINITY) as [StoreEntry];
     return { cluster, disk, record };
   };
   const recordBytes = deleted().record.value.length;

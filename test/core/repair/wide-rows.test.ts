@@ -5,9 +5,9 @@ import { test } from "node:test";
 import type { Limits } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { register } from "../../../src/core/crdt/register.js";
-import type { NodeId, Row } from "../../../src/core/ports.js";
+import type { NodeId, StoreEntry } from "../../../src/core/ports.js";
 import { PURGE_NOTES } from "../../../src/core/replica/marks.js";
-import { ALL_ROWS, encodeRecord, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, encodeRecord, encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { firstTopology } from "../../../src/core/ring/topology.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, equalBytes, utf8 } from "../../../src/util/bytes.js";
@@ -32,9 +32,9 @@ function sortOf(index: number): string {
   return String(index).padStart(10, "0");
 }
 
-function recordOf(index: number, wallMs: number): Row {
+function recordOf(index: number, wallMs: number): StoreEntry {
   const address = { placement: 0, token: orderedToken(tokenOf(KEY)), bucket: "b", key: KEY };
-  const storageKey = encodeRow({ ...address, sort: utf8(sortOf(index)) });
+  const storageKey = encodeStorageKey({ ...address, sort: utf8(sortOf(index)) });
   const stamp = { timeUs: (wallMs - 60_000) * 1000, actor: 1n };
   const state = { stamp, tombstone: false, contentType: "", value: utf8(VALUE), expiresAtMs: undefined };
   return { key: storageKey, value: encodeRecord(storageKey, register.encode(state)) };
@@ -43,7 +43,7 @@ function recordOf(index: number, wallMs: number): Row {
 /** A running cluster in which n1, n2 and n3 have one wide row. It counts the bytes that its nodes send. */
 class WideRow {
   readonly cluster: SimCluster;
-  readonly records: readonly Row[];
+  readonly records: readonly StoreEntry[];
   readonly rowBytes: number;
   sentBytes = 0;
 
@@ -109,7 +109,7 @@ class WideRow {
       Buffer.concat(
         cluster
           .storage(id)
-          .scan(ALL_ROWS.from, ALL_ROWS.to, 2 * CELLS)
+          .scan(ALL_RECORDS.from, ALL_RECORDS.to, 2 * CELLS)
           .map(({ value }) => value),
       );
     const isSound = (id: NodeId) =>
@@ -339,7 +339,7 @@ test("a cell that has disappeared from the disk comes back, though clients never
   const { cluster } = row;
   row.missAtN3([sortOf(CELLS - 1)]);
   row.awaitEqual();
-  const { key } = row.records[1500] as Row;
+  const { key } = row.records[1500] as StoreEntry;
   cluster.disk("n3").write(new Map([[bytesToMapKey(key), { key, value: undefined }]]));
   // Time passes with each turn of the scrubber, so that writes land while it reads the row.
   const storage = cluster.storage("n3");

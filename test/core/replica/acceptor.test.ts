@@ -9,14 +9,14 @@ import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.j
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { FLOOR_KEY } from "../../../src/core/replica/agreement-floor.js";
-import { encodeRecord, encodeRow } from "../../../src/core/replica/rows.js";
+import { encodeRecord, encodeStorageKey } from "../../../src/core/replica/storage-keys.js";
 import type { AgreementResponse } from "../../../src/core/rpc/agreement-messages.js";
 import { SimDisk } from "../../../src/sim/disk.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
-const STORAGE_KEY = encodeRow({ placement: 0, token: 1n, bucket: "b", key: utf8("k"), sort: new Uint8Array(0) });
+const STORAGE_KEY = encodeStorageKey({ placement: 0, token: 1n, bucket: "b", key: utf8("k"), sort: new Uint8Array(0) });
 const SANE_US = 1000;
 const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 

@@ -7,7 +7,7 @@ import { MIB } from "../../../src/core/config/limit.js";
 import { redis } from "../../../src/core/crdt/redis.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import { CollectionCache } from "../../../src/core/replica/collection-cache.js";
-import { encodeRow } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey } from "../../../src/core/replica/storage-keys.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { at, changeOf } from "../crdt/arbitraries.js";
 
@@ -28,7 +28,13 @@ function sortedSet(score: string, actor = 1) {
 function cacheAfterReads(bytes: Uint8Array, keys: number): CollectionCache {
   const cache = new CollectionCache({ nowMs: () => 0 }, () => LATTICE, BOUNDS);
   for (let key = 0; key < keys; key++) {
-    const storageKey = encodeRow({ placement: 0, token: 0n, bucket: "ranks", key: utf8(`${key}`), sort: NO_BYTES });
+    const storageKey = encodeStorageKey({
+      placement: 0,
+      token: 0n,
+      bucket: "ranks",
+      key: utf8(`${key}`),
+      sort: NO_BYTES,
+    });
     cache.onRead(storageKey, bytes);
     assert.ok(LATTICE.viewInParts?.(cache.stateOf(storageKey, LATTICE, bytes).state, 0).collection);
     assert.ok(cache.usedBytes <= BOUNDS.bytesMax);

@@ -5,7 +5,7 @@ import { writeStamp } from "../../../src/core/crdt/stamp.js";
 import type { StorageError, World, Write } from "../../../src/core/ports.js";
 import { agreementKeyOf } from "../../../src/core/replica/acceptor.js";
 import { DerivedWrites, type RecordChange, stateInRecord } from "../../../src/core/replica/derived.js";
-import { encodeRecord, encodeRow, ownKey, ownRecord } from "../../../src/core/replica/rows.js";
+import { encodeRecord, encodeStorageKey, ownKey, ownRecord } from "../../../src/core/replica/storage-keys.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimDisk } from "../../../src/sim/disk.js";
@@ -13,7 +13,8 @@ import { SimStorage } from "../../../src/sim/storage.js";
 import { NO_BYTES, textOf, utf8, Writer } from "../../../src/util/bytes.js";
 
 const DERIVED_KEY = ownKey("derived");
-const storageKeyIn = (bucket: string) => encodeRow({ placement: 0, token: 1n, bucket, key: utf8("k"), sort: NO_BYTES });
+const storageKeyIn = (bucket: string) =>
+  encodeStorageKey({ placement: 0, token: 1n, bucket, key: utf8("k"), sort: NO_BYTES });
 const STORAGE_KEY = storageKeyIn("watched");
 const put = (key: Uint8Array, state: string): Write => ownRecord(key, utf8(state));
 

@@ -9,7 +9,14 @@ import type { Op } from "../../../src/core/crdt/operation.js";
 import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
 import { entriesOfBucket, readCoverage } from "../../../src/core/replica/directory-records.js";
-import { ALL_ROWS, bucketOfRow, ownKey, ownRecord, SPACE, stateOfRecord } from "../../../src/core/replica/rows.js";
+import {
+  ALL_RECORDS,
+  bucketIn,
+  ownKey,
+  ownRecord,
+  SPACE,
+  stateOfRecord,
+} from "../../../src/core/replica/storage-keys.js";
 import { Checks } from "../../../src/sim/checkers/checks.js";
 import { missingEntry } from "../../../src/sim/checkers/listings.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
@@ -64,7 +71,7 @@ class Store extends SimCluster {
     let foreign = 0;
     storage.scan = (...bounds) => {
       const records = scan.apply(storage, bounds);
-      foreign += records.filter(({ key }) => key[0] === SPACE.rows && bucketOfRow(key) !== bucket).length;
+      foreign += records.filter(({ key }) => key[0] === SPACE.records && bucketIn(key) !== bucket).length;
       return records;
     };
     assert.deepEqual([this.keys(bucket), foreign], [keys, 0]);
@@ -77,8 +84,8 @@ class Store extends SimCluster {
   }
 
   storageKeys(bucket: string): Uint8Array[] {
-    const all = this.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 100_000);
-    return all.filter((storageKey) => bucketOfRow(storageKey) === bucket);
+    const all = this.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 100_000);
+    return all.filter((storageKey) => bucketIn(storageKey) === bucket);
   }
 
   /** Begins to remove records, as collection, purge and hand-over do. */
@@ -141,7 +148,7 @@ test("a thousand buckets leave no entry behind their rows", () => {
   const buckets = named(1000, "b");
   store.batch("n1", { reads: [], writes: buckets.map((bucket) => ({ ...WRITING, bucket, key: utf8("k") })) });
   for (const bucket of ["b1", "b10", "b999"]) store.assertCheap(bucket, ["k"]);
-  store.remove(store.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1000));
+  store.remove(store.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1000));
   store.run(100);
   assert.deepEqual(
     buckets.flatMap((bucket) => store.entries(bucket)),
@@ -232,8 +239,8 @@ test("no damaged key leads a build past other rows", () => {
   const { scan } = storage;
   storage.scan = (...bounds) => {
     const records = scan.apply(storage, bounds);
-    return bounds[0] === ALL_ROWS.from
-      ? [...records, { key: Uint8Array.of(SPACE.rows, 9), value: utf8("x") }]
+    return bounds[0] === ALL_RECORDS.from
+      ? [...records, { key: Uint8Array.of(SPACE.records, 9), value: utf8("x") }]
       : records;
   };
   store.assertCheap("small", FEW);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CollectedRecords } from "../../../src/core/replica/collected-records.js";
-import { digestOfRecord, encodeRecord } from "../../../src/core/replica/rows.js";
+import { digestOfRecord, encodeRecord } from "../../../src/core/replica/storage-keys.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { utf8 } from "../../../src/util/bytes.js";
 

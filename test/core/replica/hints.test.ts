@@ -12,7 +12,7 @@ import type { SentHint } from "../../../src/core/replica/hint-index.js";
 import { ALL_HINTS } from "../../../src/core/replica/hint-index.js";
 import { HintStore } from "../../../src/core/replica/hints.js";
 import type { Ownership } from "../../../src/core/replica/readiness.js";
-import { encodeRow } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey } from "../../../src/core/replica/storage-keys.js";
 import type { Entry } from "../../../src/core/rpc/messages.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimClock } from "../../../src/sim/clock.js";
@@ -147,7 +147,13 @@ class Desk {
 }
 
 function entryOf(key: string, value: string, createdAtUs: number): Entry {
-  const storageKey = encodeRow({ placement: 0, token: 7n, bucket: "b", key: utf8(key), sort: new Uint8Array(0) });
+  const storageKey = encodeStorageKey({
+    placement: 0,
+    token: 7n,
+    bucket: "b",
+    key: utf8(key),
+    sort: new Uint8Array(0),
+  });
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
   const state = lattice.encode(
     lattice.mutate(undefined, { op, stamp: { timeUs: createdAtUs, actor: 1n }, context: EMPTY_CONTEXT }),

@@ -6,7 +6,7 @@ import { treeFault } from "../../../src/core/replica/merkle/check.js";
 import { Merkle } from "../../../src/core/replica/merkle/tree.js";
 import { ALL_TREES } from "../../../src/core/replica/merkle/tree-record.js";
 import type { Ownership } from "../../../src/core/replica/readiness.js";
-import { encodeRecord, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
+import { encodeRecord, encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimDisk, type Tail } from "../../../src/sim/disk.js";
@@ -35,7 +35,7 @@ export const OWNERS: Ownership = {
 export function storageKeyOf(key: number): Uint8Array {
   const bytes = utf8(`key ${key}`);
   const token = orderedToken(tokenOf(bytes));
-  return encodeRow({ placement: key % 2, token, bucket: "b", key: bytes, sort: new Uint8Array(0) });
+  return encodeStorageKey({ placement: key % 2, token, bucket: "b", key: bytes, sort: new Uint8Array(0) });
 }
 
 /** The store and trees of one node, over its restarts. */

@@ -16,8 +16,8 @@ import {
 } from "../../../src/core/replica/merkle/leaves.js";
 import { ALL_TREES } from "../../../src/core/replica/merkle/tree-record.js";
 import type { Ownership } from "../../../src/core/replica/readiness.js";
-import { ALL_ROWS, SPACE, TOKEN_BITS } from "../../../src/core/replica/rows.js";
 import { readSlice } from "../../../src/core/replica/slice.js";
+import { ALL_RECORDS, SPACE, TOKEN_BITS } from "../../../src/core/replica/storage-keys.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
@@ -278,8 +278,8 @@ test("two replicas that cannot read the same row differ in its leaf, and in no o
 function halfLeaf(bench: Bench): number | undefined {
   const looked = leafSums(bench);
   const sums = looked.map(newSum);
-  const first = Uint8Array.of(SPACE.rows, 0);
-  for (const storageKey of bench.disk.keys(first, Uint8Array.of(SPACE.rows, 1), 100)) {
+  const first = Uint8Array.of(SPACE.records, 0);
+  for (const storageKey of bench.disk.keys(first, Uint8Array.of(SPACE.records, 1), 100)) {
     const leaf = bench.merkle.leaves.leafOfStorageKey(storageKey);
     const sum = sums[leaf] as Sum;
     if (areSame(sum, looked[leaf] as Sum)) return leaf;
@@ -359,14 +359,14 @@ test("a walk skips unreadable rows, and no readable ones except those between th
     fc.property(fc.uniqueArray(fc.nat(59), { maxLength: 12 }), fc.integer({ min: 1, max: 70 }), (damaged, rowsMax) => {
       const bench = filled();
       const sound = bench.disk
-        .keys(ALL_ROWS.from, ALL_ROWS.to, 100)
+        .keys(ALL_RECORDS.from, ALL_RECORDS.to, 100)
         .map((storageKey) => Buffer.from(storageKey).toString("hex"));
       for (const each of damaged) bench.damage(each);
       const seen: string[] = [];
       let gaps = 0;
-      for (let from: Uint8Array | undefined = ALL_ROWS.from; from !== undefined; ) {
-        const slice = readSlice(bench.storage, from, ALL_ROWS.to, { rowsMax, bytesMax: 500 });
-        seen.push(...slice.rows.map(({ key: storageKey }) => Buffer.from(storageKey).toString("hex")));
+      for (let from: Uint8Array | undefined = ALL_RECORDS.from; from !== undefined; ) {
+        const slice = readSlice(bench.storage, from, ALL_RECORDS.to, { rowsMax, bytesMax: 500 });
+        seen.push(...slice.entries.map(({ key: storageKey }) => Buffer.from(storageKey).toString("hex")));
         if (slice.gapFrom !== undefined) gaps++;
         from = slice.next;
       }

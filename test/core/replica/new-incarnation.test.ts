@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import type { Tail } from "../../../src/sim/disk.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -35,7 +35,7 @@ const incarnationOf = (cluster: SimCluster, node: string) => cluster.member(node
  */
 function damage(cluster: SimCluster): void {
   const before = incarnationOf(cluster, "n1");
-  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   cluster.disk("n1").damage(storageKey as Uint8Array);
   cluster.member("n1").read({ ...KEY, level: "ALL", hedge: DEFAULT_HEDGE, readRepair: true }, () => {});
   cluster.runUntil(() => incarnationOf(cluster, "n1") !== before);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
 import { Deadline } from "../../eventually.js";
@@ -130,7 +130,7 @@ test("a copy that lacks rows, because it was made while they were written, does 
   cluster.runUntil(() => !cluster.runs("n3"));
   const everything = [Uint8Array.of(0), Uint8Array.of(255)] as const;
   const files = cluster.disk("n3").scan(...everything, 1_000_000, Number.POSITIVE_INFINITY);
-  const copied = files.filter(({ key }) => key[0] !== ALL_ROWS.from[0]);
+  const copied = files.filter(({ key }) => key[0] !== ALL_RECORDS.from[0]);
   assert.equal(copied.length, files.length - 1);
   cluster.wipe("n3");
   cluster.disk("n3").write(new Map(copied.map((record) => [bytesToMapKey(record.key), record])));
@@ -335,7 +335,7 @@ test("a store that misses rows before any peer has said what it remembers does n
   const cluster = clusterOf({ seed: "alone", partitions: 1, bucket: { type: "counter" } });
   for (const key of ["a", "b"]) assert.ok(write(cluster, "n1", key, { kind: "add", by: 1 }, "ALL").ok);
   cluster.crash("n1");
-  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  const [storageKey] = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1);
   cluster.losePower("n1", 0);
   cluster.disk("n1").flipKey(storageKey as Uint8Array, 8 * 14);
   cluster.network.partition([["n1"], ["n2", "n3"]]);

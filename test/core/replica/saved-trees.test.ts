@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { Write } from "../../../src/core/ports.js";
 import { HybridClock } from "../../../src/core/replica/hybrid-clock.js";
 import { ALL_TREES, treeKey } from "../../../src/core/replica/merkle/tree-record.js";
-import { ownRecord, partitionOfRow, SPACE } from "../../../src/core/replica/rows.js";
+import { ownRecord, partitionIn, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { bytesToMapKey, Writer } from "../../../src/util/bytes.js";
 import { type Bench, filled, LIMITS, OWNERS, recordsReadAtStart, storageKeyOf } from "./merkle-bench.js";
 
@@ -158,7 +158,7 @@ test("the trees of 0.3.0 are used until their partition is written", () => {
 test("after a time under 0.3.0 only the partitions that it has written are read", () => {
   const bench = savedAndChanged();
   bench.onDisk(8, undefined);
-  onDisk(bench, { key: treeKey(0, partitionOfRow(storageKeyOf(8), OWNERS.partitions)), value: undefined });
+  onDisk(bench, { key: treeKey(0, partitionIn(storageKeyOf(8), OWNERS.partitions)), value: undefined });
   const read = recordsReadAfterKill(bench);
   assert.ok(read > 0 && read < 30, `${read} rows`);
 });

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { ALL_ROWS, bucketOfRow } from "../../../src/core/replica/rows.js";
 import type { BucketSize, StoreSizes } from "../../../src/core/replica/size-sampler.js";
+import { ALL_RECORDS, bucketIn } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
@@ -37,8 +37,8 @@ function sampled(cluster: SimCluster): StoreSizes {
 }
 
 function onDisk(cluster: SimCluster, bucket: string): BucketSize {
-  const all = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 1_000_000, Number.POSITIVE_INFINITY);
-  const records = all.filter(({ key }) => bucketOfRow(key) === bucket);
+  const all = cluster.disk("n1").scan(ALL_RECORDS.from, ALL_RECORDS.to, 1_000_000, Number.POSITIVE_INFINITY);
+  const records = all.filter(({ key }) => bucketIn(key) === bucket);
   return {
     bucket,
     rows: records.length,

@@ -5,7 +5,7 @@ import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import type { NodeId } from "../../../src/core/ports.js";
-import { ALL_ROWS, SPACE } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
@@ -54,7 +54,7 @@ export function readOf(
 }
 
 export function recordCountOf(cluster: SimCluster, node: NodeId): number {
-  const records = cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1_000_000, Number.POSITIVE_INFINITY).length;
+  const records = cluster.disk(node).scan(ALL_RECORDS.from, ALL_RECORDS.to, 1_000_000, Number.POSITIVE_INFINITY).length;
   if (cluster.runs(node)) assert.equal(cluster.member(node).describe().rows, records, "a tree counts other rows");
   return records;
 }

@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { encodeRow, orderedToken, partitionOfRow, partitionTokens } from "../../../src/core/replica/rows.js";
+import {
+  encodeStorageKey,
+  orderedToken,
+  partitionIn,
+  partitionTokens,
+} from "../../../src/core/replica/storage-keys.js";
 import {
   computeLayout,
   decodeLayout,
@@ -65,7 +70,7 @@ test("a row lies in the partition of its token", () => {
   fc.assert(
     fc.property(powers, tokens, (partitions, token) => {
       const address = { placement: 0, token: orderedToken(token), bucket: "b", key: utf8("k"), sort: utf8("") };
-      assert.equal(partitionOfRow(encodeRow(address), partitions), partitionOf(partitions, token));
+      assert.equal(partitionIn(encodeStorageKey(address), partitions), partitionOf(partitions, token));
     }),
   );
 });

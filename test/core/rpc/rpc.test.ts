@@ -39,9 +39,9 @@ function nodesOf(refusal?: Refused["reason"]) {
         served.push(`${from} to ${self}: ${kind}`);
         reply({ kind: "read-reply", responses: [] });
       },
-      onAnswered() {},
+      onResponded() {},
       onLaterTopology() {},
-      onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
+      onNoResponse: (to) => assert.fail(`${self} has waited for ${to}`),
     });
     return { turn, rpc };
   };

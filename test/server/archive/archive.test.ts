@@ -7,7 +7,7 @@ import { cutNamed, instantText } from "../../../src/cli/stores/as-of.js";
 import { openPointInTime } from "../../../src/cli/stores/point-in-time.js";
 import type { Storage } from "../../../src/core/ports.js";
 import { RequiredAbilities } from "../../../src/core/replica/required-abilities.js";
-import { ownRecord, SPACE } from "../../../src/core/replica/rows.js";
+import { ownRecord, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { storedTokens, tokensRecord } from "../../../src/core/replica/token-table.js";
 import { fold } from "../../../src/server/archive/fold.js";
 import { ArchiveFolder } from "../../../src/server/archive/folder.js";
@@ -54,7 +54,7 @@ test("at each cut, backup and archive equal the disk", SLOW, async (context) => 
       await node.commit(pick(true, true, false) ? ownRecord(key, value) : { key, value: undefined });
       if (count === 10 && seconds % 30 === 0) cluster.backUp();
       if (count === 20 && seconds === 50)
-        await node.commit(ownRecord(Uint8Array.of(SPACE.rows), Buffer.alloc(5 * MIB)));
+        await node.commit(ownRecord(Uint8Array.of(SPACE.records), Buffer.alloc(5 * MIB)));
       if (count === 30 && seconds % 40 === 0) await node.stop().then(() => node.start());
     }
     node.storage.setFull(true);

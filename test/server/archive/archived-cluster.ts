@@ -12,7 +12,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { StorageError, Write } from "../../../src/core/ports.js";
 import { READINESS_KEY } from "../../../src/core/replica/empty-disk.js";
-import { encodeRow, orderedToken, ownRecord } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey, orderedToken, ownRecord } from "../../../src/core/replica/storage-keys.js";
 import { changeLayout, type Layout } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
 import { firstTopology } from "../../../src/core/ring/topology.js";
@@ -219,7 +219,13 @@ export class ArchivedCluster {
 
   async put(name: string, text: string, nodes: readonly ArchivedNode[] = this.running): Promise<void> {
     const key = utf8(name);
-    const row = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "users", key, sort: NO_BYTES });
+    const row = encodeStorageKey({
+      placement: 0,
+      token: orderedToken(tokenOf(key)),
+      bucket: "users",
+      key,
+      sort: NO_BYTES,
+    });
     const lattice = latticeNamed("register") as AnyLattice;
     const op = { kind: "put", contentType: "text/plain", value: utf8(text), expiresAtMs: undefined } as const;
     const stamp = { timeUs: 1000 * this.clock.wallMs() + this.stamps++, actor: 1n };

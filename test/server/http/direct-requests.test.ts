@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { parseServerTiming } from "../../../src/client/values/values.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/util/direct-responses.js";
@@ -120,7 +120,7 @@ async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[num
     if (answer.headers["murmur-context"] !== undefined) contexts.set(path, answer.headers["murmur-context"]);
     answers.push(meaningOf(method, answer));
   }
-  const rows = cluster.ids.map((id) => cluster.storage(id).scan(ALL_ROWS.from, ALL_ROWS.to, 1000));
+  const rows = cluster.ids.map((id) => cluster.storage(id).scan(ALL_RECORDS.from, ALL_RECORDS.to, 1000));
   const metrics = await countsOf(edge);
   framed.socket.destroy();
   await edge.stop();

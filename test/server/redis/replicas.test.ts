@@ -19,7 +19,8 @@ const set = (text: string): Op => ({
 const KEY = { bucket: "redis", key: utf8("k"), timeoutMs: 2000 };
 
 const requestOf = (op: Op, level: Level = "QUORUM"): WriteRequest => ({ ...KEY, op, context: EMPTY_CONTEXT, level });
-const answerOf = (outcome: WriteOutcome) => (outcome.ok ? (outcome.answers?.[0]?.text ?? "OK") : outcome.failure.kind);
+const answerOf = (outcome: WriteOutcome) =>
+  outcome.ok ? (outcome.responses?.[0]?.text ?? "OK") : outcome.failure.kind;
 
 function clusterOf(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 1, nodes: 3, types: ["redis"], ...options });

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { encodeRecord, encodeRow, keyOfRow } from "../../../src/core/replica/rows.js";
+import { encodeRecord, encodeStorageKey, keyIn } from "../../../src/core/replica/storage-keys.js";
 import {
   type Backup,
   backupAt,
@@ -78,12 +78,18 @@ class Stored {
     const reader = connectReader(target);
     const rows = new Table(reader).scan(Uint8Array.of(0), Uint8Array.of(0xff), 1e6, Number.POSITIVE_INFINITY);
     reader.close();
-    return Object.fromEntries(rows.map(({ key, value }) => [String(keyOfRow(key)), String(value.subarray(16))]));
+    return Object.fromEntries(rows.map(({ key, value }) => [String(keyIn(key)), String(value.subarray(16))]));
   }
 }
 
 function rowOf(key: string): Uint8Array {
-  return encodeRow({ placement: 0, token: BigInt(key.length), bucket: "b", key: Buffer.from(key), sort: NO_BYTES });
+  return encodeStorageKey({
+    placement: 0,
+    token: BigInt(key.length),
+    bucket: "b",
+    key: Buffer.from(key),
+    sort: NO_BYTES,
+  });
 }
 
 test("a backup that waits for its turn has the rows of its snapshot, though the store drops them meanwhile", () => {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
-import { encodeRow, ownKey } from "../../../src/core/replica/rows.js";
+import { encodeStorageKey, ownKey } from "../../../src/core/replica/storage-keys.js";
 import { bucketSizesIn } from "../../../src/server/storage/bucket-sizes.js";
 import { connect, writeStore } from "../../../src/server/storage/open.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
@@ -20,7 +20,7 @@ test("each bucket has its own rows, whatever their tokens and placements are", (
     insert.run(ownKey("cluster"), Buffer.from("no row of a bucket"));
     for (const [index, bucket] of names.entries()) {
       const row = { placement: index % 2, token: BigInt(7 * index), bucket, key: Buffer.from("key"), sort: NO_BYTES };
-      insert.run(encodeRow(row), Buffer.alloc(100));
+      insert.run(encodeStorageKey(row), Buffer.alloc(100));
     }
   });
   const bytesOf = (bucket: string) => 1 + 1 + 8 + 1 + bucket.length + 2 + "key".length + 100;

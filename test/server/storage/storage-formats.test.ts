@@ -6,7 +6,13 @@ import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
 import { RequiredAbilities, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
-import { ALL_ROWS, encodeRecord, encodeRow, isSoundRecord, orderedToken } from "../../../src/core/replica/rows.js";
+import {
+  ALL_RECORDS,
+  encodeRecord,
+  encodeStorageKey,
+  isSoundRecord,
+  orderedToken,
+} from "../../../src/core/replica/storage-keys.js";
 import { backupFormatOf, readPart } from "../../../src/server/storage/backup-parts.js";
 import { copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
 import { bucketSizesIn } from "../../../src/server/storage/bucket-sizes.js";
@@ -31,7 +37,7 @@ const open = (dir: string) => openStorage({ dir, durability: "os", limits: DEFAU
 
 function rowAt(index: number): Uint8Array {
   const key = Buffer.from(`key ${index}`);
-  return encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "b", key, sort: NO_BYTES });
+  return encodeStorageKey({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "b", key, sort: NO_BYTES });
 }
 
 function putAt(index: number, bytes = LARGE): Write {
@@ -171,7 +177,7 @@ describe("large values", () => {
       sql(dir, "UPDATE rows SET value = 2 WHERE key = ?", rowAt(0));
       await using(dir, async (storage) => {
         assert.deepEqual([unsound(storage), stateOf(storage, 0)], [[0], "damaged"]);
-        assert.equal(storage.scan(ALL_ROWS.from, ALL_ROWS.to, 2 * ROWS).length, ROWS);
+        assert.equal(storage.scan(ALL_RECORDS.from, ALL_RECORDS.to, 2 * ROWS).length, ROWS);
         await write(storage, [repair]);
         assert.deepEqual(storage.durable(rowAt(0)), repair.value);
         assert.deepEqual(storage.durable(rowAt(1)), putAt(1).value);

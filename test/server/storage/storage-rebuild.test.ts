@@ -15,7 +15,13 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage } from "../../../src/core/ports.js";
-import { ALL_ROWS, encodeRecord, encodeRow, isSoundRecord, orderedToken } from "../../../src/core/replica/rows.js";
+import {
+  ALL_RECORDS,
+  encodeRecord,
+  encodeStorageKey,
+  isSoundRecord,
+  orderedToken,
+} from "../../../src/core/replica/storage-keys.js";
 import { connect } from "../../../src/server/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -32,7 +38,13 @@ function open(dir: string): SqliteStorage {
 
 function rowAt(index: number): Uint8Array {
   const key = Buffer.from(`key ${index}`);
-  return encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "b", key, sort: new Uint8Array(0) });
+  return encodeStorageKey({
+    placement: 0,
+    token: orderedToken(tokenOf(key)),
+    bucket: "b",
+    key,
+    sort: new Uint8Array(0),
+  });
 }
 
 const stateAt = (index: number) => Buffer.alloc(100, `state ${index} `);
@@ -97,7 +109,7 @@ async function inFolder(body: (dir: string) => Promise<void>): Promise<void> {
 function disorderIn(storage: SqliteStorage, bounds: readonly Uint8Array[]): number {
   let disorder = 0;
   for (const [index, to] of bounds.entries()) {
-    const from = bounds[index - 1] ?? ALL_ROWS.from;
+    const from = bounds[index - 1] ?? ALL_RECORDS.from;
     try {
       const keys = storage.scan(from, to, ROWS).map(({ key }) => key);
       const isAfter = (key: Uint8Array, at: number) => Buffer.compare(keys[at - 1] ?? from, key) < (at === 0 ? 1 : 0);
@@ -115,10 +127,10 @@ describe("the rebuild of a store on disk", () => {
   test("a scan reports keys out of order, and never returns a row outside its bounds", () =>
     inFolder(async (dir) => {
       const storage = await spoilt(dir, flipKeys);
-      const bounds = Array.from({ length: 256 }, (_, byte) => Uint8Array.of(...ALL_ROWS.from, 0, byte));
-      assert.ok(disorderIn(storage, [...bounds, ALL_ROWS.to]) > 0);
+      const bounds = Array.from({ length: 256 }, (_, byte) => Uint8Array.of(...ALL_RECORDS.from, 0, byte));
+      assert.ok(disorderIn(storage, [...bounds, ALL_RECORDS.to]) > 0);
       await rebuild(storage);
-      assert.equal(disorderIn(storage, [...bounds, ALL_ROWS.to]), 0);
+      assert.equal(disorderIn(storage, [...bounds, ALL_RECORDS.to]), 0);
       await close(storage);
     }));
 
@@ -128,7 +140,7 @@ describe("the rebuild of a store on disk", () => {
       assert.ok(foundRows(storage) < ROWS * 0.9, "searches in the damaged tree miss rows");
       assert.equal(await rebuild(storage), ROWS);
       assert.equal(foundRows(storage), ROWS * 0.9);
-      const rows = storage.scan(ALL_ROWS.from, ALL_ROWS.to, 10_000);
+      const rows = storage.scan(ALL_RECORDS.from, ALL_RECORDS.to, 10_000);
       assert.equal(rows.length, ROWS);
       assert.ok(rows.every(({ key }, at) => at === 0 || Buffer.compare(rows[at - 1]?.key as Uint8Array, key) < 0));
       assert.equal(rows.filter(({ key, value }) => isSoundRecord(key, value)).length, ROWS * 0.9);
@@ -173,7 +185,7 @@ describe("the rebuild of a store on disk", () => {
       await close(storage);
       const again = open(dir);
       assert.ok(again.durable(rowAt(ROWS)) !== undefined && again.durable(rowAt(ROWS + 1)) !== undefined);
-      assert.equal(again.scan(ALL_ROWS.from, ALL_ROWS.to, 10_000).length, ROWS + 2);
+      assert.equal(again.scan(ALL_RECORDS.from, ALL_RECORDS.to, 10_000).length, ROWS + 2);
       await close(again);
     }));
 

@@ -35,7 +35,7 @@ async function givenInSteps(context: TestContext, waitedMs: number): Promise<str
     const from: Uint8Array = next;
     const before = mock.callCount();
     const slice = ahead.step(TO, () => readSlice(table, from, TO, STEP));
-    walked.push(...slice.rows.map(({ key }) => String(key)));
+    walked.push(...slice.entries.map(({ key }) => String(key)));
     given.push(mock.calls.slice(before).flatMap((call) => call.arguments[0] as string[]));
     next = slice.next;
   }

@@ -13,10 +13,16 @@ import { PeerSettings } from "../../../src/core/membership/peer-settings.js";
 import { conflictOf, parseSettings, settingsText } from "../../../src/core/membership/shared-settings.js";
 import { type Buckets, bucketsOf } from "../../../src/core/node/buckets.js";
 import { LiveConfig } from "../../../src/core/node/live-config.js";
-import type { Row, Write } from "../../../src/core/ports.js";
+import type { StoreEntry, Write } from "../../../src/core/ports.js";
 import { BucketPurge } from "../../../src/core/repair/bucket-purge.js";
 import { Replica } from "../../../src/core/replica/replica.js";
-import { ALL_ROWS, bucketOfRow, encodeRecord, encodeRow, stateOfRecord } from "../../../src/core/replica/rows.js";
+import {
+  ALL_RECORDS,
+  bucketIn,
+  encodeRecord,
+  encodeStorageKey,
+  stateOfRecord,
+} from "../../../src/core/replica/storage-keys.js";
 import { type StoredBucket, StoredBuckets } from "../../../src/core/replica/stored-buckets.js";
 import { storedNameOf } from "../../../src/core/ring/generations.js";
 import { Ring } from "../../../src/core/ring/ring.js";
@@ -47,8 +53,8 @@ function sampleStates(): Map<string, Uint8Array> {
     );
   }
   sample.run(1000);
-  const records = sample.storage("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 10);
-  return new Map(records.map(({ key, value }) => [bucketOfRow(key), stateOfRecord(key, value)]));
+  const records = sample.storage("n1").scan(ALL_RECORDS.from, ALL_RECORDS.to, 10);
+  return new Map(records.map(({ key, value }) => [bucketIn(key), stateOfRecord(key, value)]));
 }
 
 function fileWith(line: Line): ClusterConfig {
@@ -142,7 +148,7 @@ export class NodeView {
     const { ring, buckets, live, knowledge } = this;
     const { storage, notes } = this.openDisk();
     const records = stored.map(({ bucket, type, placement }, index) => {
-      const key = encodeRow({ bucket, placement, token: BigInt(index), key: utf8("k"), sort: utf8("") });
+      const key = encodeStorageKey({ bucket, placement, token: BigInt(index), key: utf8("k"), sort: utf8("") });
       return { key, value: encodeRecord(key, STATES.get(type) as Uint8Array) };
     });
     storage.commit(records, () => {});
@@ -164,7 +170,7 @@ export class NodeView {
       merkle: {
         commit: (key: Uint8Array, _: unknown, __: unknown, onDone: () => void) => remove(key, "deleted", onDone),
       },
-      shelf: { move: ({ key }: Row, onDone: () => void) => remove(key, "shelved", onDone) },
+      shelf: { move: ({ key }: StoreEntry, onDone: () => void) => remove(key, "shelved", onDone) },
     } as never);
     purge.start();
     purge.onScrubbed(records);
@@ -179,7 +185,7 @@ export class NodeView {
   }
 
   private openDisk() {
-    let records: Row[] = [];
+    let records: StoreEntry[] = [];
     const durable = (key: Uint8Array) => records.find((record) => compareBytes(record.key, key) === 0)?.value;
     const storage = {
       durable,

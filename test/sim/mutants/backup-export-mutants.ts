@@ -59,7 +59,7 @@ export const BACKUP_EXPORT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "export-resumes-without-mark",
     defect: "cleared cells come back when an export goes on within their row",
-    edits: [{ file: ROWS, find: "lattice.hasMarks && isRow(from)", replace: "false" }],
+    edits: [{ file: ROWS, find: "lattice.hasMarks && isStorageKey(from)", replace: "false" }],
     killedBy: [TESTS, "damage of all"],
   },
 ];

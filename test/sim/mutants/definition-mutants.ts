@@ -25,7 +25,7 @@ export const DEFINITION_MUTANTS: readonly DirectedMutant[] = [
     "without-placement",
     "nodes compare the type of a bucket, but not its replication",
     [SEARCH, "from a dropped bucket"],
-    [DISPUTES, "&& placementIn(ours) === placementIn(theirs)", ""],
+    [DISPUTES, "&& announcedPlacement(ours) === announcedPlacement(theirs)", ""],
   ),
   mutant(
     "by-cut-lists",

@@ -25,7 +25,7 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
         find: "read?.view ?? lattice.view(lattice.decode(candidate.state), nowMs));",
         replace: `read?.view ?? lattice.view(lattice.decode(candidate.state), nowMs));
           if (places.length === 0 && read) {
-            this.items.add(candidate.place, { key: keyOfRow(candidate.storageKey), sort: sortOfRow(candidate.storageKey), view: read.view });
+            this.items.add(candidate.place, { key: keyIn(candidate.storageKey), sort: sortIn(candidate.storageKey), view: read.view });
           }`,
       },
     ],
@@ -101,7 +101,13 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "accepted-state-has-no-entry",
     defect: "the values of agreed buckets get entries only when they are in a row",
-    edits: [{ file: ENTRIES, find: "if (!isRow(storageKey))", replace: "if (!isRow(storageKey) || isAccepted)" }],
+    edits: [
+      {
+        file: ENTRIES,
+        find: "if (!isStorageKey(storageKey))",
+        replace: "if (!isStorageKey(storageKey) || isAccepted)",
+      },
+    ],
     killedBy: [QUERIES, "while it is only accepted"],
   },
   {

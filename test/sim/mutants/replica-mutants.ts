@@ -4,7 +4,7 @@ import { type Mutant, withFault } from "./mutant.js";
 
 const REGISTER = "core/crdt/register.js";
 const REPLICA = "core/replica/replica.js";
-const ROWS = "core/replica/rows.js";
+const ROWS = "core/replica/storage-keys.js";
 const VOTES = "core/replica/readiness.js";
 const MINT = "core/replica/hybrid-clock.js";
 

@@ -18,7 +18,7 @@ import { hereOf, locate } from "../../../src/core/coordinator/coordinator.js";
 import { planFor, quorumOf } from "../../../src/core/coordinator/quorum.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Cancel, NodeId } from "../../../src/core/ports.js";
-import { stateOfRecord } from "../../../src/core/replica/rows.js";
+import { stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { Entry, Reply, Request } from "../../../src/core/rpc/messages.js";
 import { assert } from "../../../src/util/assert.js";
 import { utf8 } from "../../../src/util/bytes.js";

@@ -9,7 +9,7 @@
 import type { Limits } from "../../../src/core/config/limits.js";
 import { agreed } from "../../../src/core/crdt/agreed.js";
 import type { Cancel, NodeId } from "../../../src/core/ports.js";
-import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { Entry, Reply, Request } from "../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import {
@@ -166,7 +166,7 @@ class TransactionWalk implements WalkHost {
   }
 
   private recordsOf(id: NodeId): Entry[] {
-    const records = this.nodeOf(id).storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
+    const records = this.nodeOf(id).storage.scan(ALL_RECORDS.from, ALL_RECORDS.to, Number.POSITIVE_INFINITY);
     return records.map(({ key, value }) => ({ storageKey: key, state: stateOfRecord(key, value), createdAtUs: 0 }));
   }
 

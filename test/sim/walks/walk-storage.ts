@@ -1,12 +1,12 @@
 /**
  * The port Storage for walks (agreement-walk.ts). It has no clock: the walk decides when each commit ends.
  */
-import type { Row, Storage, StorageError, Write } from "../../../src/core/ports.js";
+import type { Storage, StorageError, StoreEntry, Write } from "../../../src/core/ports.js";
 import { bytesToMapKey, compareBytes } from "../../../src/util/bytes.js";
 
 /** A store whose commits become durable when the walk says so. */
 export class WalkStorage implements Storage {
-  private entries = new Map<string, Row>();
+  private entries = new Map<string, StoreEntry>();
   private pending: { readonly batch: readonly Write[]; readonly onDone: (error?: StorageError) => void }[] = [];
 
   get isBusy(): boolean {
@@ -25,8 +25,8 @@ export class WalkStorage implements Storage {
     return this.entries.get(bytesToMapKey(key))?.value;
   }
 
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number): Row[] {
-    const inside = ({ key }: Row) => compareBytes(from, key) <= 0 && compareBytes(key, to) < 0;
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number): StoreEntry[] {
+    const inside = ({ key }: StoreEntry) => compareBytes(from, key) <= 0 && compareBytes(key, to) < 0;
     return [...this.entries.values()]
       .filter(inside)
       .sort((a, b) => compareBytes(a.key, b.key))

@@ -12,14 +12,14 @@ import { agreed } from "../../crdt/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
-import type { Read, Row } from "../../ports.js";
+import type { Read, StoreEntry } from "../../ports.js";
 import type { SyncDeps } from "../../repair/blocks.js";
 import { isPossibleStorageKey } from "../../repair/scrub.js";
-import { rowOfAgreementKey } from "../../replica/acceptor.js";
+import { storageKeyOfAgreement } from "../../replica/acceptor.js";
 import { BucketWalk, type BucketWalkDeps } from "../../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../../replica/derived.js";
-import { isPageRow } from "../../replica/page-rows.js";
+import { isPageKey } from "../../replica/page-records.js";
 import { ownsAt } from "../../replica/readiness.js";
 
 type ClosedBucketsDeps = BucketWalkDeps &
@@ -84,7 +84,7 @@ export class ClosedBuckets implements Job, Deriver {
 
   /** A record may arrive behind the walk, from a replica that then loses its disk or its partition. */
   derive({ bucket, storageKey, after }: RecordChange): void {
-    const state = isPageRow(storageKey) ? undefined : decoded(after);
+    const state = isPageKey(storageKey) ? undefined : decoded(after);
     if (state?.slot?.kind !== "record") return;
     const { open } = this.closing.get(bucket) as Closing;
     if (add(open, { storageKey, ballot: state.stamp })) this.job.wake();
@@ -121,8 +121,8 @@ export class ClosedBuckets implements Job, Deriver {
     const records = walk.next();
     step.count(records.length);
     for (const record of records) {
-      const storageKey = rowOfAgreementKey(record.key);
-      if (!isPossibleStorageKey(ring, storageKey) || isPageRow(storageKey)) continue;
+      const storageKey = storageKeyOfAgreement(record.key);
+      if (!isPossibleStorageKey(ring, storageKey) || isPageKey(storageKey)) continue;
       const cell = { storageKey, ballot: ballotIn(record) };
       if (this.isOpen(cell)) add(open, cell);
     }
@@ -161,7 +161,7 @@ export class ClosedBuckets implements Job, Deriver {
 }
 
 /** An acceptor whose record is damaged stays silent about the cell, so nothing in that record can be decided any more. */
-function ballotIn({ key, value }: Row): Stamp | undefined {
+function ballotIn({ key, value }: StoreEntry): Stamp | undefined {
   return unlessDamaged(() => decoded(stateInRecord(key, value))?.stamp, undefined);
 }
 

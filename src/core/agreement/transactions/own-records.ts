@@ -7,7 +7,7 @@ import { MalformedBytes } from "../../../util/bytes.js";
 import { agreed, NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import { type Storage, StorageDamage } from "../../ports.js";
-import { stateOfRecord } from "../../replica/rows.js";
+import { stateOfRecord } from "../../replica/storage-keys.js";
 
 /** A larger record takes too long to read on the chance that it saves a round. */
 const RECORD_BYTES_MAX = 64 * 1024;

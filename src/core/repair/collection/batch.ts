@@ -3,8 +3,8 @@
  */
 
 import { Reader, Writer } from "../../../util/bytes.js";
-import type { Row, Write } from "../../ports.js";
-import { ownRecord, stateOfRecord } from "../../replica/rows.js";
+import type { StoreEntry, Write } from "../../ports.js";
+import { ownRecord, stateOfRecord } from "../../replica/storage-keys.js";
 import type { LayoutMoment } from "../../ring/topology.js";
 import type { Collectable } from "../../rpc/messages.js";
 import type { Voters } from "../tombstone-poll.js";
@@ -47,7 +47,7 @@ export function putBatch(key: Uint8Array, { records, firstVote, failures }: Batc
 }
 
 /** Throws StorageDamage. */
-export function batchIn({ key, value }: Row): Batch {
+export function batchIn({ key, value }: StoreEntry): Batch {
   const reader = new Reader(stateOfRecord(key, value));
   const failures = reader.varint();
   const firstVote = reader.u8() === 0 ? undefined : readFirstVote(reader);

@@ -7,7 +7,7 @@
 
 import { compareBytes } from "../../../util/bytes.js";
 import { entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
-import { positionAfter } from "../../replica/rows.js";
+import { positionAfter } from "../../replica/storage-keys.js";
 import type { SyncDeps } from "../blocks.js";
 import type { Lane, Schedule } from "./schedule.js";
 

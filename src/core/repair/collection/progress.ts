@@ -4,7 +4,7 @@
 
 import { copyOf, Reader, Writer } from "../../../util/bytes.js";
 import type { Clock, Storage, Write } from "../../ports.js";
-import { ALL_ROWS, ownKey, ownRecord, readOwnRecord } from "../../replica/rows.js";
+import { ALL_RECORDS, ownKey, ownRecord, readOwnRecord } from "../../replica/storage-keys.js";
 
 const RECORD_KEY = ownKey("collection");
 
@@ -21,7 +21,7 @@ export class CollectionProgress {
   basis = "";
   generation = 0;
   /** The records before this position are in the schedule. */
-  walkedTo: Uint8Array = ALL_ROWS.from;
+  walkedTo: Uint8Array = ALL_RECORDS.from;
   /** How many batches were ever made, which keeps their keys apart. */
   batchesMade = 0;
   /** The dead records in stored batches. */

@@ -6,10 +6,10 @@
 import { compareBytes } from "../../../util/bytes.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_WRITABLE } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
-import type { Read, Row, Storage, Write } from "../../ports.js";
+import type { Read, Storage, StoreEntry, Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
-import { ALL_ROWS, isRow, partitionBounds, partitionOfRow, placementOfRow } from "../../replica/rows.js";
 import { readSlice, shareOfWalk } from "../../replica/slice.js";
+import { ALL_RECORDS, isStorageKey, partitionBounds, partitionIn, placementIn } from "../../replica/storage-keys.js";
 import type { SyncDeps } from "../blocks.js";
 import { ENTRY_BYTES, type Schedule } from "./schedule.js";
 
@@ -42,7 +42,7 @@ export class ScheduleWalk implements Job {
 
   nextReads(): Read[] {
     const { schedule, limits } = this.deps;
-    const bounds = [...schedule.abandonedBounds(), { from: schedule.progress.walkedTo, to: ALL_ROWS.to }];
+    const bounds = [...schedule.abandonedBounds(), { from: schedule.progress.walkedTo, to: ALL_RECORDS.to }];
     return bounds.map((each) => ({ ...each, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax }));
   }
 
@@ -54,13 +54,13 @@ export class ScheduleWalk implements Job {
     if (this.isComplete) return step.commit([progress.record()], () => done());
     const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
     // Records that cannot be read are skipped. They get their entries when they are repaired.
-    const { rows, next } = readSlice(storage, progress.walkedTo, ALL_ROWS.to, size);
-    const entries = rows.flatMap((record) => this.entryOf(record) ?? []);
+    const { entries: stored, next } = readSlice(storage, progress.walkedTo, ALL_RECORDS.to, size);
+    const entries = stored.flatMap((record) => this.entryOf(record) ?? []);
     if (!entries.every(() => storage.claimRoom(ENTRY_BYTES)))
       return step.end(blocked(UNTIL_WRITABLE, limits.healRetryMs));
-    step.count(rows.length);
+    step.count(stored.length);
     step.commit([...entries, progress.record()], () => {
-      progress.walkedTo = next === undefined ? ALL_ROWS.to : this.nextLed(next);
+      progress.walkedTo = next === undefined ? ALL_RECORDS.to : this.nextLed(next);
       return busy();
     });
   }
@@ -70,7 +70,7 @@ export class ScheduleWalk implements Job {
   }
 
   /** Records that cannot be read stay until the store is rebuilt, which begins another generation. */
-  private abandoned(): Row[] {
+  private abandoned(): StoreEntry[] {
     const { storage, schedule, limits } = this.deps;
     return schedule
       .abandonedBounds()
@@ -79,22 +79,24 @@ export class ScheduleWalk implements Job {
       );
   }
 
-  private entryOf({ key: storageKey, value: record }: Row): Write | undefined {
+  private entryOf({ key: storageKey, value: record }: StoreEntry): Write | undefined {
     const { schedule } = this.deps;
-    return isRow(storageKey) ? schedule.entryFor(storageKey, record, schedule.dueOf(storageKey, record)) : undefined;
+    return isStorageKey(storageKey)
+      ? schedule.entryFor(storageKey, record, schedule.dueOf(storageKey, record))
+      : undefined;
   }
 
   /** The first position from this one on with records that this node leads: it leads only a few of the partitions. */
   private nextLed(position: Uint8Array): Uint8Array {
     const { ring, schedule } = this.deps;
-    let first = partitionOfRow(position, ring.partitions);
-    for (let placement = placementOfRow(position); placement < ring.placements; placement++, first = 0) {
+    let first = partitionIn(position, ring.partitions);
+    for (let placement = placementIn(position); placement < ring.placements; placement++, first = 0) {
       for (let partition = first; partition < ring.partitions; partition++) {
         if (!schedule.leads(placement, partition)) continue;
         const { from } = partitionBounds(placement, ring.partitions, partition);
         return compareBytes(from, position) > 0 ? from : position;
       }
     }
-    return ALL_ROWS.to;
+    return ALL_RECORDS.to;
   }
 }

@@ -18,10 +18,10 @@ import { compareBytes, Reader, Writer, wordAt } from "../../../util/bytes.js";
 import { DIGEST_BYTES } from "../../../util/hash.js";
 import type { Limits } from "../../config/limits.js";
 import type { AnyLattice } from "../../crdt/registry.js";
-import { type NodeId, type Row, StorageDamage, type World, type Write } from "../../ports.js";
+import { type NodeId, StorageDamage, type StoreEntry, type World, type Write } from "../../ports.js";
 import { type EntryAges, entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
 import type { HybridClock } from "../../replica/hybrid-clock.js";
-import { ALL_ROWS, bucketOfRow, isRow, partitionOfRow, placementOfRow, SPACE } from "../../replica/rows.js";
+import { ALL_RECORDS, bucketIn, isStorageKey, partitionIn, placementIn, SPACE } from "../../replica/storage-keys.js";
 import type { Layout } from "../../ring/layout.js";
 import type { Ring } from "../../ring/ring.js";
 import { type Due, type DueTime, dueOf, isLarge, quickDueOf, type Waits } from "./due-time.js";
@@ -106,13 +106,13 @@ export class Schedule {
   beginAgain(): void {
     // The number is drawn, because the record with the last one may be damaged.
     this.progress.generation = this.deps.random.u32() >>> 1;
-    this.progress.walkedTo = ALL_ROWS.from;
+    this.progress.walkedTo = ALL_RECORDS.from;
     this.progress.batchedRecords = 0;
     this.onGeneration?.();
   }
 
   get isWalked(): boolean {
-    return compareBytes(this.progress.walkedTo, ALL_ROWS.to) >= 0;
+    return compareBytes(this.progress.walkedTo, ALL_RECORDS.to) >= 0;
   }
 
   leads(placement: number, partition: number): boolean {
@@ -123,7 +123,7 @@ export class Schedule {
   derive(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void {
     const lane = this.laneOfStorageKey(storageKey);
     if (lane === undefined) return;
-    const lattice = this.deps.latticeOf(bucketOfRow(storageKey));
+    const lattice = this.deps.latticeOf(bucketIn(storageKey));
     if (before !== undefined) {
       const due = quickDueOf(lattice, before.subarray(DIGEST_BYTES), this.waits);
       if (typeof due !== "string") batch.push({ key: this.entryKey(lane, storageKey, before, due), value: undefined });
@@ -159,7 +159,7 @@ export class Schedule {
    */
   dueOf(storageKey: Uint8Array, record: Uint8Array): Due {
     const { latticeOf, entryAges, limits } = this.deps;
-    const lattice = latticeOf(bucketOfRow(storageKey));
+    const lattice = latticeOf(bucketIn(storageKey));
     const encoded = record.subarray(DIGEST_BYTES);
     const due = dueOf(lattice, encoded, this.waits);
     if (typeof due === "string" || due.writtenMs === undefined || !isLarge(lattice, encoded)) return due;
@@ -237,7 +237,7 @@ export class Schedule {
   }
 
   private laneOfStorageKey(storageKey: Uint8Array): Lane | undefined {
-    return this.laneOf[placementOfRow(storageKey)]?.[partitionOfRow(storageKey, this.deps.ring.partitions)];
+    return this.laneOf[placementIn(storageKey)]?.[partitionIn(storageKey, this.deps.ring.partitions)];
   }
 
   /** The placement of a new bucket comes last, so the lanes that exist keep their numbers. */
@@ -261,9 +261,10 @@ export function timeInKey(key: Uint8Array): number {
 }
 
 /** Throws StorageDamage. */
-export function entryIn({ key }: Row): ScheduleEntry {
+export function entryIn({ key }: StoreEntry): ScheduleEntry {
   const storageKey = key.subarray(STORAGE_KEY_OFFSET);
-  if (!isRow(storageKey)) throw new StorageDamage("an entry of the schedule of tombstone collection names no row");
+  if (!isStorageKey(storageKey))
+    throw new StorageDamage("an entry of the schedule of tombstone collection names no row");
   return { key, atMs: timeInKey(key), storageKey };
 }
 

@@ -9,7 +9,7 @@ import { each } from "../../../util/each.js";
 import { strippedState } from "../../crdt/stripped.js";
 import type { NodeId } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
-import { bucketOfRow, stateOfRecord } from "../../replica/rows.js";
+import { bucketIn, stateOfRecord } from "../../replica/storage-keys.js";
 import type { Collectable, MergeResult } from "../../rpc/messages.js";
 import type { SyncDeps } from "../blocks.js";
 import type { Candidate, PollDeps } from "../tombstone-poll.js";
@@ -31,7 +31,7 @@ export function strippedOf(
   { storageKey, upToUs }: Collectable,
   record: Uint8Array,
 ): Uint8Array | undefined {
-  const bucket = bucketOfRow(storageKey);
+  const bucket = bucketIn(storageKey);
   const features = deps.ring.topology.features?.get(bucket);
   if (upToUs > 0 || (record.length < RECORD_BYTES_MIN && !features?.indexes.length)) return undefined;
   // Where clients choose the stamps, another value with the same stamp may still come, and must not lose to this one.

@@ -16,7 +16,7 @@ import type { JobRun } from "../../jobs/runner.js";
 import type { Priority } from "../../jobs/throttle.js";
 import type { Read, Write } from "../../ports.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
-import { positionAfter } from "../../replica/rows.js";
+import { positionAfter } from "../../replica/storage-keys.js";
 import { isAtRest } from "../../replica/tombstones.js";
 import type { SyncDeps } from "../blocks.js";
 import { type Batch, batchIn, deadRecordsIn, putBatch } from "./batch.js";

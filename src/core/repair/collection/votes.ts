@@ -12,8 +12,8 @@ import { each } from "../../../util/each.js";
 import type { Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
-import { isPageRow } from "../../replica/page-rows.js";
-import { digestOfRecord } from "../../replica/rows.js";
+import { isPageKey } from "../../replica/page-records.js";
+import { digestOfRecord } from "../../replica/storage-keys.js";
 import type { Tombstones } from "../../replica/tombstones.js";
 import type { LayoutHistory } from "../../ring/topology.js";
 import type { Collectable } from "../../rpc/messages.js";
@@ -139,7 +139,7 @@ export class Votes {
         return;
       }
       const vote = { atMs: schedule.progress.runningMs(), voters, moment };
-      const pages = unanimous.filter(({ candidate }) => isPageRow(candidate.storageKey));
+      const pages = unanimous.filter(({ candidate }) => isPageKey(candidate.storageKey));
       const agreed = without(unanimous, pages).map(({ candidate }: Unanimous<Dying>) => candidate);
       // A stripped record is a new state, with an entry and a first vote of its own.
       strip(this.deps, agreed, (stripped) => {

@@ -3,9 +3,9 @@
  */
 
 import { compareBytes, Writer } from "../../../util/bytes.js";
-import type { Row, Storage } from "../../ports.js";
+import type { Storage, StoreEntry } from "../../ports.js";
 import type { Ownership } from "../readiness.js";
-import { ALL_ROWS, placementOfRow, positionAfter, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../rows.js";
+import { ALL_RECORDS, placementIn, positionAfter, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../storage-keys.js";
 import {
   addRecord,
   addSum,
@@ -71,9 +71,9 @@ export class LeafCheck implements TreeWatcher {
 
   /** The leaf of a storage key or position. */
   numberOf(position: Uint8Array): number {
-    if ((position[0] as number) < SPACE.rows) return 0;
+    if ((position[0] as number) < SPACE.records) return 0;
     const placement = position[1] ?? 0;
-    if ((position[0] as number) > SPACE.rows || placement >= this.ownership.placements) return this.total;
+    if ((position[0] as number) > SPACE.records || placement >= this.ownership.placements) return this.total;
     const address = Buffer.alloc(TOKEN_END);
     address.set(position.subarray(0, TOKEN_END));
     return placement * this.perPlacement + this.merkle.leaves.leafOfStorageKey(address);
@@ -81,15 +81,15 @@ export class LeafCheck implements TreeWatcher {
 
   /** The position where a leaf begins. */
   startOf(leaf: number): Uint8Array {
-    if (leaf >= this.total) return Uint8Array.of(SPACE.rows, this.ownership.placements);
-    if (leaf === 0) return ALL_ROWS.from;
+    if (leaf >= this.total) return Uint8Array.of(SPACE.records, this.ownership.placements);
+    if (leaf === 0) return ALL_RECORDS.from;
     const shift = BigInt(TOKEN_BITS - Math.log2(this.perPlacement));
-    const writer = new Writer(TOKEN_END).u8(SPACE.rows).u8(Math.floor(leaf / this.perPlacement));
+    const writer = new Writer(TOKEN_END).u8(SPACE.records).u8(Math.floor(leaf / this.perPlacement));
     return writer.u64(BigInt(leaf % this.perPlacement) << shift).finish();
   }
 
   /** Whether the leaves `first` to `end` - 1 are the sums of `records`, which must be all their stored records. */
-  areTrue(first: number, end: number, records: readonly Row[]): boolean {
+  areTrue(first: number, end: number, records: readonly StoreEntry[]): boolean {
     if (!this.merkle.isUpToDate) return true;
     const sums = new Map<number, Sum>();
     for (const { key, value } of records) {
@@ -107,7 +107,7 @@ export class LeafCheck implements TreeWatcher {
   }
 
   /** Adds the next part of a leaf that takes more than one turn. `isFirst` says that the leaf begins here. */
-  readPart(leaf: number, records: readonly Row[], isFirst: boolean): void {
+  readPart(leaf: number, records: readonly StoreEntry[], isFirst: boolean): void {
     if (isFirst) {
       this.long = this.merkle.isUpToDate ? { leaf, position: this.startOf(leaf), read: newSum() } : undefined;
     }
@@ -161,7 +161,7 @@ export class LeafCheck implements TreeWatcher {
 
 /** Whether a record belongs to any leaf. */
 export function hasLeaf(ownership: Ownership, storageKey: Uint8Array): boolean {
-  return storageKey.length >= TOKEN_END && placementOfRow(storageKey) < ownership.placements;
+  return storageKey.length >= TOKEN_END && placementIn(storageKey) < ownership.placements;
 }
 
 /**
@@ -170,7 +170,7 @@ export function hasLeaf(ownership: Ownership, storageKey: Uint8Array): boolean {
  */
 export function treeFault(storage: Storage, ownership: Ownership, merkle: Merkle): string | undefined {
   const fresh = new Leaves(ownership, merkle.leaves.perPartition);
-  for (const { key, value } of storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER)) {
+  for (const { key, value } of storage.scan(ALL_RECORDS.from, ALL_RECORDS.to, Number.MAX_SAFE_INTEGER)) {
     fresh.change(key, undefined, value);
   }
   if (!merkle.isUpToDate || merkle.unreadableLeaves > 0) return "some leaves of the trees are unknown";

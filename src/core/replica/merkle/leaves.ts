@@ -14,7 +14,7 @@ import { equalBytes, wordAt } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import { SUM_DIGEST_BYTES, type TokenBlock } from "../../rpc/sync-messages.js";
 import type { Ownership } from "../readiness.js";
-import { partitionOfRow, placementOfRow, recordBounds, TOKEN_BITS } from "../rows.js";
+import { partitionIn, placementIn, recordBounds, TOKEN_BITS } from "../storage-keys.js";
 
 /** The sum of a set of records: four words of digest, then the number of records. */
 export type Sum = Uint32Array;
@@ -140,7 +140,7 @@ export class Leaves {
     for (let word = 0; word < SUM_WORDS; word++) this.delta[word] = 0;
     if (before !== undefined) removeRecord(this.delta, before);
     if (after !== undefined) addRecord(this.delta, after);
-    const placement = placementOfRow(storageKey);
+    const placement = placementIn(storageKey);
     const leaf = this.leafOfStorageKey(storageKey);
     const partition = Math.floor(leaf / this.perPartition);
     addSum(this.leavesOf(placement, partition), this.delta, (leaf % this.perPartition) * SUM_WORDS);
@@ -209,7 +209,7 @@ export class Leaves {
   /** The leaf of a storage key or position, numbered through all partitions. */
   leafOfStorageKey(storageKey: Uint8Array): number {
     // Leaves divide the tokens as partitions do, only finer.
-    return partitionOfRow(storageKey, this.perPlacement);
+    return partitionIn(storageKey, this.perPlacement);
   }
 
   /** The leaf of the tokens that begin with these 32 bits. */

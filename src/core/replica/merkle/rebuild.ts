@@ -10,9 +10,9 @@ import { compareBytes } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import { busy, done, type Job, type JobStep } from "../../jobs/job.js";
 import type { JobRun, JobRunner } from "../../jobs/runner.js";
-import type { Read, Row, World } from "../../ports.js";
-import { placementOfRow } from "../rows.js";
+import type { Read, StoreEntry, World } from "../../ports.js";
 import { readSlice, SCAN_COST_RECORDS, type Slice, type SliceSize } from "../slice.js";
+import { placementIn } from "../storage-keys.js";
 import type { Leaves, Stretch } from "./leaves.js";
 
 /** The stretch that is being computed. */
@@ -179,19 +179,19 @@ export class TreeRebuild implements Job {
   }
 
   /** Reads one slice; returns its records. */
-  private addSlice(size: SliceSize): readonly Row[] {
+  private addSlice(size: SliceSize): readonly StoreEntry[] {
     this.present ??= this.begin(this.queue.shift() as Stretch);
     const { present } = this;
     const slice = readSlice(this.world.storage, present.cursor, present.to, size);
     this.onRead?.(present.cursor, slice);
-    for (const { key, value } of slice.rows) this.leaves.change(key, undefined, value);
+    for (const { key, value } of slice.entries) this.leaves.change(key, undefined, value);
     if (slice.gapFrom !== undefined) this.noteGap(present, slice.gapFrom, slice.next);
     if (slice.next !== undefined) present.cursor = slice.next;
     else {
       this.finishedLeaves += present.end - present.first;
       this.present = undefined;
     }
-    return slice.rows;
+    return slice.entries;
   }
 
   private begin(next: Stretch): Present {
@@ -227,6 +227,6 @@ export class TreeRebuild implements Job {
 
   private leafOf(storageKey: Uint8Array): Stretch {
     const leaf = this.leaves.leafOfStorageKey(storageKey);
-    return { placement: placementOfRow(storageKey), first: leaf, end: leaf + 1 };
+    return { placement: placementIn(storageKey), first: leaf, end: leaf + 1 };
   }
 }

@@ -7,7 +7,7 @@
 
 import { wordAt } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
-import { placementOfRow, sortOfRow, TOKEN_OFFSET } from "../rows.js";
+import { placementIn, sortIn, TOKEN_OFFSET } from "../storage-keys.js";
 import { countOf, type Leaves, type Stretch } from "./leaves.js";
 
 export const RECENT_PER_LEAF_MAX = 64;
@@ -35,11 +35,11 @@ export class RecentKeys {
 
   onWritten(storageKey: Uint8Array): void {
     const { leaves, perLeaf } = this;
-    const placement = placementOfRow(storageKey);
+    const placement = placementIn(storageKey);
     const leaf = leaves.leafOfStorageKey(storageKey);
     const partition = Math.floor(leaf / leaves.perPartition);
     const recordsPerLeaf = countOf(leaves.root(placement, partition)) / leaves.perPartition;
-    if (!isLargeLeaf(recordsPerLeaf, this.limits) || sortOfRow(storageKey).length > 0) return;
+    if (!isLargeLeaf(recordsPerLeaf, this.limits) || sortIn(storageKey).length > 0) return;
     this.tables[placement] ??= [];
     const tables = this.tables[placement];
     tables[partition] ??= new Uint32Array(leaves.perPartition * perLeaf);

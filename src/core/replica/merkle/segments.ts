@@ -15,10 +15,10 @@
 import { compareBytes } from "../../../util/bytes.js";
 import { countBefore } from "../../../util/sorted.js";
 import type { Limits } from "../../config/limits.js";
-import type { Row, World } from "../../ports.js";
+import type { StoreEntry, World } from "../../ports.js";
 import type { Span } from "../../rpc/messages.js";
-import { placementOfRow, positionAfter } from "../rows.js";
 import { readSlice, type SliceSize } from "../slice.js";
+import { placementIn, positionAfter } from "../storage-keys.js";
 import {
   addRecord,
   addSum,
@@ -70,9 +70,7 @@ export class Segments implements TreeWatcher {
 
   onChange(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     if (this.cutLeaves.size === 0) return;
-    const leaf = this.cutLeaves.get(
-      this.numberOf(placementOfRow(storageKey), this.leaves.leafOfStorageKey(storageKey)),
-    );
+    const leaf = this.cutLeaves.get(this.numberOf(placementIn(storageKey), this.leaves.leafOfStorageKey(storageKey)));
     if (leaf === undefined) return;
     const { sum } = leaf.segments[indexAt(leaf, storageKey)] as Segment;
     if (before !== undefined) removeRecord(sum, before);
@@ -114,11 +112,11 @@ export class Segments implements TreeWatcher {
    * records.
    */
   cut(span: Span, size: SliceSize): boolean {
-    const { rows, next, gapFrom, hasDisorder } = readSlice(this.world.storage, span.from, span.to, size);
+    const { entries, next, gapFrom, hasDisorder } = readSlice(this.world.storage, span.from, span.to, size);
     if (gapFrom !== undefined || hasDisorder) return false;
-    const leaf = this.leafAt(placementOfRow(span.from), this.leaves.leafOfStorageKey(span.from));
+    const leaf = this.leafAt(placementIn(span.from), this.leaves.leafOfStorageKey(span.from));
     const index = indexAt(leaf, span.from);
-    const segments = this.segmentsOf(span.from, rows);
+    const segments = this.segmentsOf(span.from, entries);
     const restFrom = next ?? span.to;
     if (compareBytes(restFrom, endOf(leaf, index)) < 0) {
       const { sum } = leaf.segments[index] as Segment;
@@ -157,12 +155,12 @@ export class Segments implements TreeWatcher {
     return undefined;
   }
 
-  private segmentsOf(from: Uint8Array, records: readonly Row[]): Segment[] {
+  private segmentsOf(from: Uint8Array, records: readonly StoreEntry[]): Segment[] {
     const { syncSegmentRows } = this.limits;
     const segments = [{ from, sum: sumOfRecords(records.slice(0, syncSegmentRows)) }];
     for (let first = syncSegmentRows; first < records.length; first += syncSegmentRows) {
       segments.push({
-        from: lasting(positionAfter((records[first - 1] as Row).key)),
+        from: lasting(positionAfter((records[first - 1] as StoreEntry).key)),
         sum: sumOfRecords(records.slice(first, first + syncSegmentRows)),
       });
     }
@@ -216,9 +214,9 @@ export class Segments implements TreeWatcher {
   /** The leaves that a span touches. */
   private stretchOf({ from, to }: Span): Stretch {
     const { leaves } = this;
-    const placement = placementOfRow(from);
+    const placement = placementIn(from);
     const first = leaves.leafOfStorageKey(from);
-    if (placementOfRow(to) !== placement) return { placement, first, end: leaves.perPlacement };
+    if (placementIn(to) !== placement) return { placement, first, end: leaves.perPlacement };
     const last = leaves.leafOfStorageKey(to);
     const endsBeforeLast = compareBytes(to, leaves.boundsOf({ placement, first: last, end: last + 1 }).from) <= 0;
     return { placement, first, end: endsBeforeLast ? last : last + 1 };
@@ -249,7 +247,7 @@ export function sumOfSegments(segments: readonly Segment[]): Sum {
   return total;
 }
 
-function sumOfRecords(records: readonly Row[]): Sum {
+function sumOfRecords(records: readonly StoreEntry[]): Sum {
   const sum = newSum();
   for (const { value } of records) addRecord(sum, value);
   return sum;

@@ -11,7 +11,7 @@
 import { Reader, Writer } from "../../../util/bytes.js";
 import type { Storage, Write } from "../../ports.js";
 import { isUnusable, unlessDamaged } from "../damage.js";
-import { ownRecord, SPACE, stateOfRecord } from "../rows.js";
+import { ownRecord, SPACE, stateOfRecord } from "../storage-keys.js";
 import type { LogPosition } from "./change-log.js";
 import { addSum, SUM_WORDS } from "./leaves.js";
 

@@ -3,7 +3,7 @@
  *
  * A segment of a table is a range of tokens. An index has no such ranges, so its first segment has all items.
  */
-import { TOKEN_MAX } from "../../../core/replica/rows.js";
+import { TOKEN_MAX } from "../../../core/replica/storage-keys.js";
 import { invalid } from "../errors.js";
 import { SCAN_MEMBERS } from "../expressions/parameters.js";
 import { expressionsOf } from "../expressions/request.js";

@@ -5,7 +5,7 @@ import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.j
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import type { IndexQuery } from "../../../core/indexes/terms.js";
-import { orderedToken, positionAfter, TOKEN_MAX } from "../../../core/replica/rows.js";
+import { orderedToken, positionAfter, TOKEN_MAX } from "../../../core/replica/storage-keys.js";
 import { compareBytes, NO_BYTES, utf8 } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { invalid } from "../errors.js";

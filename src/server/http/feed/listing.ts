@@ -14,7 +14,7 @@ import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.j
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
 import { bytesOfView } from "../../../core/crdt/lattice.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
-import { orderedToken } from "../../../core/replica/rows.js";
+import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken } from "../../../util/page-token.js";

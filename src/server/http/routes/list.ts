@@ -8,7 +8,7 @@ import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { KEY_PAGE, type KeyPageResponse } from "../../../api/responses.js";
 import type { ListPosition, ListRequest } from "../../../core/coordinator/list.js";
-import { orderedToken } from "../../../core/replica/rows.js";
+import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";

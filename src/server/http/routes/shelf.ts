@@ -4,10 +4,10 @@
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { DISCARDED_RECORDS, SHELF, SHELF_PAGE } from "../../../api/reports/shelf-reports.js";
-import type { Row, StorageError } from "../../../core/ports.js";
+import type { StorageError, StoreEntry } from "../../../core/ports.js";
 import { unlessDamaged } from "../../../core/replica/damage.js";
-import { positionAfter } from "../../../core/replica/rows.js";
 import { shelfSpan } from "../../../core/replica/shelf-records.js";
+import { positionAfter } from "../../../core/replica/storage-keys.js";
 import { asBuffer, compareBytes, utf8 } from "../../../util/bytes.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
@@ -82,7 +82,7 @@ function readPage({
   edge,
   path,
   query,
-}: RouteCall<Partial<Record<"key" | "after", Uint8Array | undefined>>>): Row[] | Problem {
+}: RouteCall<Partial<Record<"key" | "after", Uint8Array | undefined>>>): StoreEntry[] | Problem {
   const bucket = path.slice(path.lastIndexOf("/") + 1);
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   const { from, to } = shelfSpan(bucket, query.key);

@@ -7,7 +7,7 @@
  */
 
 import type { ListPosition } from "../../../core/coordinator/list.js";
-import { orderedToken } from "../../../core/replica/rows.js";
+import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { NO_BYTES } from "../../../util/bytes.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { tokenOf } from "../../../util/hash.js";

@@ -24,12 +24,12 @@ import { asRefusal, OK, Refusal } from "../reply.js";
 
 type SetEdit = Extract<Edit, { kind: "set" }>;
 
-const PLAIN = { expiresAtMs: undefined, keepsExpiry: false, answersOld: false };
+const PLAIN = { expiresAtMs: undefined, keepsExpiry: false, returnsOld: false };
 const TIMES = { EX: 1, PX: 1, EXAT: 1, PXAT: 1 };
 
 function set(draft: Draft, text: string, how: Omit<SetEdit, "kind" | "text"> = PLAIN): DeferredReply {
-  const { expiresAtMs, keepsExpiry, answersOld } = how;
-  return draft.edit({ kind: "set", text, expiresAtMs, keepsExpiry, answersOld }, answersOld ? orNull : ok);
+  const { expiresAtMs, keepsExpiry, returnsOld } = how;
+  return draft.edit({ kind: "set", text, expiresAtMs, keepsExpiry, returnsOld }, returnsOld ? orNull : ok);
 }
 
 const ok = () => OK;
@@ -41,15 +41,15 @@ function planSet([key, text, ...rest]: Args): Plan {
   const unit = oneOf(given, ...TIME_UNITS, "KEEPTTL");
   const atMs = unit === undefined || unit === "KEEPTTL" ? undefined : expiry("SET", unit, given[unit]?.[0] as string);
   const keepsExpiry = unit === "KEEPTTL";
-  const answersOld = given.GET !== undefined;
-  const write: StepWork = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, answersOld });
+  const returnsOld = given.GET !== undefined;
+  const write: StepWork = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, returnsOld });
   if (condition === undefined) {
-    const use = answersOld || keepsExpiry ? { ...REPLACES, needsReadRole: answersOld } : OVERWRITES;
+    const use = returnsOld || keepsExpiry ? { ...REPLACES, needsReadRole: returnsOld } : OVERWRITES;
     return { steps: [{ key, use, work: write }] };
   }
   const work: StepWork = (draft) => {
     if (holds(draft, condition, given[condition]?.[0])) return write(draft);
-    return answersOld ? orNull(draft.string()) : null;
+    return returnsOld ? orNull(draft.string()) : null;
   };
   return { steps: [{ key, use: DECIDES, work }], name: `SET ${condition}` };
 }

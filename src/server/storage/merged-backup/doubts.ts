@@ -1,6 +1,6 @@
 /**
  * Which records of a partition may be deleted ones, and who decides about them. A running node follows the same rules:
- * see core/repair/restored-rows.ts.
+ * see core/repair/restored-records.ts.
  *
  * **A part is stale** if its store was not ready or was an old copy, or if a ready replica's part is so much later that
  * a tombstone can have been written and collected in between. Its records are *doubtful* if they are old enough for

@@ -15,17 +15,17 @@ import type { Lattice } from "../../../core/crdt/lattice.js";
 import type { Lock } from "../../../core/crdt/slot.js";
 import { compareStamps } from "../../../core/crdt/stamp.js";
 import type { NodeId } from "../../../core/ports.js";
-import { isPageRow } from "../../../core/replica/page-rows.js";
+import { isPageKey } from "../../../core/replica/page-records.js";
 import {
-  bucketOfRow,
-  isRow,
+  bucketIn,
   isSpan,
-  partitionOfRow,
-  placementOfRow,
+  isStorageKey,
+  partitionIn,
+  placementIn,
   positionAfter,
-  rowWithSort,
-  sortOfRow,
-} from "../../../core/replica/rows.js";
+  sortIn,
+  withSortKey,
+} from "../../../core/replica/storage-keys.js";
 import { isForgotten, publicNameOf } from "../../../core/ring/generations.js";
 import { compareBytes, equalBytes, NO_BYTES } from "../../../util/bytes.js";
 import type { BackedUpBucket } from "./bucket.js";
@@ -71,18 +71,18 @@ export class MergedRows {
   *between(from: Uint8Array, to: Uint8Array): Generator<MergedRow> {
     const { storedName, lattice } = this.bucket;
     // A mark comes before the cells of its key, so a run that begins among these has to look back.
-    let mark = lattice.hasMarks && isRow(from) ? this.find(rowWithSort(from, NO_BYTES), lattice) : undefined;
+    let mark = lattice.hasMarks && isStorageKey(from) ? this.find(withSortKey(from, NO_BYTES), lattice) : undefined;
     for (const merged of this.merge({ bucket: storedName, from, to }, lattice)) {
       const { row: storageKey, state } = merged;
       if (state instanceof ClearMark) mark = merged;
-      else if (isPageRow(storageKey) || this.isCleared(merged, mark)) continue;
+      else if (isPageKey(storageKey) || this.isCleared(merged, mark)) continue;
       else yield lattice.tag === agreed.tag ? { ...merged, state: this.resolved(state) } : merged;
     }
   }
 
   private isCleared({ row: storageKey, state }: MergedRow, mark: MergedRow | undefined): boolean {
     if (!(mark?.state instanceof ClearMark) || !isSpan(mark.row, storageKey)) return false;
-    return mark.state.covers(sortOfRow(storageKey), this.bucket.lattice.lastStamp(state));
+    return mark.state.covers(sortIn(storageKey), this.bucket.lattice.lastStamp(state));
   }
 
   /** An agreed state with the change that waits in its lock, if that transaction has committed. */
@@ -95,12 +95,12 @@ export class MergedRows {
 
   private isCommitted({ first, attempt }: Lock): boolean {
     const topology = this.coverage.state?.topology;
-    if (topology !== undefined && isForgotten(topology, bucketOfRow(first))) return false;
-    const partition = partitionOfRow(first, this.coverage.partitions);
-    const { whole, replicas } = this.coverage.of(placementOfRow(first), partition);
+    if (topology !== undefined && isForgotten(topology, bucketIn(first))) return false;
+    const partition = partitionIn(first, this.coverage.partitions);
+    const { whole, replicas } = this.coverage.of(placementIn(first), partition);
     if (whole.length === 0) {
       this.onLoss(
-        `the outcome of a transaction lies in partition ${partition} of ${publicNameOf(bucketOfRow(first))}, which needs a backup of ${replicas.join(" or ")}`,
+        `the outcome of a transaction lies in partition ${partition} of ${publicNameOf(bucketIn(first))}, which needs a backup of ${replicas.join(" or ")}`,
       );
     }
     const cell = this.find(first, agreed)?.state;
@@ -113,15 +113,15 @@ export class MergedRows {
 
   private find<State>(storageKey: Uint8Array, lattice: Lattice<State>): MergedRow<State> | undefined {
     const [found] = this.merge(
-      { bucket: bucketOfRow(storageKey), from: storageKey, to: positionAfter(storageKey) },
+      { bucket: bucketIn(storageKey), from: storageKey, to: positionAfter(storageKey) },
       lattice,
     );
     return found;
   }
 
   private *merge<State>(span: Span, lattice: Lattice<State>): Generator<MergedRow<State>> {
-    const partition = partitionOfRow(span.from, this.coverage.partitions);
-    const cover = this.coverage.of(placementOfRow(span.from), partition);
+    const partition = partitionIn(span.from, this.coverage.partitions);
+    const cover = this.coverage.of(placementIn(span.from), partition);
     const { whole, merged } = cover;
     const doubts = new Doubts(this.coverage, cover, this.timeMs);
     const sound = new Set(whole);

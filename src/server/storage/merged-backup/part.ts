@@ -10,18 +10,18 @@ import {
 } from "../../../core/membership/peer-incarnations.js";
 import { INCARNATIONS_KEY } from "../../../core/node/wiring.js";
 import { type NodeId, StorageDamage } from "../../../core/ports.js";
-import { acceptedStateIn, agreementKeyOf, rowOfAgreementKey } from "../../../core/replica/acceptor.js";
+import { acceptedStateIn, agreementKeyOf, storageKeyOfAgreement } from "../../../core/replica/acceptor.js";
 import { hintKey, hintOfRecord, partsOfHintKey } from "../../../core/replica/hint-index.js";
 import { lastReadyActorIn, lastReadyIn } from "../../../core/replica/readiness.js";
 import {
-  ALL_ROWS,
-  bucketOfRow,
+  ALL_RECORDS,
+  bucketIn,
   isSoundRecord,
   positionAfter,
   readOwnRecord,
   SPACE,
   stateOfRecord,
-} from "../../../core/replica/rows.js";
+} from "../../../core/replica/storage-keys.js";
 import { type StoredBucket, storedBuckets } from "../../../core/replica/stored-buckets.js";
 import { hasBit, NO_BYTES } from "../../../util/bytes.js";
 import {
@@ -58,7 +58,7 @@ interface Place {
 const RECORDS: Place = { keyOf: (storageKey) => storageKey, storageKeyOf: (key) => key, stateOf: stateOfRecord };
 const AGREEMENTS: Place = {
   keyOf: agreementKeyOf,
-  storageKeyOf: rowOfAgreementKey,
+  storageKeyOf: storageKeyOfAgreement,
   stateOf: (key, record) => acceptedStateIn(stateOfRecord(key, record)),
 };
 
@@ -123,7 +123,7 @@ export class OpenPart {
 
   /** What the node kept for others since the given time. */
   hintedCopies(span: Span, sinceMs: number, onDamage: () => void): Generator<Copy>[] {
-    const storageKeyOf = (key: Uint8Array) => partsOfHintKey(key).row;
+    const storageKeyOf = (key: Uint8Array) => partsOfHintKey(key).storageKey;
     const stateOf = (key: Uint8Array, record: Uint8Array) => {
       const { createdAtUs, state } = hintOfRecord(key, record);
       return createdAtUs < sinceMs * 1000 ? undefined : state;
@@ -146,7 +146,7 @@ export class OpenPart {
     try {
       for (const { key, value } of this.chain.records(keyOf(span.from), keyOf(span.to))) {
         const storageKey = storageKeyOf(key);
-        const bucket = bucketOfRow(storageKey);
+        const bucket = bucketIn(storageKey);
         // A name that the store has not noted may be the wanted one with a flipped bit, so its record is checked too.
         if (bucket !== span.bucket && this.names.has(bucket)) continue;
         try {
@@ -171,7 +171,7 @@ export class OpenPart {
       }
       const { target } = partsOfHintKey(first.key);
       this.hintTargets.push(target);
-      from = hintKey(target, ALL_ROWS.to);
+      from = hintKey(target, ALL_RECORDS.to);
     }
   }
 }

@@ -6,7 +6,7 @@
  */
 
 import type { BucketReport, SettingReport } from "../../../api/reports/bucket-reports.js";
-import { kindOfRows } from "../../../core/cluster-log/state.js";
+import { kindOfRecords } from "../../../core/cluster-log/state.js";
 import {
   CHANGEABLE,
   changeableOf,
@@ -44,7 +44,7 @@ export function settingsInBackup(
   const isCreated = isMade(logged) && inFile === undefined;
   const declared = inFile?.settings ?? (isCreated || file === undefined ? logged?.settings : undefined) ?? ofDefaults;
   const features = featureSettings(state?.topology.features?.get(name));
-  if (ofDefaults === undefined || declared === undefined || kindOfRows(declared) !== kindOfRows(kind)) {
+  if (ofDefaults === undefined || declared === undefined || kindOfRecords(declared) !== kindOfRecords(kind)) {
     const given = Object.entries({ type: kind.type, cells: kind.cells, writes: kind.isAgreed ? "agreed" : undefined });
     const ofRecords = given.flatMap(([key, value]) => (value === undefined ? [] : [[key, { value, origin: "file" }]]));
     return {

@@ -36,13 +36,13 @@ export class WalkAhead {
   step(to: Uint8Array, read: () => Slice): Slice {
     this.timer.start();
     const slice = read();
-    const { rows, next } = slice;
-    const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
-    this.waitedMs += this.timer.stop(rows.length, bytes);
+    const { entries, next } = slice;
+    const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
+    this.waitedMs += this.timer.stop(entries.length, bytes);
     if (next === undefined || this.waitedMs < WAITED_MS_MIN) return slice;
     // The threads stay two steps ahead, so that they read on while the walk writes its copy.
-    if (compareBytes(this.givenTo, next) > 0) this.give(this.givenTo, to, rows.length);
-    else this.give(next, to, 2 * rows.length);
+    if (compareBytes(this.givenTo, next) > 0) this.give(this.givenTo, to, entries.length);
+    else this.give(next, to, 2 * entries.length);
     return slice;
   }
 
@@ -51,12 +51,12 @@ export class WalkAhead {
   }
 
   private give(from: Uint8Array, to: Uint8Array, count: number): void {
-    const { rows, next = to } = readSlice(this.keys, from, to, { rowsMax: Math.max(1, count), bytesMax: Infinity });
+    const { entries, next = to } = readSlice(this.keys, from, to, { rowsMax: Math.max(1, count), bytesMax: Infinity });
     this.givenTo = next;
     if (this.threads.length === 0)
       this.threads = Array.from({ length: DEFAULT_LIMITS.readThreadsMax }, () => this.start());
     for (const [index, thread] of this.threads.entries()) {
-      const share = rows.filter((_, at) => at % this.threads.length === index);
+      const share = entries.filter((_, at) => at % this.threads.length === index);
       thread?.postMessage(share.map(({ key }) => bytesToMapKey(key)) satisfies ThreadOrder);
     }
   }

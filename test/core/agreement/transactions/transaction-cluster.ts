@@ -12,9 +12,9 @@ import { type Agreed, agreed } from "../../../../src/core/crdt/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../../src/core/crdt/lattice.js";
 import type { NodeDeps } from "../../../../src/core/node/wiring.js";
-import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../../../src/core/replica/acceptor.js";
+import { ALL_AGREEMENTS, storageKeyOfAgreement } from "../../../../src/core/replica/acceptor.js";
 import { stateInRecord } from "../../../../src/core/replica/derived.js";
-import { ALL_ROWS, keyOfRow } from "../../../../src/core/replica/rows.js";
+import { ALL_RECORDS, keyIn } from "../../../../src/core/replica/storage-keys.js";
 import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";
 import { readMessage } from "../../../../src/core/rpc/codec.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
@@ -138,7 +138,7 @@ export class TransactionCluster extends SimCluster {
 
   /** The decided states on the disks of all running nodes. */
   records(): StoredState[] {
-    return this.statesIn(ALL_ROWS);
+    return this.statesIn(ALL_RECORDS);
   }
 
   /** The latest state of each cell at each running node, which may be only accepted. */
@@ -151,14 +151,14 @@ export class TransactionCluster extends SimCluster {
     return [...latest.values()];
   }
 
-  private statesIn({ from, to }: typeof ALL_ROWS): StoredState[] {
+  private statesIn({ from, to }: typeof ALL_RECORDS): StoredState[] {
     const statesAt = (node: string) =>
       this.storage(node)
         .scan(from, to, 10_000, 2 ** 30)
         .flatMap(({ key, value }) => {
-          const [storageKey, state] = [rowOfAgreementKey(key), stateInRecord(key, value)];
+          const [storageKey, state] = [storageKeyOfAgreement(key), stateInRecord(key, value)];
           return state
-            ? { ...(agreed.decode(state) as Agreed), key: textOf(keyOfRow(storageKey)) as string, node, storageKey }
+            ? { ...(agreed.decode(state) as Agreed), key: textOf(keyIn(storageKey)) as string, node, storageKey }
             : [];
         });
     return this.ids.filter((node) => this.runs(node)).flatMap(statesAt);

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { versionOf } from "../../../../src/core/agreement/transactions/read-together.js";
 import type { TransactionCheck, TransactRequest } from "../../../../src/core/agreement/transactions/transaction-api.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
-import { keyOfRow } from "../../../../src/core/replica/rows.js";
+import { keyIn } from "../../../../src/core/replica/storage-keys.js";
 import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { textOf } from "../../../../src/util/bytes.js";
@@ -17,7 +17,7 @@ function isStep(kind: TransactionPhase["kind"], key?: string): (message: Message
   return (message) =>
     message.kind === "propose" &&
     message.step?.kind === kind &&
-    (key === undefined || textOf(keyOfRow(message.storageKey)) === key);
+    (key === undefined || textOf(keyIn(message.storageKey)) === key);
 }
 
 class Shop extends TransactionCluster {

@@ -8,7 +8,7 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { StorageDamage } from "../../../src/core/ports.js";
-import { ALL_ROWS, keyOfRow } from "../../../src/core/replica/rows.js";
+import { ALL_RECORDS, keyIn } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { equalBytes, utf8 } from "../../../src/util/bytes.js";
 
@@ -54,12 +54,12 @@ const incarnationsOf = (cluster: SimCluster, node: string) => sumAt(cluster, nod
 test("a repair does not overwrite a write that was acknowledged while the other owners were read", () => {
   const cluster = counters("read again");
   for (const key of ["ada", "bob"]) add(cluster, "n1", utf8(key), 5, "ALL");
-  const [first, second] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 2) as [Uint8Array, Uint8Array];
-  const key = keyOfRow(second);
+  const [first, second] = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 2) as [Uint8Array, Uint8Array];
+  const key = keyIn(second);
   const fault = flaky(cluster, "n1", second);
   cluster.disk("n1").damage(first);
   fault.isFailing = true;
-  for (const each of [keyOfRow(first), key]) cluster.member("n1").read({ ...ONE, key: each }, () => {});
+  for (const each of [keyIn(first), key]) cluster.member("n1").read({ ...ONE, key: each }, () => {});
   cluster.run(1);
   fault.isFailing = false;
   cluster.runUntil(() => repairedAt(cluster, "n1") === 1);
@@ -86,7 +86,7 @@ test("a repair does not overwrite a write that was acknowledged while the other 
 test("a row that the disk does not store renews the incarnation only once, however often it is tried again", () => {
   const cluster = counters("refused");
   add(cluster, "n1", utf8("ada"), 5, "ALL");
-  const [storageKey] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1) as [Uint8Array];
+  const [storageKey] = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 1) as [Uint8Array];
   cluster.disk("n1").damage(storageKey);
   const storage = cluster.storage("n1");
   const commit = storage.commit.bind(storage);
@@ -131,9 +131,9 @@ test("a page that can be read but not written makes the node rebuild its store, 
 test("the log names the first damaged row with its place, and sums up the others once a minute", () => {
   const cluster = counters("damage in the log");
   for (const key of ["ada", "bob", "eve"]) add(cluster, "n1", utf8(key), 5, "ALL");
-  const storageKeys = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 3);
+  const storageKeys = cluster.disk("n1").keys(ALL_RECORDS.from, ALL_RECORDS.to, 3);
   for (const storageKey of storageKeys) cluster.disk("n1").damage(storageKey);
-  for (const storageKey of storageKeys) countAt(cluster, "n1", keyOfRow(storageKey), "QUORUM");
+  for (const storageKey of storageKeys) countAt(cluster, "n1", keyIn(storageKey), "QUORUM");
   cluster.runUntil(() => repairedAt(cluster, "n1") === 3);
   const lines = () => cluster.logLines.filter((line) => line.includes("damaged") && !line.includes("incarnation"));
   assert.deepEqual(lines().length, 1, lines().join("\n"));

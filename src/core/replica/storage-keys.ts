@@ -29,7 +29,7 @@ import { unlessDamaged } from "./damage.js";
  */
 export const SPACE = {
   self: 0,
-  rows: 1,
+  records: 1,
   hints: 2,
   trees: 3,
   agreements: 4,
@@ -42,7 +42,7 @@ export const SPACE = {
 } as const;
 
 /** The storage keys of all records; `to` is the first key behind them. */
-export const ALL_ROWS = { from: Uint8Array.of(SPACE.rows), to: Uint8Array.of(SPACE.rows + 1) };
+export const ALL_RECORDS = { from: Uint8Array.of(SPACE.records), to: Uint8Array.of(SPACE.records + 1) };
 
 const DIGEST_SEED = 0x6d75726d;
 /** The buffer of `rowDigest`, which is reused for each record. */
@@ -68,21 +68,21 @@ export function orderedToken(token: bigint): bigint {
   return token + SIGN;
 }
 
-export function encodeRow(address: StorageKeyParts): Uint8Array {
+export function encodeStorageKey(address: StorageKeyParts): Uint8Array {
   const { bucket } = address;
   const writer = new Writer(BUCKET_OFFSET + 3 + bucket.length + address.key.length + address.sort.length);
-  writer.u8(SPACE.rows).u8(address.placement).u64(address.token).shortText(bucket);
+  writer.u8(SPACE.records).u8(address.placement).u64(address.token).shortText(bucket);
   return writer.u16(address.key.length).raw(address.key).raw(address.sort).finish();
 }
 
 /**
- * The last result of `bucketOfRow`. Most records have the bucket of the one before. The same string again is found in
+ * The last result of `bucketIn`. Most records have the bucket of the one before. The same string again is found in
  * maps without being hashed.
  */
 let lastBucket = "";
 
 /** The bucket of a record. A damaged key, whose lengths may be wrong, gives only a part of a name. */
-export function bucketOfRow(storageKey: Uint8Array): string {
+export function bucketIn(storageKey: Uint8Array): string {
   const start = Math.min(BUCKET_OFFSET + 1, storageKey.length);
   const end = Math.min(start + (storageKey[BUCKET_OFFSET] ?? 0), storageKey.length);
   if (!isTextAt(storageKey, start, end, lastBucket)) lastBucket = asBuffer(storageKey).latin1Slice(start, end);
@@ -90,7 +90,7 @@ export function bucketOfRow(storageKey: Uint8Array): string {
 }
 
 /** The key of a record, or of a position behind it; empty for a position where a token begins. */
-export function keyOfRow(storageKey: Uint8Array): Uint8Array {
+export function keyIn(storageKey: Uint8Array): Uint8Array {
   const bucketEnd = BUCKET_OFFSET + 1 + (storageKey[BUCKET_OFFSET] ?? 0);
   if (storageKey.length < bucketEnd + 2) return NO_BYTES;
   const start = bucketEnd + 2;
@@ -98,7 +98,7 @@ export function keyOfRow(storageKey: Uint8Array): Uint8Array {
 }
 
 /** The sort key of a record, or of a position behind it. */
-export function sortOfRow(storageKey: Uint8Array): Uint8Array {
+export function sortIn(storageKey: Uint8Array): Uint8Array {
   return storageKey.subarray(keyEndOf(storageKey));
 }
 
@@ -107,18 +107,18 @@ export function hasSortKey(storageKey: Uint8Array): boolean {
 }
 
 /** The storage key of another cell of the same key. */
-export function rowWithSort(storageKey: Uint8Array, sort: Uint8Array): Uint8Array {
+export function withSortKey(storageKey: Uint8Array, sort: Uint8Array): Uint8Array {
   return Buffer.concat([storageKey.subarray(0, keyEndOf(storageKey)), sort]);
 }
 
 /** The position behind all records of the same key. Sort keys are UTF-8, which never has the byte 0xff. */
 export function positionBehindKey(storageKey: Uint8Array): Uint8Array {
-  return rowWithSort(storageKey, Uint8Array.of(0xff));
+  return withSortKey(storageKey, Uint8Array.of(0xff));
 }
 
 /** Whether two untrusted byte strings are positions among the records of one key, in this order. */
 export function isSpan(from: Uint8Array, to: Uint8Array): boolean {
-  if (!isRow(from) || !isRow(to) || compareBytes(from, to) > 0) return false;
+  if (!isStorageKey(from) || !isStorageKey(to) || compareBytes(from, to) > 0) return false;
   const keyEnd = keyEndOf(from);
   return keyEnd === keyEndOf(to) && equalBytes(from.subarray(0, keyEnd), to.subarray(0, keyEnd));
 }
@@ -130,7 +130,7 @@ function keyEndOf(storageKey: Uint8Array): number {
 }
 
 /** The token of a record, in storage order. */
-export function tokenOfStorageKey(storageKey: Uint8Array): bigint {
+export function tokenIn(storageKey: Uint8Array): bigint {
   return asBuffer(storageKey).readBigUInt64BE(TOKEN_OFFSET);
 }
 
@@ -138,7 +138,7 @@ export function tokenOfStorageKey(storageKey: Uint8Array): bigint {
  * The position where the records of `bucket` with this token begin. Positions and storage keys have one common order.
  */
 export function positionAt(placement: number, token: bigint, bucket: string): Uint8Array {
-  const writer = new Writer(BUCKET_OFFSET + 1 + bucket.length).u8(SPACE.rows).u8(placement).u64(token);
+  const writer = new Writer(BUCKET_OFFSET + 1 + bucket.length).u8(SPACE.records).u8(placement).u64(token);
   return writer.shortText(bucket).finish();
 }
 
@@ -149,10 +149,10 @@ export function positionAfter(storageKey: Uint8Array): Uint8Array {
 
 /** Whether an untrusted byte string is a position. */
 export function isPosition(bytes: Uint8Array): boolean {
-  return bytes[0] === SPACE.rows && bytes.length > BUCKET_OFFSET + (bytes[BUCKET_OFFSET] ?? 0);
+  return bytes[0] === SPACE.records && bytes.length > BUCKET_OFFSET + (bytes[BUCKET_OFFSET] ?? 0);
 }
 
-export function placementOfRow(storageKey: Uint8Array): number {
+export function placementIn(storageKey: Uint8Array): number {
   return storageKey[1] as number;
 }
 
@@ -164,7 +164,7 @@ export function partitionTokens(partitions: number, partition: number): { from: 
 }
 
 /** The partition of a record among `partitions`, a power of two: the top bits of its token. */
-export function partitionOfRow(storageKey: Uint8Array, partitions: number): number {
+export function partitionIn(storageKey: Uint8Array, partitions: number): number {
   const bits = 31 - Math.clz32(partitions);
   return bits === 0 ? 0 : wordAt(storageKey, TOKEN_OFFSET) >>> (32 - bits);
 }
@@ -174,12 +174,12 @@ export function recordBounds(placement: number, from: bigint, to: bigint): { fro
   assert(from >= 0n && from <= to && to <= TOKEN_MAX, "a range of ordered tokens");
   const end =
     to === TOKEN_MAX
-      ? new Writer(2).u8(SPACE.rows).u8(placement + 1)
+      ? new Writer(2).u8(SPACE.records).u8(placement + 1)
       : new Writer(BUCKET_OFFSET)
-          .u8(SPACE.rows)
+          .u8(SPACE.records)
           .u8(placement)
           .u64(to + 1n);
-  return { from: new Writer(BUCKET_OFFSET).u8(SPACE.rows).u8(placement).u64(from).finish(), to: end.finish() };
+  return { from: new Writer(BUCKET_OFFSET).u8(SPACE.records).u8(placement).u64(from).finish(), to: end.finish() };
 }
 
 /** Storage bounds of the records of one partition. */
@@ -226,8 +226,8 @@ export function isSoundRecord(storageKey: Uint8Array, record: Uint8Array): boole
 }
 
 /** Whether any record is stored, readable or not. */
-export function holdsRows(storage: Storage): boolean {
-  return unlessDamaged(() => storage.scan(ALL_ROWS.from, ALL_ROWS.to, 1).length > 0, true);
+export function holdsRecords(storage: Storage): boolean {
+  return unlessDamaged(() => storage.scan(ALL_RECORDS.from, ALL_RECORDS.to, 1).length > 0, true);
 }
 
 /** The storage key of one of the node's own records. */
@@ -252,9 +252,9 @@ export function readOwnRecord(storage: Pick<Storage, "durable">, key: Uint8Array
 }
 
 /** Whether an untrusted byte string is a storage key, so that its parts can be read. */
-export function isRow(storageKey: Uint8Array): boolean {
+export function isStorageKey(storageKey: Uint8Array): boolean {
   const bucketEnd = BUCKET_OFFSET + 1 + (storageKey[BUCKET_OFFSET] ?? 0);
-  if (storageKey[0] !== SPACE.rows || storageKey.length < bucketEnd + 2) return false;
+  if (storageKey[0] !== SPACE.records || storageKey.length < bucketEnd + 2) return false;
   return storageKey.length >= keyEndOf(storageKey);
 }
 

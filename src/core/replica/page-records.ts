@@ -9,7 +9,7 @@ import { NO_VERSION } from "../crdt/agreed.js";
 import { neededUntilMs, PAGE_NAME_BYTES, pageName } from "../crdt/id-page.js";
 import { unlessUnusable } from "./damage.js";
 import type { ReplicaDeps } from "./replica.js";
-import { isRow, isSoundRecord, positionBehindKey, sortOfRow } from "./rows.js";
+import { isSoundRecord, isStorageKey, positionBehindKey, sortIn } from "./storage-keys.js";
 
 /** So long after its time, tombstone collection has deleted a page, unless a replica is down or the layout changes. */
 const OVERDUE_MS = 120_000;
@@ -20,12 +20,12 @@ export function storageKeyOfPage(cell: Uint8Array, name: Uint8Array): Uint8Array
   return Buffer.concat([positionBehindKey(cell), name]);
 }
 
-export function isPageRow(storageKey: Uint8Array): boolean {
+export function isPageKey(storageKey: Uint8Array): boolean {
   return (
     storageKey.length > PAGE_NAME_BYTES &&
     storageKey[storageKey.length - 1 - PAGE_NAME_BYTES] === 0xff &&
-    isRow(storageKey) &&
-    sortOfRow(storageKey).length === 1 + PAGE_NAME_BYTES
+    isStorageKey(storageKey) &&
+    sortIn(storageKey).length === 1 + PAGE_NAME_BYTES
   );
 }
 
