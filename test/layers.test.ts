@@ -55,6 +55,7 @@ const PURE = ["core", "sim", "util"];
 const PURE_PACKAGES = ["murmurhash3js", "node:zlib"];
 const IMPURE =
   /Math\.random|new Date|Date\.now|\.localeCompare|\bset(Timeout|Interval|Immediate)\(|new Promise|\basync\b|\bawait\b/;
+const IMPORT = /(?:^(?:import|export) [^";]*?from |^import |\bimport\(\s*)"([^"]+)"/gm;
 
 const partOf = (path: string) => (path.split("/")[1] ?? "").replace(/\.[jt]s$/, "");
 const rowOf = (path: string) => CORE_ROWS.findIndex((row) => row.includes(partOf(path)));
@@ -86,7 +87,7 @@ function faultsOf(file: string, text: string): string[] {
     if (top === "server") return mayImportInServer(file, path);
     return top !== "core" || partOf(path) === partOf(file) || rowOf(path) < rowOf(file);
   };
-  const faults = [...text.matchAll(/(?:^(?:import|export) [^";]*?from |^import |\bimport\(\s*)"([^"]+)"/gm)]
+  const faults = [...text.matchAll(IMPORT)]
     .filter(([statement, target]) => !mayImport(target as string, statement))
     .map(([, target]) => `${file} imports ${target}`);
   return PURE.includes(top) && IMPURE.test(text) ? [...faults, `${file} goes around the ports`] : faults;
@@ -100,6 +101,28 @@ test("every source file imports only what its layer may, and pure folders use on
     files.flatMap((file) => faultsOf(file, readFileSync(new URL(file, src), "utf8"))),
     [],
   );
+});
+
+/** The files that import themselves through other files. `texts` has the text of each file by its path. */
+function filesInCycles(texts: Readonly<Record<string, string>>): string[] {
+  const importsOf = (file: string, text: string) =>
+    [...text.matchAll(IMPORT)].map(([, target = ""]) => posix.join(posix.dirname(file), target.replace(/js$/, "ts")));
+  const imports = new Map(Object.entries(texts).map(([file, text]) => [file, importsOf(file, text)]));
+  return [...imports.keys()].filter((file) => {
+    const reached = new Set(imports.get(file));
+    for (const each of reached) for (const next of imports.get(each) ?? []) reached.add(next);
+    return reached.has(file);
+  });
+}
+
+test("the client has no cycle of imports, not even of types", () => {
+  const client = new URL("../../src/client/", import.meta.url);
+  const files = namesBelow(client).filter((name) => name.endsWith(".ts"));
+  const texts = Object.fromEntries(files.map((file) => [file, readFileSync(new URL(file, client), "utf8")]));
+  assert.deepEqual(filesInCycles(texts), []);
+
+  const withCycle = { ...texts, "types/address.ts": 'import type { MurmurClient } from "../client.js";' };
+  assert.ok(filesInCycles(withCycle).includes("client.ts"), "the search has missed a cycle");
 });
 
 test("the build gives the pages each shared file of util/ in place of its stub", () => {

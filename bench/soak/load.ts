@@ -1,6 +1,6 @@
 /** What the kinds of load of the soak have in common. */
 import type { MurmurClient } from "../../src/client/client.js";
-import type { Bucket } from "../../src/client/types/options.js";
+import type { Bucket } from "../../src/client/types/bucket-types.js";
 import { drawKey } from "../../src/testing/load/plan.js";
 import type { Random } from "../../src/util/seeded-random.js";
 import { patiently } from "../shared/findings.js";

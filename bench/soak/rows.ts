@@ -1,5 +1,5 @@
 /** The loads of row buckets: queues, which their consumers trim, and time series, whose points expire. */
-import type { Bucket } from "../../src/client/types/options.js";
+import type { Bucket } from "../../src/client/types/bucket-types.js";
 import { fraction } from "../../src/util/seeded-random.js";
 import { forAll, type Load, type LoadParts, namesOf, TEXT, type Versioned, zipfian } from "./load.js";
 import { Registers } from "./model.js";

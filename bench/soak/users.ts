@@ -3,7 +3,7 @@
  * so a deleted value that comes back after its tombstone was collected shows here.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Bucket } from "../../src/client/types/options.js";
+import type { Bucket } from "../../src/client/types/bucket-types.js";
 import { fraction, happens } from "../../src/util/seeded-random.js";
 import { checkedGet, forAll, type Load, type LoadParts, TEXT, type Versioned, zipfian } from "./load.js";
 import { Registers, type Versions } from "./model.js";

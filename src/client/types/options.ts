@@ -518,5 +518,3 @@ export interface DeletedCells {
   /** Give this as `after` to delete more. Undefined when no cell is left. */
   readonly next: string | undefined;
 }
-
-export type { Bucket } from "./bucket-types.js";
