@@ -157,12 +157,12 @@ test("only a comparison on its own cluster fits its rate, and given options hold
   assert.equal(secondsAt(300, { seconds: "20" }), 20);
 });
 
-test("a fitted run says why it has its rate, and at a low rate has one slot of the floor in each round", () => {
+test("a fitted run says why it has its rate, and at a low rate gives the floor enough reads for a p99.9 too", () => {
   const settings = withFittedRate(COMPARING, 150);
   const counted = slotsOf(settings, new SeededRandom(1)).filter(({ round }) => round !== undefined);
   assert.deepEqual(
     [0, 1, 2].map((index) => counted.filter(({ side }) => side === index).length),
-    [70, 70, 40],
+    [70, 70, 70],
   );
 
   const text = resultText(judge([STALLED, HEDGED], { settings, fitted: { rate: 150, idlePercent: 52 } }));

@@ -115,10 +115,7 @@ export function withFittedRate(settings: Settings, rate: number): Settings {
  * the command's own, the floor is in every round: it has to show what else this machine did meanwhile. A running cluster
  * gets its load without a gap, in which it could catch up; the floor comes before and after.
  */
-export function slotsOf(
-  { policies, seconds, warmUpSeconds, rate, fault, fitsSeconds }: Settings,
-  random: Random,
-): Slot[] {
+export function slotsOf({ policies, seconds, warmUpSeconds, rate, fault }: Settings, random: Random): Slot[] {
   const floor = policies.length;
   const sides = [...policies.keys()];
   const rounds = Math.min(ROUNDS_MAX, seconds);
@@ -130,11 +127,9 @@ export function slotsOf(
     );
   const roundAt = (second: number) => Math.floor((second * rounds) / seconds);
   const measured = (some: readonly number[]) =>
-    Array.from({ length: seconds }, (_, second) => {
-      // A run that a slow machine has made longer saves time with a single slot of the floor in each round.
-      const skipsFloor = fitsSeconds && roundAt(second) === roundAt(second - 1);
-      return shuffled(random, skipsFloor ? sides : some).map((side) => ({ side, round: roundAt(second) }));
-    }).flat();
+    Array.from({ length: seconds }, (_, second) =>
+      shuffled(random, some).map((side) => ({ side, round: roundAt(second) })),
+    ).flat();
   if (fault !== undefined) return [...warmUp([floor, ...sides], warmUpSeconds), ...measured([...sides, floor])];
   const floorSeconds = Math.min(seconds, FLOOR_SECONDS_MAX, secondsFor(0.999, rate));
   return [
