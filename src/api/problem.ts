@@ -49,7 +49,7 @@ export class Problem {
   }
 
   /** The body: the members of RFC 9457 first, then ours. */
-  get answer(): ProblemResponse {
+  get response(): ProblemResponse {
     const { status, title } = PROBLEMS[this.code];
     const { level, required, received, alive, mayHaveApplied = false } = this.counts ?? {};
     return {
@@ -69,7 +69,7 @@ export class Problem {
   }
 
   toJson(): string {
-    return JSON.stringify(this.answer);
+    return JSON.stringify(this.response);
   }
 }
 

@@ -144,7 +144,7 @@ export class SessionClients {
         violations.push(`${name}: a reset, though no disk has lost the key`);
       // A token has only what the calls before it have seen.
       if (session.seenKeys !== seenKeys) return;
-      inSession.onAnswered(seenText(response.seen ?? ALL_REPLICAS));
+      inSession.onResponse(seenText(response.seen ?? ALL_REPLICAS));
       knowledge.set(key, joinKnowledge(mayBeCollected ? NO_KNOWLEDGE : (knowledge.get(key) ?? NO_KNOWLEDGE), learnt));
     };
     const request = { ...requestFor(""), bucket, key: keyOf(number), sort, level, hedge, seen };

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { ownKey, ownRecord } from "../../src/core/replica/storage-keys.js";
 import { idOf, storedTokens, tokensRecord } from "../../src/core/replica/token-table.js";
 import { hashOfToken, tokenLine } from "../../src/server/edge/tokens.js";
-import { withBackup } from "../../src/server/storage/backup-rows.js";
+import { withBackup } from "../../src/server/storage/backup-entries.js";
 import { writeStore } from "../../src/server/storage/open.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 

@@ -15,7 +15,7 @@ const WITHOUT_NODES = [
   "addresses",
   "autosave",
   "bundle",
-  "call-turns",
+  "call-queue",
   "connection",
   "conversions",
   "direct-reads",

@@ -26,13 +26,13 @@ function sessions(keysMax?: number, kind?: SessionKind) {
 }
 
 function use(keys: SeenKeys, from: number, to: number): void {
-  for (let key = from; key < to; key++) keys.begin(at(key)).onAnswered(stamped(key + 1));
+  for (let key = from; key < to; key++) keys.begin(at(key)).onResponse(stamped(key + 1));
 }
 
 test("a token carries the newest keys, and stands for all owners of the others", () => {
   const { open } = sessions();
   const keys = open();
-  keys.begin(at(-1)).onAnswered("");
+  keys.begin(at(-1)).onResponse("");
   assert.equal(keys.token(), "", "a key without a value takes no room");
   use(keys, 0, 1);
   assert.ok(keys.token().length <= 67);
@@ -107,7 +107,7 @@ test("whatever the order in which calls end and keys are evicted, a call sends a
       const own = contextUpTo({ timeUs: timeUs + 1, actor });
       const answer = (sent === ALL_REPLICAS ? earlier : [sent]).reduce<Seen>(joinSeen, own) as Context;
       open.push(() => {
-        call.onAnswered(seenText(answer));
+        call.onResponse(seenText(answer));
         answered.set(key, [...(answered.get(key) ?? []), answer]);
       });
     }
@@ -146,7 +146,7 @@ test("tokens keep to their lengths with all their filters", () => {
     const keys = open();
     for (let key = 0; key < 400; key++) {
       clock.nowMs += HOUR_MS / 250;
-      keys.begin(at(key)).onAnswered(stamped(key + 1), kind === "writes" || key % 2 === 0);
+      keys.begin(at(key)).onResponse(stamped(key + 1), kind === "writes" || key % 2 === 0);
     }
     const { length } = keys.token();
     assert.ok(length > 0.9 * lengthMax && length <= lengthMax, `${kind}: ${length}`);
@@ -162,7 +162,7 @@ test("joined tokens have all that each had, and claim a quorum only for what was
     for (const [index, answers] of all.entries()) {
       const keys = open();
       for (const { key, isOnQuorum } of answers)
-        keys.begin(at(key)).onAnswered(stamped(1, BigInt(index + 1)), isOnQuorum);
+        keys.begin(at(key)).onResponse(stamped(1, BigInt(index + 1)), isOnQuorum);
       joined.join(keys.token());
     }
 

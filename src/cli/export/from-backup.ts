@@ -25,7 +25,7 @@ import { catalogOf } from "../../server/edge/table-buckets.js";
 import type { Backup } from "../../server/storage/backup-folder.js";
 import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
 import { Coverage } from "../../server/storage/merged-backup/coverage.js";
-import { type MergedRow, MergedRows } from "../../server/storage/merged-backup/merged-rows.js";
+import { type MergedRecord, MergedRecords } from "../../server/storage/merged-backup/merged-records.js";
 import type { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { asBuffer, MalformedBytes, utf8 } from "../../util/bytes.js";
@@ -112,7 +112,7 @@ export class BackupSource implements ExportSource {
   readonly type: string;
   readonly coverage: Coverage;
   readonly bucket: BackedUpBucket;
-  private readonly records: MergedRows;
+  private readonly records: MergedRecords;
   private expired = 0;
   /** The records that only stale parts vouch for: their number, the first of their keys, and the nodes of the parts. */
   private readonly unconfirmed = { count: 0, keys: new Set<string>(), nodes: new Set<string>() };
@@ -149,7 +149,7 @@ export class BackupSource implements ExportSource {
         );
     if (risk !== undefined && this.type === agreed.name)
       say(`warning: the export may have half a transaction: ${risk}`);
-    this.records = new MergedRows(coverage, this.bucket, onLoss);
+    this.records = new MergedRecords(coverage, this.bucket, onLoss);
   }
 
   get asOf(): string | undefined {
@@ -218,7 +218,7 @@ export class BackupSource implements ExportSource {
     const catalog = name === undefined ? undefined : bucketInBackup(name, coverage, []);
     if (catalog === undefined) return undefined;
     const storageKey = storageKeyOf(catalog, CATALOG_KEY, table);
-    const [found] = new MergedRows(coverage, catalog, warnOfLoss).between(storageKey, positionAfter(storageKey));
+    const [found] = new MergedRecords(coverage, catalog, warnOfLoss).between(storageKey, positionAfter(storageKey));
     const value = found && catalog.lattice.view(found.state, Date.now()).contents[0]?.value;
     return value && JSON.parse(asBuffer(value).toString());
   }
@@ -249,7 +249,7 @@ export class BackupSource implements ExportSource {
     for (let partition = first; partition < partitions; partition++) {
       const { from, to } = partitionBounds(this.bucket.placement, partitions, partition);
       for (const merged of this.records.between(begin && partition === first ? positionAfter(begin) : from, to)) {
-        last = merged.row;
+        last = merged.storageKey;
         bytes += last.length;
         for (const write of this.writesOf(merged)) {
           bytes += "op" in write.content ? write.content.op.length : write.content.value.length;
@@ -262,11 +262,11 @@ export class BackupSource implements ExportSource {
     if (last === undefined && !this.bucket.isKnown) this.refuseName();
   }
 
-  private writesOf({ row, state, unconfirmed }: MergedRow): Write[] {
+  private writesOf({ storageKey, state, unconfirmed }: MergedRecord): Write[] {
     const { lattice } = this.bucket;
     const { contents } = lattice.view(state, Date.now());
     if (contents.length === 0) this.expired += lattice.view(state, this.records.timeMs).contents.length;
-    const writes = writesOfCell(this.type, keyIn(row), sortIn(row), contents);
+    const writes = writesOfCell(this.type, keyIn(storageKey), sortIn(storageKey), contents);
     const [first] = writes;
     if (unconfirmed !== undefined && first !== undefined) {
       const { keys, nodes } = this.unconfirmed;

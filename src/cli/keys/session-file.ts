@@ -31,7 +31,7 @@ export async function askAboutKey(
   const isOnQuorum =
     request.method === "GET" ? isQuorum(request.query?.r) : isQuorum(request.query?.w) && call.isOnQuorum;
   // If a proxy has removed the header, the next read must ask all replicas.
-  call.onAnswered(response.header("murmur-seen", ALL_REPLICAS_TEXT), isOnQuorum);
+  call.onResponse(response.header("murmur-seen", ALL_REPLICAS_TEXT), isOnQuorum);
   saveSession(sessionFile, keys.token());
   if (reset) say(`${bucket}/${shown(key)}: reset: no replica has what this session had seen of it any more`);
   return response;

@@ -5,7 +5,7 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { presentBuckets } from "../../server/present-buckets.js";
-import { withBackup } from "../../server/storage/backup-rows.js";
+import { withBackup } from "../../server/storage/backup-entries.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { defaultFile, projectAt } from "../connection/project.js";
 import { say, shown } from "../output/terminal.js";

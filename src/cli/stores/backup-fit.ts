@@ -3,7 +3,7 @@
  */
 import { nodesOf } from "../../core/cluster-log/next-command.js";
 import { type Backup, backupAt, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
-import { type MissingRows, newestPart, type Part, readPart } from "../../server/storage/backup-parts.js";
+import { type MissingRecords, newestPart, type Part, readPart } from "../../server/storage/backup-parts.js";
 import { usage } from "../exit.js";
 import { counted, grouped, say } from "../output/terminal.js";
 
@@ -49,7 +49,7 @@ export function restoredMembers(parts: readonly Part[]): string[] {
 }
 
 /** Says where records may be missing, in one line for all and one for each node. */
-export function missingRecordsText(parts: readonly Part[], missing: readonly MissingRows[]): string {
+export function missingRecordsText(parts: readonly Part[], missing: readonly MissingRecords[]): string {
   const { node, time, layout } = newestPart(parts) as Part;
   const count = new Set(missing.flatMap(({ partitions }) => partitions)).size;
   const share = `${grouped(count)} of ${counted(layout?.partitions ?? count, "partition")}`;

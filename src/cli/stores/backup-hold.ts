@@ -9,9 +9,9 @@ import type { HoldReport } from "../../api/reports/backup-reports.js";
 import { DRAIN_MS_MAX } from "../../core/agreement/transactions/backup-hold.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
+import { withBackup } from "../../server/storage/backup-entries.js";
 import type { Backup, HoldRecord } from "../../server/storage/backup-folder.js";
 import type { Part } from "../../server/storage/backup-parts.js";
-import { withBackup } from "../../server/storage/backup-rows.js";
 import type { Snapshots } from "../../server/storage/backup-threads.js";
 import {
   Cluster,

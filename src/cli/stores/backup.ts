@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { noteBackup } from "../../server/archive/backup-notes.js";
+import type { CopyCounts } from "../../server/storage/backup-entries.js";
 import {
   type Backup,
   BackupError,
@@ -18,8 +19,7 @@ import {
   type HoldRecord,
   NewBackup,
 } from "../../server/storage/backup-folder.js";
-import { backupFormatOf, missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
-import type { CopyCounts } from "../../server/storage/backup-rows.js";
+import { backupFormatOf, missingRecordsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
 import { type JobResult, Snapshots } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
 import { checkNodeIds, timeoutMsIn } from "../arguments.js";
@@ -94,7 +94,7 @@ export async function backup(
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
   const parts = [...ownParts, ...partsAt(dir, fresh.earlier, others)];
-  const missing = missingRowsOf(parts);
+  const missing = missingRecordsOf(parts);
   if (missing.length > 0) {
     const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
     sayFailure(`the backup is kept, but it is not complete: ${missingRecordsText(parts, missing)}\n${remedy}`);

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";
 import { addSize, type BucketSize } from "../../core/replica/size-sampler.js";
 import { isDropped, publicNameOf } from "../../core/ring/generations.js";
-import { withBackup } from "../../server/storage/backup-rows.js";
+import { withBackup } from "../../server/storage/backup-entries.js";
 import { bucketSizesIn } from "../../server/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, say, sayFailure, table } from "../output/terminal.js";

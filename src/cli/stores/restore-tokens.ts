@@ -12,8 +12,8 @@ import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replic
 import { namesIn, readFile, runsIn } from "../../server/archive/files.js";
 import { clusterOf } from "../../server/data-directory.js";
 import { grantText, parseToken, type TokenRecord } from "../../server/edge/tokens.js";
+import { withBackup } from "../../server/storage/backup-entries.js";
 import { type Backup, filesOf } from "../../server/storage/backup-folder.js";
-import { withBackup } from "../../server/storage/backup-rows.js";
 import type { RestoredStore } from "../../server/storage/restored-store.js";
 import { readTokens } from "../../server/tokens-file.js";
 import { visible } from "../output/one-line.js";

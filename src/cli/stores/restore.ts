@@ -11,6 +11,7 @@ import { readStateRecord } from "../../core/cluster-log/records.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Storage } from "../../core/ports.js";
 import { storeMismatch } from "../../server/data-directory.js";
+import { type CopyCounts, withBackup } from "../../server/storage/backup-entries.js";
 import {
   type Backup,
   backupAt,
@@ -19,8 +20,7 @@ import {
   isUpTo,
   type NodeBackup,
 } from "../../server/storage/backup-folder.js";
-import { type MissingRows, missingRowsOf, type Part } from "../../server/storage/backup-parts.js";
-import { type CopyCounts, withBackup } from "../../server/storage/backup-rows.js";
+import { type MissingRecords, missingRecordsOf, type Part } from "../../server/storage/backup-parts.js";
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
@@ -52,7 +52,7 @@ interface Plan {
 interface Choice {
   readonly sources: readonly Pick<Plan, "node" | "time" | "files">[];
   readonly parts: readonly Part[];
-  readonly missing: readonly MissingRows[];
+  readonly missing: readonly MissingRecords[];
   readonly risk: string | undefined;
 }
 
@@ -168,13 +168,13 @@ function checkFit(
   { own, parts }: { readonly own: readonly Part[]; readonly parts: readonly Part[] },
   at: string | undefined,
   { force }: RestoreOptions,
-): MissingRows[] {
+): MissingRecords[] {
   const absent = restoredMembers(parts).filter((id) => !parts.some(({ node }) => node === id));
   if (absent.length > 0) {
     const condition = "their records are missing unless they keep their data, or are restored from another folder";
     say(`${dir} has no backup of that time of these members: ${absent.join(", ")}; ${condition}`);
   }
-  const missing = missingRowsOf(parts);
+  const missing = missingRecordsOf(parts);
   if (missing.length === 0) return missing;
   const text = missingRecordsText(parts, missing);
   if (force) {
@@ -200,7 +200,7 @@ function lastFittingTime(dir: string, backups: readonly Backup[], at: string | u
   return backups.findLast((backup) => {
     if (!isUpTo(backup, at)) return false;
     const parts = partsAt(dir, backups, nodes, backup.time);
-    return coversAllMembers(parts) && missingRowsOf(parts).length === 0;
+    return coversAllMembers(parts) && missingRecordsOf(parts).length === 0;
   })?.time;
 }
 
@@ -224,7 +224,7 @@ function finish(
   plans: readonly Plan[],
   results: readonly CopyCounts[],
   tokens: RestoredTokens,
-  fit: { readonly missing: readonly MissingRows[]; readonly wholeTransactions: boolean },
+  fit: { readonly missing: readonly MissingRecords[]; readonly wholeTransactions: boolean },
   options: RestoreOptions,
 ): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;

@@ -30,7 +30,7 @@ import {
 /** One call of a session, with what the session had seen of the key when the call began. */
 export interface SessionCall extends Pick<Remembered, "seen" | "isOnQuorum"> {
   /** Notes the `seen` of the response, which replaces the one that was sent, and whether a quorum has it. */
-  onAnswered(seen: string, isOnQuorum?: boolean): void;
+  onResponse(seen: string, isOnQuorum?: boolean): void;
 }
 
 /**
@@ -92,7 +92,7 @@ export class SeenKeys {
     const { evictions } = this;
     const before = this.keys.get(hash);
     const sent = this.stateOf(hash, before);
-    const onAnswered = (seen: string, isOnQuorum = false) => {
+    const onResponse = (seen: string, isOnQuorum = false) => {
       const wasOnQuorum = seen === "" || (sent.isOnQuorum && isSameState(seen, sent.seen));
       const returned = { seen, isOnQuorum: isOnQuorum || wasOnQuorum, untilMs: 0 };
       const present = this.keys.get(hash);
@@ -100,7 +100,7 @@ export class SeenKeys {
       const isUnchanged = present === before && (before !== undefined || evictions === this.evictions);
       this.remember(hash, isUnchanged ? returned : joined(this.stateOf(hash, present), returned), present);
     };
-    return { seen: sent.seen, isOnQuorum: sent.isOnQuorum, onAnswered };
+    return { seen: sent.seen, isOnQuorum: sent.isOnQuorum, onResponse };
   }
 
   token(): string {

@@ -142,13 +142,13 @@ export class ClientSession implements WritesSession {
     return new SessionRequest(call, level, (seen, isAtQuorum, isReset) => {
       if (isWrite) {
         // A write may send only its own change. So a quorum has all that was seen only if it had the earlier state too.
-        call.onAnswered(seen, isAtQuorum && call.isOnQuorum);
+        call.onResponse(seen, isAtQuorum && call.isOnQuorum);
       } else if (!remembersOnlyWrites) {
         // A read repairs the replicas that it asks, so they have all that it returns.
-        call.onAnswered(seen, isAtQuorum);
+        call.onResponse(seen, isAtQuorum);
       } else if (isReset) {
         // No replica has the remembered write any more, so later reads must stop asking for it.
-        call.onAnswered(seen, true);
+        call.onResponse(seen, true);
       }
 
       if (isQuorumWrite) this.cookieOfWrites.onWritten(address);

@@ -5,8 +5,8 @@
  * records of another store say nothing of what the first one had, so the two are never combined.
  */
 import { lastCutMs } from "../../core/config/archive.js";
+import { withBackup } from "../storage/backup-entries.js";
 import { filesOf, type NodeBackup } from "../storage/backup-folder.js";
-import { withBackup } from "../storage/backup-rows.js";
 import { isUniqueIdentity } from "../storage/files.js";
 import { type ArchiveFile, identityIn, type Mark, markedIdentityOf, type Runs, readFile, startOf } from "./files.js";
 import type { Replay } from "./reach.js";

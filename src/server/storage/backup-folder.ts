@@ -2,7 +2,7 @@
  * The folder of backups.
  *
  *     <dir>/2026-12-20T13-57-29Z/backup.json   what is in it, see `Backup`
- *     <dir>/2026-12-20T13-57-29Z/n1.db         the changed records of a node, see backup-rows.ts
+ *     <dir>/2026-12-20T13-57-29Z/n1.db         the changed records of a node, see backup-entries.ts
  *     <dir>/unfinished/                        the backup that is being written
  *     <dir>/lock.db                            locked meanwhile
  *

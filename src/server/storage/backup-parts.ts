@@ -14,8 +14,8 @@ import { formatFor, requiredAbilitiesIn } from "../../core/replica/required-abil
 import { type Layout, replicasIn } from "../../core/ring/layout.js";
 import { FIRST_TOPOLOGY_VERSION, layoutForReads } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
+import { withBackup } from "./backup-entries.js";
 import type { Backup } from "./backup-folder.js";
-import { withBackup } from "./backup-rows.js";
 
 export interface Part {
   readonly node: NodeId;
@@ -30,7 +30,7 @@ export interface Part {
 }
 
 /** The partitions that a node would own after a restore, and whose records its part may lack. */
-export interface MissingRows {
+export interface MissingRecords {
   readonly node: NodeId;
   readonly time: string;
   readonly partitions: readonly number[];
@@ -73,7 +73,7 @@ export function newestPart(parts: readonly Part[]): (Part & { readonly record: S
  * Lists the records that the parts may lack; the list is empty if they fit together. Replicas that have no part among
  * them are not judged.
  */
-export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
+export function missingRecordsOf(parts: readonly Part[]): MissingRecords[] {
   const state = newestPart(parts)?.record.state;
   if (state === undefined || state.topology.step === FIRST_TOPOLOGY_VERSION) return [];
   const { owners: replicas } = layoutForReads(state.topology);

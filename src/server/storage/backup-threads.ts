@@ -8,8 +8,8 @@
 import { rmSync } from "node:fs";
 import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import { Worker } from "node:worker_threads";
+import type { CopyCounts, CopyPlan } from "./backup-entries.js";
 import type { NodeBackup } from "./backup-folder.js";
-import type { CopyCounts, CopyPlan } from "./backup-rows.js";
 
 export type JobResult = (CopyCounts & Pick<NodeBackup, "bytes" | "incarnation" | "mark">) | { readonly error: string };
 

@@ -12,8 +12,8 @@ import { storedTokens, tokensRecord } from "../../../src/core/replica/token-tabl
 import { fold } from "../../../src/server/archive/fold.js";
 import { ArchiveFolder } from "../../../src/server/archive/folder.js";
 import { includes, Reach } from "../../../src/server/archive/reach.js";
+import { BACKED_UP_SPACES, withBackup } from "../../../src/server/storage/backup-entries.js";
 import { backupsIn, filesOf, type NodeBackup } from "../../../src/server/storage/backup-folder.js";
-import { BACKED_UP_SPACES, withBackup } from "../../../src/server/storage/backup-rows.js";
 import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";

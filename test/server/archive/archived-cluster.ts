@@ -23,8 +23,8 @@ import { backUp, type CopyOrder } from "../../../src/server/archive/own-copy.js"
 import { Recorder } from "../../../src/server/archive/recorder.js";
 import { seriesIn } from "../../../src/server/archive/series.js";
 import { lastFileBeforeStop } from "../../../src/server/archive/stop-note.js";
+import { copyChanges, withBackup } from "../../../src/server/storage/backup-entries.js";
 import { backedUpFile, NewBackup } from "../../../src/server/storage/backup-folder.js";
-import { copyChanges, withBackup } from "../../../src/server/storage/backup-rows.js";
 import { identityOf } from "../../../src/server/storage/files.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
 import { type NodeClock, SIM_EPOCH_MS, SimClock } from "../../../src/sim/clock.js";

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { encodeRecord, encodeStorageKey, keyIn } from "../../../src/core/replica/storage-keys.js";
+import { type CopyCounts, copyChanges, copyState } from "../../../src/server/storage/backup-entries.js";
 import {
   type Backup,
   backupAt,
@@ -13,7 +14,6 @@ import {
   NewBackup,
   type NodeBackup,
 } from "../../../src/server/storage/backup-folder.js";
-import { type CopyCounts, copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
 import { connect, connectReader, writeStore } from "../../../src/server/storage/open.js";
 import { Table } from "../../../src/server/storage/table.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";

@@ -13,8 +13,8 @@ import {
   isSoundRecord,
   orderedToken,
 } from "../../../src/core/replica/storage-keys.js";
+import { copyChanges, copyState } from "../../../src/server/storage/backup-entries.js";
 import { backupFormatOf, readPart } from "../../../src/server/storage/backup-parts.js";
-import { copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
 import { bucketSizesIn } from "../../../src/server/storage/bucket-sizes.js";
 import { connect } from "../../../src/server/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";

@@ -2,7 +2,7 @@
 import type { DirectedMutant } from "./mutant.js";
 
 const PART = "server/storage/merged-backup/part.js";
-const ROWS = "server/storage/merged-backup/merged-rows.js";
+const ROWS = "server/storage/merged-backup/merged-records.js";
 const COVERAGE = "server/storage/merged-backup/coverage.js";
 const DOUBTS = "server/storage/merged-backup/doubts.js";
 const TESTS = "cli/export-backup.test";

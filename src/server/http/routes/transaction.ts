@@ -168,6 +168,6 @@ function sendFailure(
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;
-  const body = JSON.stringify({ ...problem.answer, failed, remembered } satisfies TransactionRefusalResponse);
+  const body = JSON.stringify({ ...problem.response, failed, remembered } satisfies TransactionRefusalResponse);
   sendText(edge, response, problem.status, PROBLEM_TYPE, body, ticketHeader(failure));
 }

@@ -24,6 +24,7 @@ import {
 } from "../../../core/replica/storage-keys.js";
 import { type StoredBucket, storedBuckets } from "../../../core/replica/stored-buckets.js";
 import { hasBit, NO_BYTES } from "../../../util/bytes.js";
+import { OpenChain, withBackup } from "../backup-entries.js";
 import {
   type BackedUpFile,
   type BackedUpIncarnation,
@@ -33,7 +34,6 @@ import {
   type NodeBackup,
 } from "../backup-folder.js";
 import { type Part, readPart } from "../backup-parts.js";
-import { OpenChain, withBackup } from "../backup-rows.js";
 
 /** The records of one bucket with `from` <= storage key < `to`. They lie in one partition. */
 export interface Span {

@@ -33,8 +33,8 @@ import type { Coverage } from "./coverage.js";
 import { Doubts } from "./doubts.js";
 import type { Copy, OpenPart, Span } from "./part.js";
 
-export interface MergedRow<State = unknown> {
-  readonly row: Uint8Array;
+export interface MergedRecord<State = unknown> {
+  readonly storageKey: Uint8Array;
   readonly state: State;
   /** The stale parts that have added to the state, because too few others could tell whether that was deleted. */
   readonly unconfirmed?: readonly OpenPart[] | undefined;
@@ -52,7 +52,7 @@ interface Held {
   readonly replicas: (OpenPart | undefined)[];
 }
 
-export class MergedRows {
+export class MergedRecords {
   /** The partitions in which each part was found damaged. */
   readonly damaged = new Map<OpenPart, Set<number>>();
   /** The time of the newest part. */
@@ -68,20 +68,20 @@ export class MergedRows {
   }
 
   /** The records with `from` <= storage key < `to`, which lie in one partition. */
-  *between(from: Uint8Array, to: Uint8Array): Generator<MergedRow> {
+  *between(from: Uint8Array, to: Uint8Array): Generator<MergedRecord> {
     const { storedName, lattice } = this.bucket;
     // A mark comes before the cells of its key, so a run that begins among these has to look back.
     let mark = lattice.hasMarks && isStorageKey(from) ? this.find(withSortKey(from, NO_BYTES), lattice) : undefined;
     for (const merged of this.merge({ bucket: storedName, from, to }, lattice)) {
-      const { row: storageKey, state } = merged;
+      const { storageKey, state } = merged;
       if (state instanceof ClearMark) mark = merged;
       else if (isPageKey(storageKey) || this.isCleared(merged, mark)) continue;
       else yield lattice.tag === agreed.tag ? { ...merged, state: this.resolved(state) } : merged;
     }
   }
 
-  private isCleared({ row: storageKey, state }: MergedRow, mark: MergedRow | undefined): boolean {
-    if (!(mark?.state instanceof ClearMark) || !isSpan(mark.row, storageKey)) return false;
+  private isCleared({ storageKey, state }: MergedRecord, mark: MergedRecord | undefined): boolean {
+    if (!(mark?.state instanceof ClearMark) || !isSpan(mark.storageKey, storageKey)) return false;
     return mark.state.covers(sortIn(storageKey), this.bucket.lattice.lastStamp(state));
   }
 
@@ -111,7 +111,7 @@ export class MergedRows {
     return commits.some((version) => compareStamps(version, attempt) === 0);
   }
 
-  private find<State>(storageKey: Uint8Array, lattice: Lattice<State>): MergedRow<State> | undefined {
+  private find<State>(storageKey: Uint8Array, lattice: Lattice<State>): MergedRecord<State> | undefined {
     const [found] = this.merge(
       { bucket: bucketIn(storageKey), from: storageKey, to: positionAfter(storageKey) },
       lattice,
@@ -119,7 +119,7 @@ export class MergedRows {
     return found;
   }
 
-  private *merge<State>(span: Span, lattice: Lattice<State>): Generator<MergedRow<State>> {
+  private *merge<State>(span: Span, lattice: Lattice<State>): Generator<MergedRecord<State>> {
     const partition = partitionIn(span.from, this.coverage.partitions);
     const cover = this.coverage.of(placementIn(span.from), partition);
     const { whole, merged } = cover;
@@ -143,7 +143,7 @@ export class MergedRows {
         .flatMap((part) => part.hintedCopies(span, sinceMs, () => noteDamage(part)))
         .map((rest) => ({ rest })),
     ];
-    for (const { row: storageKey, state: copies } of byStorageKey(sequences)) {
+    for (const { storageKey, state: copies } of byStorageKey(sequences)) {
       const certain: State[] = [];
       const doubtful: State[] = [];
       const holders = new Set<OpenPart>();
@@ -163,13 +163,13 @@ export class MergedRows {
       const isConfirmed =
         doubtful.length === 0 ||
         (certain.length > 0 && equalBytes(lattice.encode(join(certain)), lattice.encode(state)));
-      yield { row: storageKey, state, unconfirmed: isConfirmed ? undefined : [...holders] };
+      yield { storageKey, state, unconfirmed: isConfirmed ? undefined : [...holders] };
     }
   }
 }
 
 /** Each record of some ordered sequences, with its different states. */
-function* byStorageKey(sequences: readonly Sequence[]): Generator<MergedRow<Held[]>> {
+function* byStorageKey(sequences: readonly Sequence[]): Generator<MergedRecord<Held[]>> {
   const cursors = sequences
     .map(({ rest, replica }) => ({ rest, replica, head: rest.next().value }))
     .filter(({ head }) => head !== undefined);
@@ -189,6 +189,6 @@ function* byStorageKey(sequences: readonly Sequence[]): Generator<MergedRow<Held
       else same.replicas.push(replica);
       cursor.head = cursor.rest.next().value;
     }
-    yield { row: storageKey, state: states };
+    yield { storageKey, state: states };
   }
 }
