@@ -245,7 +245,7 @@ export class OwnCluster {
       ...ofGiven,
       ...problemsOf(this.addresses.nodes),
     ];
-    return first ?? { code: "unavailable", detail: "no node has response as a member of the cluster" };
+    return first ?? { code: "unavailable", detail: "no node has answered as a member of the cluster" };
   }
 
   /**
