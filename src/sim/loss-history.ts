@@ -1,8 +1,9 @@
 /**
  * The copies that disks have lost in a run: at which node, of which keys, and until when.
  *
- * A loss lasts from its fault until the node has recovered. It excuses only writes of its keys that began before its
- * end. The end of a loss begins a new *era*, and the checkers keep each write with the era in which it began.
+ * A loss lasts from its fault until the node has recovered. The checkers tolerate a missing write only if the loss
+ * affected its key, and the write began before the loss ended. The end of a loss begins a new *era*, and the checkers
+ * keep each write with the era in which it began.
  */
 import type { NodeId } from "../core/ports.js";
 import { ALL_HINTS, partsOfHintKey } from "../core/replica/hint-index.js";
@@ -40,7 +41,7 @@ export class LossHistory implements Losses {
   private readonly losses: Loss[] = [];
   private readonly names = new Map<number, string>();
   private readonly droppedHints = new Map<NodeId, number>();
-  /** The last era in which a node has dropped a hint with a reason. */
+  /** The last era in which a node has dropped a hint while `mayDropHints` allowed it. */
   private lastHintEra = -1;
 
   /** `mayDropHints` tells whether limits or clocks give the nodes a reason to drop hints now. */
@@ -59,7 +60,7 @@ export class LossHistory implements Losses {
     this.begin({ node, kind, keys, isOver });
   }
 
-  /** A disk has lost one record. That lasts until it has what the other disks have. */
+  /** A disk has lost one record. The loss lasts until its copy matches those on the other disks. */
   onRecord(node: NodeId, kind: "damaged" | "unnoticed", storageKey: Uint8Array): void {
     const { cluster } = this;
     const isOver = () => {

@@ -1,5 +1,6 @@
 /**
- * The operator of a simulated cluster, who changes its layout. An order that does not fit the moment has no effect.
+ * The operator of a simulated cluster, who changes its layout. An order that the cluster cannot accept in its current
+ * state is ignored.
  */
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import type { ClusterState, Command } from "../core/cluster-log/state.js";
@@ -37,7 +38,7 @@ export class Operator {
     if (shape.hasLog !== true) this.lagging = new LaggingLog(cluster, this.random, shape.lagMsMax ?? 0, isAwake);
   }
 
-  /** Gives the order to any member, which decides by what it knows. */
+  /** Gives the order to a random member, which checks it against its own, possibly stale, state. */
   order(order: LayoutOrder): void {
     const { cluster, lagging } = this;
     if (lagging !== undefined) {
@@ -80,7 +81,7 @@ export class Operator {
     const members = order.members.map((index) => ids[index] as NodeId);
     for (const node of members) this.planned.add(node);
     const layout = layoutFor(config, old, { ...order, members });
-    // Of fewer than three members only one votes in the log.
+    // With fewer than three members the log has a single voter, so no node is killed.
     const mayDie = order.isForDead && phase === "stable" && leaving.length === 0 && old.members.length >= 3;
     const dead = old.members.find(({ id }) => id !== asked && !members.includes(id))?.id;
     if (!mayDie || dead === undefined || !this.faults.killForGood(dead)) return { kind: "plan", layout, dead: [] };

@@ -1,5 +1,6 @@
 /**
- * Which backups of nodes `murmur export --from-backup` reads, and what it says about them before its first line.
+ * Which backups of nodes `murmur export --from-backup` reads, and what it says about them before the export begins. A
+ * *part* is one node's share of a backup.
  */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
@@ -31,7 +32,7 @@ export function backupsUpTo(dir: string, at: string | undefined): Backup[] {
 
 /**
  * Opens the newest part of each node, going back until all members have one. Older parts are those of former members, and
- * after a restore they may even have a later cluster log, which was given up.
+ * after a restore they may even have a newer cluster log, which the restore has discarded.
  */
 export function openParts(dir: string, backups: readonly Backup[]): OpenPart[] {
   const parts: OpenPart[] = [];

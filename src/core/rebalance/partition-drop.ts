@@ -1,5 +1,5 @@
 /**
- * The job that ends a hand-over (hand-over.ts): it deletes the records of partitions, and then their agreements.
+ * The job that ends a hand-over (hand-over.ts): it deletes the records of partitions, and then their Paxos state.
  */
 
 import { each } from "../../util/each.js";
@@ -70,14 +70,14 @@ export class PartitionDrop implements Job {
     const present = this.present as Present;
     const { order, cursor, to } = present;
     if (order.isOver()) return step.end(this.end(order, idle()));
-    if (cursor === undefined) return this.dropRecords(step, present);
+    if (cursor === undefined) return this.dropAgreements(step, present);
     const { entries, next } = readSlice(this.deps.storage, cursor, to, this.sliceSize);
     step.count(entries.length);
     const dropRecord = (record: StoreEntry, onDone: (isDeleted: boolean) => void) => this.dropRecord(record, onDone);
     each(entries, dropRecord, (deleted) => {
       present.cursor = next;
       if (deleted.includes(false) || order.isOver()) step.end(this.end(order, idle()));
-      else if (next === undefined) this.dropRecords(step, present);
+      else if (next === undefined) this.dropAgreements(step, present);
       else step.end(busy());
     });
   }
@@ -86,7 +86,7 @@ export class PartitionDrop implements Job {
     return { rowsMax: this.deps.limits.scanRowsMax, bytesMax: this.deps.limits.scanBytesMax };
   }
 
-  /** Gives up the readiness of the order's next partition, which the next steps delete. */
+  /** Marks the order's next partition as no longer ready on this node. The next steps delete it. */
   private release(order: Order, index: number): Outcome {
     const { ring, readiness, hybridClock } = this.deps;
     const next = order.partitions[index];
@@ -103,18 +103,18 @@ export class PartitionDrop implements Job {
 
   private dropRecord({ key, value }: StoreEntry, onDone: (isDeleted: boolean) => void): void {
     const { storage, merkle, replica, shelf } = this.deps;
-    // A newcomer takes writes meanwhile, so a newer record may be pending.
+    // A node that regains a partition accepts writes while it deletes its old copy, so a newer record may be pending.
     const record = unlessDamaged(() => storage.latest(key), value);
     const onCommitted = (error: unknown) => onDone(error === undefined);
     const state = record && unlessDamaged(() => stateOfRecord(key, record), undefined);
-    // No replica has taken a stray record, and the purge may not have reached it yet.
+    // A record that fits no live generation of its bucket was not handed over, so it is set aside and not deleted.
     if (record && state && replica.isStray(key, state)) return shelf.move({ key, value: record }, onCommitted);
     // The digest in a damaged record may not be the one that the tree has.
     if (record === undefined || state !== undefined) merkle.commit(key, record, undefined, onCommitted);
     else merkle.replace(key, undefined, onCommitted);
   }
 
-  private dropRecords(step: JobStep, { order, index, from, to }: Present): void {
+  private dropAgreements(step: JobStep, { order, index, from, to }: Present): void {
     const { rowsMax, bytesMax } = this.sliceSize;
     const keys = agreementKeysFrom(this.deps.storage, agreementKeyOf(from), rowsMax, bytesMax, agreementKeyOf(to));
     const deletes = keys.map((key) => ({ key, value: undefined }));

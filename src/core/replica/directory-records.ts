@@ -1,11 +1,12 @@
 /**
- * The records of the key directory (directory.ts): its entries, and the coverage that says which of them exist.
+ * The key directory (directory.ts) lists the tokens at which each bucket has records, to speed up listings. This file
+ * encodes its entries and its *coverage*, which names the buckets that may lack entries.
  *
  *     storage key of an entry | 10 | length, bucket | placement | token |
  *     bytes                     1    1 + n            1           8
  *
  * An entry stands for all records of its bucket with that token, so a key has one however long it is and however many
- * cells it has. Its value is only a checksum.
+ * cells it has. Its value has only the format and a checksum.
  */
 
 import { NO_BYTES, newBytes, Reader, Writer } from "../../util/bytes.js";
@@ -17,7 +18,7 @@ import { ALL_RECORDS, ownRecord, readOwnRecord, SPACE } from "./storage-keys.js"
 /** The bytes of a placement and a token. */
 const PLACE_BYTES = 9;
 const BUCKET_OFFSET = 1 + PLACE_BYTES;
-/** These bytes are above each place, and above the length of each key. */
+/** A suffix for upper bounds: it sorts after any placement and token, and after any encoded length of a key. */
 const HIGHEST = new Uint8Array(PLACE_BYTES + 1).fill(0xff);
 const FORMAT = 1;
 const ENTRY_CONTENT = Uint8Array.of(FORMAT);
@@ -59,7 +60,7 @@ export function entriesBetween(position: Uint8Array, end: Uint8Array): Span {
 
 /** Each record has its entry, with the exceptions that are named here. */
 export interface Coverage {
-  /** The files and the run of releases for which this holds: see `DirectoryUpkeep.origin`. */
+  /** The store's identity and upgrade time. If they change, entries may be missing: see `DirectoryUpkeep.origin`. */
   readonly origin: string;
   /** The buckets that get no entries, in the order in which they were found large. */
   readonly large: readonly string[];

@@ -8,8 +8,8 @@ import type { Drops } from "./generations.js";
 import type { Layout } from "./layout.js";
 
 /**
- * The phases of a rebalancing, in their order. `reads` is the layout whose replicas a read or a prepare asks. `writes`
- * has the layouts in each of which a state that is written, accepted or returned must reach the consistency level.
+ * The phases of a rebalancing, in their order. `reads` is the layout whose replicas a read or a prepare asks. A state
+ * that is written, accepted or returned must reach the consistency level in every layout of `writes`.
  */
 export const PHASES = {
   stable: { reads: "old", writes: ["old"] },
@@ -108,11 +108,16 @@ export interface Progress {
   readonly unreadyNew: number;
   /** How many partitions this node still has to hand over and drop. */
   readonly undropped: number;
-  /** The highest ballot or version that this node has taken, or its floor, as of `step`. */
+  /**
+   * The highest ballot or version that this node has taken as of `step`, or, if that is higher, the time below which it
+   * refuses all ballots.
+   */
   readonly highestBallotUs: number;
   /** The bytes that this node has fetched in the present change. */
   readonly copiedBytes: number;
-  /** The closed generations of buckets in which this node has no unfinished commit. */
+  /**
+   * Dropped buckets that are kept for their transactions' outcomes, and in which this node has no unfinished commit.
+   */
   readonly finished?: readonly string[];
 }
 

@@ -11,7 +11,10 @@ import { TokenBucket } from "../../util/token-bucket.js";
 import type { Edge } from "./edge.js";
 
 export const SLOW_REQUESTS_MAX = 256;
-/** In an overload all requests are slow, and to describe each would add to it. So only a burst is taken whole. */
+/**
+ * In an overload all requests are slow, and to describe each would add to it. So after a burst of `SLOW_REQUESTS_MAX`,
+ * only this many are recorded in a second.
+ */
 const TAKEN_PER_SECOND = 20;
 const BUCKETS_MAX = 8;
 const TEXT_LENGTH_MAX = 200;
@@ -37,6 +40,7 @@ export class SlowLog {
     this.edge.meter.count("murmur_slow_requests_total");
     const nowMs = this.nowMs();
     const earned = ((nowMs - this.earnedMs) / 1000) * TAKEN_PER_SECOND;
+    // The budget counts in percent of a token.
     this.budget.earn(100 * earned);
     this.earnedMs = nowMs;
     if (this.budget.spend()) return true;

@@ -14,7 +14,7 @@ const SIGNIFICANT_BITS = 64;
 /** The binary exponents of the largest number, and of the smallest above zero. */
 const EXPONENT_MAX = 16_383;
 const EXPONENT_MIN = -16_445;
-/** Redis reads no longer text as a number. */
+/** The longest text that Redis parses as a number. */
 const TEXT_LENGTH_MAX = 5119;
 const PLACES = 17;
 const DECIMAL = /^([+-]?)(?=\.?[0-9])([0-9]*)(?:\.([0-9]*))?(?:e([+-]?[0-9]+))?$/i;

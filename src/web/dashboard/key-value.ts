@@ -138,7 +138,7 @@ interface EditorProps {
   /** The content type of the value; undefined if the text is an operation. */
   readonly contentType: string | undefined;
   readonly isBusy: boolean;
-  /** Offers to save whatever the key holds by now. */
+  /** Offers to overwrite whatever the key holds by now. */
   readonly mayForce: boolean;
   readonly cancel: VNode;
   onSave(text: string, contentType: string, isForced: boolean): void;

@@ -1,5 +1,5 @@
 /**
- * The definition that a request makes, or makes of an existing one. These functions throw where DynamoDB refuses.
+ * Builds or updates the definition of a table from a request. These functions throw where DynamoDB refuses.
  */
 import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";

@@ -1,5 +1,5 @@
 /**
- * The operations on tables, their tags and their time to live, and those that tools ask before they use a table.
+ * The operations on tables, their tags and their time to live, and those that tools call before they use a table.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -137,7 +137,7 @@ function checkStreamAndEncryption({ edge }: RequestCall, request: StreamAndEncry
   if (request.SSESpecification?.Enabled) throw onlyForStandIn("SSESpecification");
 }
 
-/** The table as this node describes it. It may have been declared while the cluster was a stand-in. */
+/** Hides the settings that have no effect (`inert`), unless the cluster is configured as a stand-in for DynamoDB. */
 function shown({ edge }: RequestCall, table: Definition): Definition {
   return edge.config.isStandIn ? table : { ...table, inert: undefined };
 }

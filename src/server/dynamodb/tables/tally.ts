@@ -1,8 +1,8 @@
 /**
- * Adds up the items of a table as a Scan returns them, and says what the first ones tell of the whole.
+ * Adds up the items of a table as a Scan returns them, and estimates the table's size from the first ones.
  *
  * Items come in the order of the tokens of their partition keys. So the first item collections are a random sample, and
- * the last token is their share of all. That says nothing about the items while one collection has a large part of them.
+ * the last token tells which fraction was scanned. No estimate is made while one collection dominates the sample.
  */
 import { addressOfItem, keyAttributesOf, pick, projectedBy, tupleIn } from "../items/keys.js";
 import { ALL_TOKENS, tokenOfCell } from "../items/sources.js";
@@ -11,7 +11,7 @@ import { itemBytes } from "../values/size.js";
 import { type AttributeValue, type Item, own } from "../values/value.js";
 import type { Table } from "./table.js";
 
-/** A sample has at least so many times the items of its largest collection, and its bytes. */
+/** A sample must be at least this many times as large as its largest collection, in both items and bytes. */
 const SPREAD = 50;
 
 export interface Sample {
@@ -62,7 +62,7 @@ export class Tally {
     return (this.all.items >= items || this.all.bytes >= bytes) && this.isSpread;
   }
 
-  /** The sizes of the whole table, unless the items so far are no fair sample. */
+  /** The sizes of the whole table, unless the items so far are not a fair sample. */
   estimate(): TableSizes | undefined {
     if (this.last === undefined || !this.isSpread) return undefined;
     return this.scaledBy(Number(ALL_TOKENS.to) / Number(tokenOfCell(addressOfItem(this.table, this.last)) + 1n));
