@@ -174,25 +174,29 @@ test("a checkpoint of an earlier release resumes with that release's batches", S
   assert.deepEqual(batches, [Array.from({ length: 96 }, (_, index) => `k${404 + index}`)]);
 });
 
-test("in a sorted file the last record of a key wins, and rejected records are named in their order", async (context) => {
-  const file = join(temporaryFolder(), "values.ndjson");
-  const lineOf = (_: unknown, index: number) =>
-    JSON.stringify({ id: index % 3000 === 7 ? undefined : `k${index % 900}`, index, padding: "x".repeat(150) });
-  writeFileSync(file, Array.from({ length: 7200 }, lineOf).join("\n"));
-  const node = await FakeNode.start();
-  context.after(() => node.stop());
-  const stored = new Map<string, number>();
-  node.instead = ({ body }, response) => {
-    const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
-    for (const { key, value } of writes) stored.set(key, JSON.parse(atob(value as string)).index);
-    reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
-    return true;
-  };
-  node.buckets = [];
-  const { stderr } = await murmur(["import", file, "--bucket", "users", "--key", "id", "--node", node.url]);
-  assert.deepEqual(
-    [...stderr.matchAll(/ndjson:(\d+):/g)].map(([, line]) => line),
-    ["8", "3008", "6008"],
-  );
-  assert.deepEqual(stored, new Map(Array.from({ length: 900 }, (_, index) => [`k${index}`, 6300 + index])));
-});
+test(
+  "in a sorted file the last record of a key wins, and rejected records are named in their order",
+  SLOW,
+  async (context) => {
+    const file = join(temporaryFolder(), "values.ndjson");
+    const lineOf = (_: unknown, index: number) =>
+      JSON.stringify({ id: index % 3000 === 7 ? undefined : `k${index % 900}`, index, padding: "x".repeat(150) });
+    writeFileSync(file, Array.from({ length: 7200 }, lineOf).join("\n"));
+    const node = await FakeNode.start();
+    context.after(() => node.stop());
+    const stored = new Map<string, number>();
+    node.instead = ({ body }, response) => {
+      const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
+      for (const { key, value } of writes) stored.set(key, JSON.parse(atob(value as string)).index);
+      reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
+      return true;
+    };
+    node.buckets = [];
+    const { stderr } = await murmur(["import", file, "--bucket", "users", "--key", "id", "--node", node.url]);
+    assert.deepEqual(
+      [...stderr.matchAll(/ndjson:(\d+):/g)].map(([, line]) => line),
+      ["8", "3008", "6008"],
+    );
+    assert.deepEqual(stored, new Map(Array.from({ length: 900 }, (_, index) => [`k${index}`, 6300 + index])));
+  },
+);

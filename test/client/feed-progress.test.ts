@@ -107,19 +107,23 @@ test("more watches of rows than a node takes readers share one, which ends with 
   await untilReaders(0);
 });
 
-test("the watch of a row gets more and larger cells than a batch takes, and a clear before its survivors", async () => {
-  const rows = node.db.bucket("rows");
-  await rows.put("wide", 1, { sort: "first" });
-  const [watch, witness] = [rows.watch("wide"), rows.watch("wide", { sort: "c29" })];
-  assert.deepEqual([...(await next(watch, 2)), ...(await next(witness))], ["reset", "put first", "delete c29"]);
-  const sorts = namesOf("c", 30);
-  await rows.clearCells("wide");
-  for (const [index, sort] of sorts.entries()) await rows.put("wide", "x".repeat(index < 3 ? 600_000 : 1), { sort });
-  await eventually(async () => (await next(witness))[0] === "put c29");
-  const [first, ...others] = await next(watch, 31);
-  assert.deepEqual([first, new Set(others)], ["clear", new Set(sorts.map((sort) => `put ${sort}`))]);
-  await Promise.all([watch.return(), witness.return()]);
-});
+test(
+  "the watch of a row gets more and larger cells than a batch takes, and a clear before its survivors",
+  SLOW,
+  async () => {
+    const rows = node.db.bucket("rows");
+    await rows.put("wide", 1, { sort: "first" });
+    const [watch, witness] = [rows.watch("wide"), rows.watch("wide", { sort: "c29" })];
+    assert.deepEqual([...(await next(watch, 2)), ...(await next(witness))], ["reset", "put first", "delete c29"]);
+    const sorts = namesOf("c", 30);
+    await rows.clearCells("wide");
+    for (const [index, sort] of sorts.entries()) await rows.put("wide", "x".repeat(index < 3 ? 600_000 : 1), { sort });
+    await eventually(async () => (await next(witness))[0] === "put c29");
+    const [first, ...others] = await next(watch, 31);
+    assert.deepEqual([first, new Set(others)], ["clear", new Set(sorts.map((sort) => `put ${sort}`))]);
+    await Promise.all([watch.return(), witness.return()]);
+  },
+);
 
 test("watches see keys, cells and single siblings expire, although the client's clock is wrong", async (context) => {
   const world = { ...REAL_WORLD, wallMs: () => Date.now() - 3_600_000 };

@@ -259,7 +259,7 @@ for (const [call, [matters, run]] of Object.entries(CALLS)) {
   });
 }
 
-test("each option of the constructor works, is harmless, or is refused", async () => {
+test("each option of the constructor works, is harmless, or is refused", SLOW, async () => {
   const run = async (options: never) => {
     const other = new MurmurClient(spread({ nodes: cluster.urls, timeoutMs: 60_000 }, options));
     try {

@@ -64,7 +64,7 @@ for (const [observer, finds] of Object.entries(OBSERVERS)) {
   });
 }
 
-test("a range through many cells that are due can answer with a part, and skips no living cell", () => {
+test("a range through many cells that are due can answer with a part, and skips no living cell", SLOW, () => {
   for (const isReverse of [false, true]) {
     // Under this limit a range responds after its first page, as it does when its time is mostly over.
     const limits = { reapIntervalMs: HOUR_MS, listRowsMax: 100 };

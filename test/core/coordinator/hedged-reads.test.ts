@@ -136,14 +136,18 @@ test("if one answer in fifty is late by 100 ms, the p99.9 is a fraction of that 
   assert.ok(hedged.extra < 0.04, `${hedged.extra} extra`);
 });
 
-test("with few reads and a replica that is always late, most reads are fast although only a few may be hedged", () => {
-  const cluster = clusterOf({ limits: { hedgeTokensMax: 5 } });
-  cluster.network.slow("n2", 300);
-  const sorted = load(cluster, { reads: 1000, everyMs: 200, hedge: DEFAULT_HEDGE });
-  assert.ok(at(sorted, 0.95) < 10, `p95 is ${at(sorted, 0.95)} ms`);
-});
+test(
+  "with few reads and a replica that is always late, most reads are fast although only a few may be hedged",
+  SLOW,
+  () => {
+    const cluster = clusterOf({ limits: { hedgeTokensMax: 5 } });
+    cluster.network.slow("n2", 300);
+    const sorted = load(cluster, { reads: 1000, everyMs: 200, hedge: DEFAULT_HEDGE });
+    assert.ok(at(sorted, 0.95) < 10, `p95 is ${at(sorted, 0.95)} ms`);
+  },
+);
 
-test("when all replicas are slow, no more reads are hedged than the budget allows", () => {
+test("when all replicas are slow, no more reads are hedged than the budget allows", SLOW, () => {
   const cluster = clusterOf({ limits: { hedgeTokensMax: 10 } });
   load(cluster, { reads: 1000, everyMs: 1, hedge: hedgeOf("2ms") });
   for (const node of ["n2", "n3"]) cluster.network.slow(node, 100);
@@ -155,7 +159,7 @@ test("when all replicas are slow, no more reads are hedged than the budget allow
   assert.ok(hedgesOf(cluster, "refused") > 1000);
 });
 
-test("each spare is counted as won or wasted, and the client sees which replica was hedged", () => {
+test("each spare is counted as won or wasted, and the client sees which replica was hedged", SLOW, () => {
   const cluster = clusterOf();
   stall(cluster, "n2", 5);
   load(cluster, { reads: 5000, everyMs: 1, hedge: hedgeOf("2ms") });
@@ -194,7 +198,7 @@ test("an overdue owner is not asked first until it answers again", () => {
   assert.ok(nodesAsked(cluster).includes(preferred));
 });
 
-test("only one key of a batch probes a late replica: the spares for all keys would empty the budget", () => {
+test("only one key of a batch probes a late replica: the spares for all keys would empty the budget", SLOW, () => {
   const cluster = clusterOf();
   const reads = Array.from({ length: 100 }, (_, index) => requestOf(`key ${index}`, DEFAULT_HEDGE));
   const ask = () => {

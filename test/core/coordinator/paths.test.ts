@@ -441,7 +441,7 @@ test("two damaged rows of one partition are repaired one after the other", () =>
   for (const key of ["k1", "k2"]) assert.ok(cluster.read("n1", { ...read, key: utf8(key) }).ok);
 });
 
-test("an acknowledged QUORUM write survives the crash of all nodes", () => {
+test("an acknowledged QUORUM write survives the crash of all nodes", SLOW, () => {
   for (let round = 0; round < 20; round++) {
     const cluster = clusterOf({ seed: `crash ${round}` });
     assert.ok(put(cluster, "n2", `round ${round}`, "QUORUM").ok);

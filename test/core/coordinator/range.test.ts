@@ -321,7 +321,7 @@ test("too few owners reachable: unavailable; a silent majority: a timeout, with 
   assert.deepEqual(page(cluster, "n1", { level: "ONE" }), asCells(["a"]));
 });
 
-test("cells that exist the whole time are returned once each, whatever is written between two pages", () => {
+test("cells that exist the whole time are returned once each, whatever is written between two pages", SLOW, () => {
   for (let seed = 0; seed < 10; seed++) {
     const cluster = clusterOf({ seed });
     const random = new SeededRandom(seed);

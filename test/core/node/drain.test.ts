@@ -97,13 +97,13 @@ for (const bucket of Object.keys(OPS)) {
   });
 }
 
-test("no write of a batch fails when an owner stops", () => {
+test("no write of a batch fails when an owner stops", SLOW, () => {
   const cluster = clusterOf();
   const batches = keysOf(cluster).map((key) => ["counter", "set", "register"].map((bucket) => writeOf(bucket, key)));
   assert.deepEqual(failuresAroundStop(cluster, batches), []);
 });
 
-test("writes that need the leaver are made, or refused before they begin", () => {
+test("writes that need the leaver are made, or refused before they begin", SLOW, () => {
   const cluster = clusterOf();
   const failures = failuresAroundStop(cluster, [
     ...singly(cluster, "counter", "ALL"),
@@ -113,7 +113,7 @@ test("writes that need the leaver are made, or refused before they begin", () =>
   assert.deepEqual([...new Set(failures.map(({ kind }) => kind))], ["unavailable"]);
 });
 
-test("no write to another datacenter fails when one of its relays stops", () => {
+test("no write to another datacenter fails when one of its relays stops", SLOW, () => {
   const place = (index: number) => ({ datacenter: index < 3 ? "dc1" : "dc2", rack: `r${index}` });
   const cluster = clusterOf({ nodes: 6, replication: { dc1: 3, dc2: 3 }, place, distanceMs: 40 });
   const lists = [...singly(cluster, "counter", "EACH_QUORUM"), ...singly(cluster, "register", "EACH_QUORUM")];

@@ -162,7 +162,7 @@ test("a dead node is replaced, and its successor takes part in agreements", () =
   assert.ok(write(it.cluster, "n4", "new", putOf("new")).ok);
 });
 
-test("a damaged record does not hold up the replacement of a dead node", () => {
+test("a damaged record does not hold up the replacement of a dead node", SLOW, () => {
   const it = new Changing({});
   it.cluster.crash("n3");
   const disk = it.cluster.disk("n2");

@@ -54,7 +54,7 @@ function filled(keys: number, seed: string): SimCluster {
   return cluster;
 }
 
-test("replicas that differ become byte-equal by themselves", () => {
+test("replicas that differ become byte-equal by themselves", SLOW, () => {
   for (let round = 0; round < 3; round++) {
     const cluster = filled(300, `apart ${round}`);
     const random = new SimRandom(round);

@@ -223,7 +223,7 @@ test("beside nodes of an earlier release all cells are listed, and a broken refi
   row.awaitEqual();
 });
 
-test("a new owner's copy goes on where it was, and the hand-over sends only what differs", () => {
+test("a new owner's copy goes on where it was, and the hand-over sends only what differs", SLOW, () => {
   const row = new WideRow({ nodes: 4, spares: 1 });
   const { cluster } = row;
   const topologies = topologiesOfChange(cluster.config, firstTopology(cluster.layout), { members: ["n1", "n2", "n4"] });
@@ -290,7 +290,7 @@ test("the cleared cells of a node that has missed the clear are not sent, howeve
   row.awaitEqual();
 });
 
-test("a damaged cell is repaired, and the segments of its leaf are made anew", () => {
+test("a damaged cell is repaired, and the segments of its leaf are made anew", SLOW, () => {
   const row = new WideRow({ limits: { scrubIntervalMs: 2000 } });
   row.missAtN3([sortOf(CELLS - 1)]);
   row.awaitEqual();

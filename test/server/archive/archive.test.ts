@@ -75,7 +75,7 @@ test("at each cut, backup and archive equal the disk", SLOW, async (context) => 
   }
 });
 
-test("a time has no later write, even if the timer is late, and other times are refused", async (context) => {
+test("a time has no later write, even if the timer is late, and other times are refused", SLOW, async (context) => {
   const cluster = await started(context);
   await cluster.put("a", "good");
   await cluster.put("b", "good");

@@ -238,25 +238,29 @@ test("a node notices that its base, or a file after it, was deleted", SLOW, asyn
   );
 });
 
-test("a copy needs room and the lock, writes nothing beneath a mount point, and leaves nothing unfinished", async (context) => {
-  const cluster = await started(context);
-  const [node] = cluster.nodes;
-  const [series] = node.series() as [string];
-  const before = readdirSync(series);
+test(
+  "a copy needs room and the lock, writes nothing beneath a mount point, and leaves nothing unfinished",
+  SLOW,
+  async (context) => {
+    const cluster = await started(context);
+    const [node] = cluster.nodes;
+    const [series] = node.series() as [string];
+    const before = readdirSync(series);
 
-  const lock = lockDirectory(backupsFolderOf(node.folder));
-  await assert.rejects(backUp(node.order), { code: "SQLITE_BUSY" });
-  lock.close();
+    const lock = lockDirectory(backupsFolderOf(node.folder));
+    await assert.rejects(backUp(node.order), { code: "SQLITE_BUSY" });
+    lock.close();
 
-  const mountPoint = temporaryFolder();
-  await assert.rejects(backUp({ ...node.order, nodeFolder: join(mountPoint, "shop", "n1") }), { code: "ENOENT" });
-  assert.deepEqual(readdirSync(mountPoint), []);
+    const mountPoint = temporaryFolder();
+    await assert.rejects(backUp({ ...node.order, nodeFolder: join(mountPoint, "shop", "n1") }), { code: "ENOENT" });
+    assert.deepEqual(readdirSync(mountPoint), []);
 
-  const interrupted = [series, join(backupsFolderOf(node.folder), "2000-01-01T00-00-00Z")];
-  for (const folder of interrupted) mkdirSync(join(folder, "unfinished"), { recursive: true });
-  await node.stop().then(() => node.start());
-  assert.deepEqual([node.series(), readdirSync(series)], [[series], before]);
-});
+    const interrupted = [series, join(backupsFolderOf(node.folder), "2000-01-01T00-00-00Z")];
+    for (const folder of interrupted) mkdirSync(join(folder, "unfinished"), { recursive: true });
+    await node.stop().then(() => node.start());
+    assert.deepEqual([node.series(), readdirSync(series)], [[series], before]);
+  },
+);
 
 test("a copy does not begin unless a day of the archive still fits", {
   skip: process.platform !== "linux",

@@ -226,7 +226,7 @@ function damaged(whole: Uint8Array): fc.Arbitrary<Uint8Array> {
   });
 }
 
-test("damaged requests meet no internal error, and leave nothing pending", async () => {
+test("damaged requests meet no internal error, and leave nothing pending", SLOW, async () => {
   const edge = await startEdge();
   const headers = ["Content-Type", "text/plain", "Murmur-Began", String(NOW_MS * 1000), "Murmur-Context", "AwAAAAAB"];
   const keyed = (method: string, path: string, named: readonly string[], body = NO_BODY) =>

@@ -108,7 +108,7 @@ test("values are parsed by their content types, and the returned value is encode
   }
 });
 
-test("a file without a merge function is refused at the start, and the error says where and why", async () => {
+test("a file without a merge function is refused at the start, and the error says where and why", SLOW, async () => {
   const table: [name: string, text: string, expected: RegExp][] = [
     [
       "syntax.js",
