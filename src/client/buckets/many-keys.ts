@@ -2,6 +2,7 @@
  * `getMany` and `entries`: reads of any number of keys, in batches that keep to the limits of the nodes.
  */
 
+import type { EveryField } from "../../util/every-field.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { askAny, countdown, type JsonCall, learnBuckets } from "../requests/cluster-call.js";
@@ -55,7 +56,7 @@ export async function getMany<Value>(
 }
 
 /** The options of `getMany` that each of its batches gets unchanged. A copy that lacks one does not compile. */
-type EachBatchSetting = Record<Exclude<keyof GetManyOptions, "timeoutMs" | "w">, unknown>;
+type EachBatchSetting = EveryField<GetManyOptions, "timeoutMs" | "w">;
 
 async function readInBatches<Value>(
   shared: ClientDeps,

@@ -2,10 +2,10 @@
  * What `create`, `compareAndSet`, `update` and locks share: the options of their requests, and the meaning of a refusal.
  */
 
+import type { EveryField } from "../../util/every-field.js";
 import { withFields } from "../../util/with-fields.js";
 import { type Levels, levelOf } from "../checks/arguments.js";
 import { MurmurError } from "../errors.js";
-import type { EveryField } from "../types/every-field.js";
 import type { CreateOptions, GetOptions, PutOptions, UpdateOptions } from "../types/options.js";
 
 /** The options of a write that needs this version, in whatever bucket. */

@@ -4,6 +4,7 @@
 
 import { createHash } from "node:crypto";
 import type { ChangePageResponse, ChangeResponse } from "../../api/responses.js";
+import type { EveryField } from "../../util/every-field.js";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkLimit } from "../buckets/listing.js";
 import { checkKey, checkText } from "../checks/arguments.js";
@@ -11,7 +12,6 @@ import { type Circumstances, checkOptions } from "../checks/option-checks.js";
 import { MurmurError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
-import type { EveryField } from "../types/every-field.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
 import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";

@@ -3,6 +3,7 @@
  */
 
 import type { ChangePageResponse } from "../../api/responses.js";
+import type { EveryField } from "../../util/every-field.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { queryOf } from "../buckets/listing.js";
 import { warnOnce } from "../checks/option-checks.js";
@@ -11,7 +12,6 @@ import { askAny } from "../requests/cluster-call.js";
 import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { outageMs, pause } from "../time/waiting.js";
-import type { EveryField } from "../types/every-field.js";
 import type { ChangesOptions } from "./types.js";
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */

@@ -6,12 +6,12 @@
  */
 
 import type { ChangeResponse } from "../../api/responses.js";
+import type { EveryField } from "../../util/every-field.js";
 import { checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
-import type { EveryField } from "../types/every-field.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
 import { SharedReader } from "./shared-reader.js";

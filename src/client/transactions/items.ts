@@ -5,10 +5,10 @@
 
 import type { ValueResponse } from "../../api/responses.js";
 import { asBuffer } from "../../util/bytes.js";
+import type { EveryField } from "../../util/every-field.js";
 import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../checks/arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
-import type { EveryField } from "../types/every-field.js";
 import type { KeyOrCell } from "../types/options.js";
 import { type Expiry, expiryIn } from "../values/expiry.js";
 import { encodeInPlace } from "../values/values.js";

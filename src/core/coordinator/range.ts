@@ -22,6 +22,7 @@
  */
 
 import { bytesToMapKey, compareBytes, NO_BYTES } from "../../util/bytes.js";
+import type { EveryField } from "../../util/every-field.js";
 import { RequestTime } from "../../util/request-time.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
@@ -421,7 +422,7 @@ class RangePath {
       hedge,
       readRepair,
       timeoutMs: this.time.remainingMs,
-    } satisfies Record<Exclude<keyof RangePageRequest, "needsExpired">, unknown>;
+    } satisfies EveryField<RangePageRequest, "needsExpired">;
     rangePage(this.deps, page, (outcome) => {
       if (outcome.ok && outcome.unsettled.length > 0) this.readUnsettled(outcome);
       else this.onPage(outcome, []);
