@@ -32,7 +32,7 @@ export const PATIENT: Pace = { ...DETECTS_FAILURES, peerSilenceMsMax: PATIENCE_M
 /** The same for tests that also fail if a running node counts as down: they wait some seconds longer for each failure. */
 export const DETECTS_FAILURES_SLOWLY: Pace = { ...DETECTS_FAILURES, peerSilenceMsMax: 5000 };
 
-/** For benches, and for tests of how the defaults themselves cope with faults and overload. */
+/** For tests of how the defaults themselves cope with faults and overload. */
 export const PRODUCTION: Pace = {};
 
 /** Adds the limits of a pace to lines of a cluster file, unless the lines set them. */

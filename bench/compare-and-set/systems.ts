@@ -6,6 +6,7 @@ import type { Keep } from "../shared/closing.js";
 import { benchCluster, NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
 import { patiently } from "../shared/findings.js";
 import type { Contender } from "../shared/rounds.js";
+import { timeoutFromTest } from "../shared/test-limits.js";
 import { type Client, etcdClient, murmurClient } from "./client.js";
 import { EtcdConnection } from "./etcd-connection.js";
 
@@ -26,8 +27,9 @@ export async function murmurSystem(keep: Keep, build: Build, clients: number): P
   const buckets = { agreed: { type: "register", writes: "agreed" } } as const;
   const cluster = await benchCluster(keep, { nodes: NODES, buckets }, build);
   const MurmurClient = await clientIn(build);
+  const options = { nodes: cluster.urls, timeoutMs: timeoutFromTest() };
   // Calls through one instance could take turns within it, and the nodes would see no contention.
-  const all = Array.from({ length: clients }, () => keep(new MurmurClient({ nodes: cluster.urls })));
+  const all = Array.from({ length: clients }, () => keep(new MurmurClient(options)));
   // With its first call, a client learns the layout and the clock of the cluster.
   for (const db of all) await patiently(() => db.bucket("agreed").get("none"));
   return {

@@ -20,6 +20,7 @@ import { type Findings, patiently } from "../shared/findings.js";
 import { perSecond } from "../shared/per-second.js";
 import type { Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
+import { timeoutFromTest } from "../shared/test-limits.js";
 import { keyOf } from "../size/values.js";
 import { type Arm, anyBelow, type Finder, finderOf, INDEX, inTurns, QUERIES, type Rounds, userWith } from "./users.js";
 
@@ -153,7 +154,7 @@ async function warmUp(arms: readonly Arm[], plan: ComparisonPlan, share = 1): Pr
 async function murmur(keep: Keep): Promise<UserStore> {
   const buckets = { indexed: { indexes: { [INDEX.name]: INDEX.fields } }, plain: {} };
   const cluster = await benchCluster(keep, { durability: "os", buckets });
-  const db = keep(new MurmurClient({ nodes: cluster.urls }));
+  const db = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: timeoutFromTest() }));
   const tables = { indexed: db.bucket("indexed"), plain: db.bucket("plain") };
   return {
     name: "MurmurDB",

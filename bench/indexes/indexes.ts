@@ -11,6 +11,7 @@ import { Findings } from "../shared/findings.js";
 import { perSecond } from "../shared/per-second.js";
 import type { BenchOptions, Result, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
+import { timeoutFromTest } from "../shared/test-limits.js";
 import { growingMurmur } from "../size/growing-store.js";
 import { besideCassandra, type ComparisonPlan } from "./beside-cassandra.js";
 import { finderOf, INDEX, inTurns, QUERIES, userWith } from "./users.js";
@@ -95,6 +96,7 @@ async function indexedBucket(keep: Keep, keys: number) {
     if (performance.now() - startedMs > BUILDING_MS_MAX) throw new Error("the index was not built in time");
     isBuilt = indexes[0]?.state === "built" && missing.length === 0;
   }
-  const finder = finderOf(keep(new MurmurClient({ nodes })).bucket(BUCKET).index(INDEX.name));
+  const db = keep(new MurmurClient({ nodes, timeoutMs: timeoutFromTest() }));
+  const finder = finderOf(db.bucket(BUCKET).index(INDEX.name));
   return { keys, finder, pids: store.pids(), buildingMs: performance.now() - startedMs };
 }

@@ -6,6 +6,7 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { clientIn } from "../release/builds.js";
+import { timeoutFromTest } from "../shared/test-limits.js";
 import type { Level } from "./load.js";
 import type { Access } from "./store.js";
 
@@ -72,7 +73,7 @@ export async function clientOf(access: Access): Promise<StoreClient> {
 
 async function murmur(access: Access): Promise<StoreClient> {
   const MurmurClient = await clientIn(access);
-  const db = new MurmurClient({ nodes: access.addresses, token: access.token });
+  const db = new MurmurClient({ nodes: access.addresses, token: access.token, timeoutMs: timeoutFromTest() });
   const bucket = db.bucket("values");
   return {
     read: async (key, consistency) => (await bucket.get(key, { consistency })).value,

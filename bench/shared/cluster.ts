@@ -5,6 +5,7 @@ import type { ClusterOptions, TestCluster } from "../../src/testing/start-cluste
 import { profileCluster } from "../profile/profile.js";
 import { type Build, moduleIn, THIS_BUILD } from "../release/builds.js";
 import type { Keep } from "./closing.js";
+import { limitsFromTest } from "./test-limits.js";
 
 /** The time under load that V8 needs to compile the hot code of a new node. */
 export const NODE_WARM_UP_MS = 20_000;
@@ -19,7 +20,7 @@ export async function benchCluster(
   const cluster = await startCluster({
     durability: "group",
     ...options,
-    limits: { ...DEFAULT_LIMITS, ...options.limits },
+    limits: { ...DEFAULT_LIMITS, ...limitsFromTest(), ...options.limits },
   });
   keep({ close: () => cluster.stop() });
   await profileCluster(keep, cluster);

@@ -26,6 +26,7 @@ import { startNode, storeOf, VALUE_BYTES } from "../shared/large-stores.js";
 import { readBytes, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { spreadOf } from "../shared/spread.js";
+import { timeoutFromTest } from "../shared/test-limits.js";
 import { addRows } from "./growing-store.js";
 import type { Order, Work } from "./load-child.js";
 import { bytesIn, canEvict, evict, keepEvicting, warm } from "./page-cache.js";
@@ -108,7 +109,7 @@ async function measure(keep: Keep, keys: number, plan: Plan): Promise<Step> {
   );
   await task("reads", plan.rounds, () => send(keys, { request: "read", lastingMs: plan.roundMs }));
   await task("writes", plan.rounds, () => send(keys, { request: "write", lastingMs: plan.roundMs }));
-  const db = keep(new MurmurClient({ nodes: [...cluster.urls] }));
+  const db = keep(new MurmurClient({ nodes: [...cluster.urls], timeoutMs: timeoutFromTest() }));
   const listing = { after: undefined };
   await task("listing", plan.rounds, () => listFor(db, listing, plan.roundMs));
   await task("start after kill -9", plan.rounds, async () => {

@@ -26,6 +26,7 @@ import type { Access } from "../other-stores/store.js";
 import { profileCluster } from "../profile/profile.js";
 import { type Keep, temporaryFolder } from "../shared/closing.js";
 import { NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
+import { limitsFromTest } from "../shared/test-limits.js";
 import { TESTING_FILE } from "./options.js";
 import { anyValue, keyOf } from "./values.js";
 
@@ -69,7 +70,8 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
   const { nodes, valueBytes, durability } = shape;
   const { startCluster }: typeof testing = await import(pathToFileURL(join(checkout, TESTING_FILE)).href);
   // Only those that tests change are set back: another build may not know the others.
-  const limits = Object.fromEntries(Object.keys(TEST_LIMITS).map((key) => [key, DEFAULT_LIMITS[key as keyof Limits]]));
+  const defaults = Object.keys(TEST_LIMITS).map((key) => [key, DEFAULT_LIMITS[key as keyof Limits]]);
+  const limits = { ...Object.fromEntries(defaults), ...limitsFromTest() };
   const cluster = await startCluster({ nodes, durability, limits, deadlineMs: START_MS_MAX });
   keep({ close: () => cluster.stop() });
   await profileCluster(keep, cluster);

@@ -10,12 +10,27 @@ import { profiled } from "../../bench/profile/profile.js";
 import { CONNECTIONS } from "../../bench/redis/redis-benchmark.js";
 import { lastRelease } from "../../bench/release/builds.js";
 import { closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
+import { benchCluster } from "../../bench/shared/cluster.js";
 import { run as runSize } from "../../bench/size/size.js";
+import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { eventually } from "../eventually.js";
-import { assertRuns, REDIS } from "./shape.js";
+import { assertRuns, makeBenchesPatient, REDIS } from "./shape.js";
 
 const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
 const skip = spawnSync("redis-benchmark", ["--version"]).status === 0 ? false : "redis-benchmark is not installed";
+
+makeBenchesPatient();
+
+test("in a test, the nodes of a bench wait for a replica that is later than production allows", () =>
+  closingAfter(async (keep) => {
+    const cluster = await benchCluster(keep, { nodes: 2, replication: 2 });
+    await cluster.slow("n2", { percent: 100, delayMs: DEFAULT_LIMITS.requestDeadlineMs + 200 });
+    const response = await fetch(`${cluster.node("n1").url}/v1/buckets/values/keys/late?consistency=ALL`, {
+      method: "PUT",
+      body: "value",
+    });
+    assert.ok(response.ok, await response.text());
+  }));
 
 test("a comparison has only the chosen rows, with the last release as one more store", async () => {
   const choice = { rows: ["warm-write"], stores: ["release"], rounds: 2 };

@@ -6,6 +6,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BENCHES } from "../../bench/benches.js";
 import { type Cell, chartText, circumstances, type Result, type Table, tableText } from "../../bench/shared/report.js";
+import { setLimitsFromTest } from "../../bench/shared/test-limits.js";
+import { DETECTS_FAILURES_SLOWLY } from "../patience.js";
 
 const OPTIONS = { quick: true, tiny: true } as const;
 export const MEASURED = circumstances(OPTIONS);
@@ -19,8 +21,14 @@ export const NO_FAILED_REQUEST = ["many-nodes", "sessions"];
 /** `mild-faults` runs the code of this bench, and cli/bench.long.ts its fault. */
 const TAIL = "tail";
 
+/** From now on, the benches of this process outlast the stalls of a busy machine. Some of them kill nodes. */
+export function makeBenchesPatient(): void {
+  setLimitsFromTest(DETECTS_FAILURES_SLOWLY);
+}
+
 /** Declares a test for each bench of a shard. Shards count from 1. */
 export function testBenches(shard: number): void {
+  makeBenchesPatient();
   const elsewhere = [REDIS, TAIL, ...NO_FAILED_REQUEST];
   const dealt = [...BENCHES.keys()].filter((name) => !elsewhere.includes(name));
   const names = dealt.filter((_, index) => index % SHARDS === shard - 1);
