@@ -69,7 +69,7 @@ export async function growingCassandra(keep: Keep, say: (text: string) => void):
 export async function growingMurmur(keep: Keep, checkout: string, shape: Shape): Promise<GrowingStore> {
   const { nodes, valueBytes, durability } = shape;
   const { startCluster }: typeof testing = await import(pathToFileURL(join(checkout, TESTING_FILE)).href);
-  // Only those that tests change are set back: another build may not know the others.
+  // Only the limits that `startCluster` changes are set back: another build may not know the others.
   const defaults = Object.keys(TEST_LIMITS).map((key) => [key, DEFAULT_LIMITS[key as keyof Limits]]);
   const limits = { ...Object.fromEntries(defaults), ...limitsFromTest() };
   const cluster = await startCluster({ nodes, durability, limits, deadlineMs: START_MS_MAX });
