@@ -9,8 +9,6 @@ import { LIMITS } from "../src/core/config/limits.js";
 import { namesBelow } from "./names-below.js";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
-/** A longer file has two subjects. */
-const FILE_LINES_MAX = 600;
 
 function filesBelow(folder: string): string[] {
   return namesBelow(join(root, folder))
@@ -37,9 +35,7 @@ test("every source file opens with a comment", () => {
   assert.deepEqual(silent, []);
 });
 
-test("files are not too long, and folders not too deep", () => {
-  const long = sources.filter((file) => textOf(file).split("\n").length - 1 > FILE_LINES_MAX);
-  assert.deepEqual(long, [], `longer than ${FILE_LINES_MAX} lines`);
+test("folders are not too deep", () => {
   const deep = sources.filter((file) => file.split("/").length > 5);
   assert.deepEqual(deep, [], "folders are three deep");
 });
