@@ -23,7 +23,7 @@ import {
 import { Throttle, type ThrottleDeps } from "./throttle.js";
 
 interface RunnerDeps extends ThrottleDeps {
-  readonly storage: Pick<Storage, "readAhead" | "commit">;
+  readonly storage: Pick<Storage, "readAhead" | "commit" | "timeCommits">;
   readonly meter: Pick<Meter, "count">;
   readonly limits: Limits;
 }

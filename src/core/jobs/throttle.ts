@@ -4,9 +4,13 @@
  * Jobs (runner.ts), sync and hint delivery request each of their turns here. Together they get a limited share of the
  * event loop's time: a rest follows each turn. The share is smaller while clients' requests are running. A rest has an
  * upper bound, and a turn serves both queues, so no work starves.
+ *
+ * A request waits for the step that is running, whatever the share. So a busy node also makes its steps short
+ * (step-size.ts), and counts their commits toward the share.
  */
 import type { Limits } from "../config/limits.js";
-import type { Cancel, Clock } from "../ports.js";
+import type { Cancel, Clock, Storage } from "../ports.js";
+import { busyStepSize, type RecordCost, type StepSize } from "./step-size.js";
 
 /**
  * - `yielding` work can wait. One step runs in a turn, in the order of the requests. It rests longer when the event loop
@@ -39,6 +43,7 @@ export function pauseMs({ workedMs, lagMs, isBusy }: Load, limits: ThrottleLimit
 
 export interface ThrottleDeps {
   readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly storage?: Pick<Storage, "timeCommits">;
   readonly limits: ThrottleLimits;
   /** Whether clients' requests are running here. */
   readonly isBusy: () => boolean;
@@ -56,6 +61,7 @@ export class Throttle {
   /** When the rest ends for each queue. That of yielding work never ends first. */
   private readonly pauseUntilMs = { yielding: Number.NEGATIVE_INFINITY, steady: Number.NEGATIVE_INFINITY };
   private timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
+  private lastTurnEndMs = Number.NEGATIVE_INFINITY;
   private lagMs = 0;
   private isWorking = false;
 
@@ -70,11 +76,48 @@ export class Throttle {
     return () => void this.waiting[priority].delete(entry);
   }
 
+  get isBusy(): boolean {
+    return this.deps.isBusy();
+  }
+
+  /** The size of a step that begins now, if it has the size `usual` on an idle node. */
+  stepSize(cost: RecordCost, usual: StepSize): StepSize {
+    return this.isBusy ? busyStepSize(cost, usual) : usual;
+  }
+
+  /**
+   * Runs `work` at once. A busy node counts its time and that of its commits toward the share, as for each yielding
+   * step. Steady steps are otherwise timed without their commits, because most of them must keep up with clients.
+   */
+  timed(work: () => void): void {
+    const { clock, storage } = this.deps;
+    if (!this.isBusy) return work();
+    const startedMs = clock.nowMs();
+    if (storage?.timeCommits === undefined) work();
+    else storage.timeCommits(work, (workedMs) => this.extendPause(workedMs));
+    if (!this.isWorking) this.extendPause(clock.nowMs() - startedMs);
+  }
+
   /** Drops all waiting steps. */
   stop(): void {
     this.timer?.cancel();
     this.waiting.yielding.clear();
     this.waiting.steady.clear();
+  }
+
+  /** Makes up for work that was done during the present pause. */
+  private extendPause(workedMs: number): void {
+    const { limits } = this.deps;
+    const { pauseUntilMs } = this;
+    if (workedMs <= 0) return;
+    const addedMs = workedMs + pauseMs({ workedMs, lagMs: 0, isBusy: true }, limits);
+    const latestMs = this.lastTurnEndMs + limits.upkeepRestMsMax;
+    pauseUntilMs.steady = Math.min(pauseUntilMs.steady + addedMs, latestMs);
+    pauseUntilMs.yielding = Math.max(pauseUntilMs.yielding, pauseUntilMs.steady);
+
+    this.timer?.cancel();
+    this.timer = undefined;
+    this.arm();
   }
 
   private arm(): void {
@@ -104,11 +147,12 @@ export class Throttle {
     const [yielding] = waiting.yielding;
     if (yielding !== undefined && Math.max(startedMs, dueMs) >= pauseUntilMs.yielding) {
       waiting.yielding.delete(yielding);
-      yielding.step();
+      this.timed(yielding.step);
       pauseUntilMs.yielding = pauseEndMs(this.lagMs);
     }
     for (const entry of steady) if (waiting.steady.delete(entry)) entry.step();
     this.isWorking = false;
+    this.lastTurnEndMs = clock.nowMs();
     pauseUntilMs.steady = pauseEndMs(0);
     pauseUntilMs.yielding = Math.max(pauseUntilMs.yielding, pauseUntilMs.steady);
     this.arm();

@@ -8,6 +8,7 @@
  */
 
 import { Writer, wordAt } from "../../util/bytes.js";
+import type { StepSize } from "../jobs/step-size.js";
 import { type ScanOrder, type Storage, StorageDamage, type StoreEntry } from "../ports.js";
 import { ALL_RECORDS, placementIn, positionAfter, SPACE, TOKEN_OFFSET } from "./storage-keys.js";
 
@@ -24,10 +25,7 @@ export interface Slice {
 type Scannable = Pick<Storage, "scan">;
 
 /** How much one turn may read. */
-export interface SliceSize {
-  readonly rowsMax: number;
-  readonly bytesMax: number;
-}
+export type SliceSize = StepSize;
 
 /** The cost of an empty scan, in entries. */
 export const SCAN_COST_RECORDS = 16;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { pauseMs, Throttle } from "../../../src/core/jobs/throttle.js";
+import { type Priority, pauseMs, Throttle } from "../../../src/core/jobs/throttle.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 const LIMITS = { upkeepIdlePercent: 50, upkeepBusyPercent: 20, upkeepLagMs: 10, upkeepRestMsMax: 250 };
@@ -85,4 +85,35 @@ test("rests grow with the lag, and shrink again after it", () => {
   const gaps = seenMs.slice(1).map((ms, index) => ms - (seenMs[index] as number));
   assert.equal(gaps[0], 100);
   assert.ok((gaps[3] as number) < 100 && gaps.at(-1) === 0, gaps.join(" "));
+});
+
+test("a busy node pauses for a step's commit too, and for timed work between steps, up to the longest pause", () => {
+  const cases: [isBusy: boolean, priority: Priority, commitMs: number, betweenMs: number, nextStepMs: number][] = [
+    [true, "yielding", 0, 0, 10],
+    [true, "yielding", 3, 0, 25],
+    [true, "yielding", 3, 1, 30],
+    [true, "yielding", 100, 0, 2 + LIMITS.upkeepRestMsMax],
+    [true, "steady", 3, 0, 10],
+    [false, "yielding", 3, 0, 4],
+  ];
+  for (const [isBusy, priority, commitMs, betweenMs, nextStepMs] of cases) {
+    const clock = new WorkClock();
+    const commitsMs = [commitMs];
+    const timeCommits = (work: () => void, onTimed: (workedMs: number) => void) => {
+      work();
+      clock.after(1, () => onTimed(commitsMs.shift() ?? 0));
+    };
+    const throttle = new Throttle({ clock, storage: { timeCommits }, limits: LIMITS, isBusy: () => isBusy });
+    const seenMs: number[] = [];
+    throttle.soon(() => {
+      clock.workedMs += 2;
+      throttle.soon(() => seenMs.push(Math.round(clock.nowMs())), priority);
+    }, priority);
+    const workBetween = () => {
+      clock.workedMs += betweenMs;
+    };
+    if (betweenMs > 0) clock.after(2, () => throttle.timed(workBetween));
+    clock.sim.runUntil(1000);
+    assert.deepEqual(seenMs, [nextStepMs], `busy ${isBusy}, ${priority}, ${commitMs} ms and ${betweenMs} ms`);
+  }
 });

@@ -1,0 +1,47 @@
+/**
+ * The sizes of background steps on a busy node. Each takes a few milliseconds of CPU time with its commit.
+ */
+
+import type { Limits } from "../config/limits.js";
+
+/** A step ends with the record that reaches one of these bounds. */
+export interface StepSize {
+  readonly rowsMax: number;
+  readonly bytesMax: number;
+}
+
+/**
+ * What a step spends on each record.
+ * - `light`: it reads records in their order, and sums or lists them.
+ * - `medium`: it also looks each one up, or writes entries that are neighbours in the store.
+ * - `heavy`: it merges, indexes or deletes each one, with all that is derived from it.
+ */
+export type RecordCost = "light" | "medium" | "heavy";
+
+const KIB = 1024;
+
+const BUSY_SIZES: Readonly<Record<RecordCost, StepSize>> = {
+  light: { rowsMax: 256, bytesMax: 512 * KIB },
+  medium: { rowsMax: 128, bytesMax: 512 * KIB },
+  heavy: { rowsMax: 64, bytesMax: 256 * KIB },
+};
+
+export function busyStepSize(cost: RecordCost, usual: StepSize): StepSize {
+  const { rowsMax, bytesMax } = BUSY_SIZES[cost];
+  return { rowsMax: Math.min(rowsMax, usual.rowsMax), bytesMax: Math.min(bytesMax, usual.bytesMax) };
+}
+
+/** The usual size of a step that scans the store. */
+export function scanSize({ scanRowsMax, scanBytesMax }: Limits): StepSize {
+  return { rowsMax: scanRowsMax, bytesMax: scanBytesMax };
+}
+
+/** The usual size of a step that handles one message of anti-entropy. */
+export function syncBatchSize({ syncBatchRowsMax, syncBatchBytesMax }: Limits): StepSize {
+  return { rowsMax: syncBatchRowsMax, bytesMax: syncBatchBytesMax };
+}
+
+/** The usual size of a step that handles one message of hints. */
+export function hintBatchSize({ hintBatchRows, hintBatchBytes }: Limits): StepSize {
+  return { rowsMax: hintBatchRows, bytesMax: hintBatchBytes };
+}
