@@ -78,6 +78,11 @@ function writeFields(limits: Limits): Json {
     },
     ttl: { type: "string", description: "As the query parameter of a key: a duration, or none for no expiry." },
     stamp: { type: "integer", minimum: 1, description: "As the query parameter of a key." },
+    readAt: {
+      type: "integer",
+      format: "int64",
+      description: "From the response that gave the context: this put of a register loses against all writes since.",
+    },
     delete: { type: ["boolean", "null"], description: "true: delete the key. Not allowed beside a value or an op." },
     ifAbsent: { type: ["boolean", "null"], description: "true: only if the key has no value. In agreed buckets." },
     ifVersion: {

@@ -156,6 +156,9 @@ export type BatchResponse = TypeOf<typeof BATCH>;
 export const BATCH = report("BatchAnswer", {
   results: RESULTS,
   missing: z.array(INTEGER).describe("Indexes of the results with status 504."),
+  readAt: INTEGER.describe(
+    "With details: when the reads began, in milliseconds since 1970. Left out until all members take it in a put.",
+  ).optional(),
 });
 
 export type TransactionResponse = TypeOf<typeof TRANSACTION>;

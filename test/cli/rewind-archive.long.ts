@@ -2,13 +2,17 @@
  * `murmur bucket rewind` with an archive: `--until`, tables, and the check of the undo. Each step of an archive takes ten
  * seconds, so the tests share one mistake, and run side by side.
  */
+
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { askJson, Cluster } from "../../src/cli/connection/cluster.js";
 import { type Comparison, LiveBucket } from "../../src/cli/rewind/live-bucket.js";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
+import { MurmurClient } from "../../src/client/client.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
+import { BATCH_OF_WRITES, Gate } from "../cluster/torture/product/gate.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
 import { type Ran, murmur as run, temporaryFolder } from "./harness.js";
@@ -28,11 +32,14 @@ const TYPES = {
   ],
 } as const;
 const TABLES = ["Whole", "Limited", "Dropped"];
+/** The buckets that are written during their rewind, and the options that name a record of a key in them. */
+const BUSY = { busyKeys: {}, busyCells: { sort: "cell" } };
 
 // Each command that runs in this process listens for its signals.
 process.setMaxListeners(100);
 
 let cluster: TestCluster;
+let db: MurmurClient;
 const log: string[] = [];
 const goodLines = new Map<string, string[]>();
 let goodItems: string[];
@@ -51,6 +58,10 @@ before(async () => {
   for (const bucket of ["halves --type map", "gone", "goneLater", "sessions"]) await murmur(`bucket create ${bucket}`);
   await write("halves", ["k"], TYPES.profiles[1]);
   for (const bucket of ["gone", "goneLater", "sessions"]) await write(bucket, ["k"], text("good"));
+  for (const bucket of ["busyKeys", "busyCells --type row"]) await murmur(`bucket create ${bucket} --feed`);
+  db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 60_000 });
+  for (const [bucket, cell] of Object.entries(BUSY))
+    await write(bucket, ["bad", "badPut", "badRemoved", "gone", "gonePut"], { ...cell, ...text("good") });
   for (const table of TABLES) await createTable(table);
   goodItems = await items("Whole");
   asOf = `--as-of ${await nextCut(cluster)}`;
@@ -60,6 +71,10 @@ before(async () => {
     await murmur(`delete ${bucket} deleted`);
   }
   await write("halves", ["k"], TYPES.profiles[2]);
+  for (const [bucket, cell] of Object.entries(BUSY)) {
+    await write(bucket, ["bad", "badPut", "badRemoved", "added", "addedPut"], { ...cell, ...text("bad") });
+    for (const key of ["gone", "gonePut"]) await remove(bucket, key);
+  }
   await murmur("bucket drop gone --yes");
   await murmur("bucket set sessions --ttl 2h");
   for (const TableName of ["Whole", "Limited"]) {
@@ -79,7 +94,10 @@ before(async () => {
     await murmur(`delete ${bucket} addedAndRemoved`);
   }
 });
-after(() => cluster.stop());
+after(async () => {
+  await db.close();
+  await cluster.stop();
+});
 
 describe("rewinds of one mistake", { concurrency: true }, () => {
   for (const [bucket, [, , , later]] of Object.entries(TYPES)) {
@@ -94,7 +112,9 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
         rewind.stderr,
       );
       assert.equal(rewind.code, 1);
-      assert.match(rewind.stderr, /rewritten: left.*the good ones too.*transaction may be split.*(lost|lose)/s);
+      assert.match(rewind.stderr, /rewritten: left.*the good ones too.*transaction may be split/s);
+      const risk = { users: /writes that come meanwhile stay/, accounts: /writers lose nothing/ }[bucket];
+      assert.match(rewind.stderr, risk ?? /a write in the moment .* may be lost/);
       const corrected = /"(damaged|deleted|added)"/;
       const rewound = [...matching(goodLines.get(bucket) ?? [], corrected), ...others(damaged, corrected)].sort();
       assert.deepEqual(await exported(bucket), rewound);
@@ -257,6 +277,36 @@ describe("rewinds of one mistake", { concurrency: true }, () => {
   });
 });
 
+for (const [name, cell] of Object.entries(BUSY)) {
+  test(`writes to ${name} between the read and the correction stay, and the feed has the corrections`, async (context) => {
+    const bucket = db.bucket(name);
+    let cursor = "now";
+    for await (const change of bucket.changes({ after: cursor, follow: false })) cursor = change.cursor;
+    const gate = await Gate.before(cluster.urls[0] as string, "body", BATCH_OF_WRITES);
+    context.after(() => gate.close());
+    const file = `${cluster.file}.${name}.yaml`;
+    const port = new RegExp(`\\b${new URL(cluster.urls[0] as string).port}\\b`);
+    writeFileSync(file, readFileSync(cluster.file, "utf8").replace(port, new URL(gate.url).port));
+
+    const rewind = attempt(`bucket rewind ${name} ${period} --no-undo --yes --json --config ${file}`);
+    assert.equal(await Promise.race([gate.caught, rewind]), undefined);
+    const puts = ["addedPut", "badPut", "gonePut"].map((key) => bucket.put(key, "later", cell));
+    await Promise.all([...puts, remove(name, "badRemoved")]);
+    await gate.release();
+
+    const { stdout, stderr } = await rewind;
+    assert.equal(JSON.parse(stdout).failed, 0, stderr);
+    const expected = { addedPut: "later", badPut: "later", gonePut: "later", bad: "good", gone: "good" };
+    const stored = (await exported(name)).map((line) => JSON.parse(line));
+    assert.deepEqual(Object.fromEntries(stored.map(({ key, value }) => [key, value])), expected);
+
+    const mirror = new Map<unknown, unknown>();
+    for await (const change of bucket.changes({ after: cursor, follow: false }))
+      if (change.kind === "put") mirror.set(change.key, change.value);
+    assert.deepEqual(Object.fromEntries(mirror), expected);
+  });
+}
+
 test("after a growth, a rewind changes nothing until its undo works", async (context) => {
   const growing = await startCluster({
     nodes: 1,
@@ -309,6 +359,10 @@ async function nextCut({ file }: TestCluster): Promise<string> {
 async function write(bucket: string, keys: readonly string[], content: object): Promise<void> {
   const lines = keys.map((key) => JSON.stringify({ bucket, key, ...content }));
   await murmur(`import - --bucket ${bucket}`, cluster, lines.join("\n"));
+}
+
+function remove(name: string, key: string): Promise<unknown> {
+  return name === "busyCells" ? db.bucket(name).clearCells(key) : db.bucket(name).delete(key);
 }
 
 async function exported(bucket: string): Promise<string[]> {

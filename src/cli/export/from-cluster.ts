@@ -195,19 +195,19 @@ export class BucketReader {
   /** Yields what each address holds, in any order. */
   async *readEach(
     addresses: readonly Address[],
-  ): AsyncGenerator<{ address: Address; writes: Write[]; context: string | undefined }> {
+  ): AsyncGenerator<{ address: Address; writes: Write[]; context: string | undefined; readAt: number | undefined }> {
     let left = addresses;
     while (left.length > 0) {
       const request = (items: number) =>
         repeatablePost("/v1/batch", { reads: left.slice(0, items), r: this.level, merge: "never", details: true });
-      const { results } = await this.requests.ask<BatchResponse>(request, "batchItemsMax");
+      const { results, readAt } = await this.requests.ask<BatchResponse>(request, "batchItemsMax");
       const again: Address[] = [];
       for (const [index, result] of results.entries()) {
         const address = left[index] as Address;
         // Values that did not fit into the response, and keys whose replicas were too slow, are read with the next
         // ones.
         if (result.status === 413 || result.status >= 500) again.push(address);
-        else yield { address, writes: [...writesOf(address, result, this.type)], context: result.context };
+        else yield { address, writes: [...writesOf(address, result, this.type)], context: result.context, readAt };
       }
       if (again.length === results.length) {
         const { code, detail } = results[0] as ItemResponse;

@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type BinaryKey, JsonOp, KEY64 } from "../../client/buckets/batch.js";
+import { type Backdated, type BinaryKey, JsonOp, KEY64 } from "../../client/buckets/batch.js";
 import {
   type BatchChange,
   type BatchDelete,
@@ -27,7 +27,7 @@ import type { Write } from "../export/exported.js";
 import { droppedFailure } from "./dropped-bucket.js";
 import { neverExpires } from "./lasting-values.js";
 
-export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey;
+export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey & Backdated;
 
 /** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
 export function itemOf(

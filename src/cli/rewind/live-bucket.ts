@@ -4,7 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { KEY64 } from "../../client/buckets/batch.js";
+import { KEY64, READ_AT } from "../../client/buckets/batch.js";
 import { wholeBucketLevel } from "../bucket/clear.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import type { Cluster } from "../connection/cluster.js";
@@ -17,8 +17,10 @@ import type { PastRecord } from "./walk.js";
 
 export interface Comparison extends PastRecord {
   readonly present: readonly Content[];
-  /** Undefined if there is no value, which an agreed write takes as its condition. */
+  /** Undefined if there is no value, which an agreed write takes as its condition. A backdated put always has one. */
   readonly context?: string | undefined;
+  /** When the record was read, if its correction is backdated so that it loses against all later writes. */
+  readonly readAt?: number | undefined;
   readonly corrections: readonly Correction[];
   /** With `--until`: the record has neither its past nor its damaged content, and must not be written. */
   readonly isChangedSince?: boolean;
@@ -40,6 +42,8 @@ export class LiveBucket {
   readonly settings: ClusterStatus["defaults"];
   readonly level: string;
   readonly reader: BucketReader;
+  /** Whether the correction of each record that was read so far can be backdated. */
+  isAllBackdated = true;
   private sender: Sender | undefined;
 
   constructor(
@@ -59,8 +63,11 @@ export class LiveBucket {
    */
   async *compare(records: readonly PastRecord[], mayHaveBegun = this.options.resume): AsyncGenerator<Comparison> {
     const { type } = this.reader;
+    const doStampsDecide = type === "register" && this.settings.writes !== "agreed";
     const byAddress = new Map(records.map((record) => [{ ...record.address, bucket: this.name }, record] as const));
-    for await (const { address: read, writes, context } of this.reader.readEach([...byAddress.keys()])) {
+    for await (const { address: read, writes, context, readAt: toldAt } of this.reader.readEach([
+      ...byAddress.keys(),
+    ])) {
       const { address, past, damaged } = byAddress.get(read) as PastRecord;
       const present = writes.map(({ content }) => content);
       const corrections = correctionsOf(type, present, past);
@@ -69,8 +76,10 @@ export class LiveBucket {
         corrections.length > 0 &&
         !areEqual(present, damaged) &&
         !(mayHaveBegun && isHalfCorrected(type, present, damaged, past));
-      const seen = present.length === 0 ? undefined : context;
-      yield { address, past, damaged, present, corrections, context: seen, isChangedSince };
+      const readAt = doStampsDecide && damaged !== undefined ? toldAt : undefined;
+      this.isAllBackdated &&= readAt !== undefined;
+      const seen = present.length === 0 && readAt === undefined ? undefined : context;
+      yield { address, past, damaged, present, corrections, context: seen, readAt, isChangedSince };
     }
   }
 
@@ -126,7 +135,7 @@ export class LiveBucket {
   }
 
   /** With the context or the version, a request that arrives twice or late removes nothing that was written since. */
-  private itemOf({ address, context, corrections }: Comparison, round: number): Item {
+  private itemOf({ address, context, readAt, corrections }: Comparison, round: number): Item {
     const { name: bucket } = this;
     const { key = "", key64, sort } = address;
     const content = corrections[round] as Correction;
@@ -135,6 +144,7 @@ export class LiveBucket {
 
     const write = { key, key64, sort, content };
     const idempotencyKey = needsIdempotencyKey(this.reader.type, write) ? randomUUID() : undefined;
-    return { ...itemOf({ bucket, hasTtl: this.settings.ttlMs !== undefined }, write, idempotencyKey), ...seen };
+    const item = itemOf({ bucket, hasTtl: this.settings.ttlMs !== undefined }, write, idempotencyKey);
+    return { ...item, ...seen, [READ_AT]: readAt };
   }
 }

@@ -95,7 +95,10 @@ class Rewind {
     say(`after an interruption: ${rewindCommand(name, { ...same, resume: past.isLimited, undo: false })}`);
 
     const live = await target.open();
+    const risk = this.riskOfWriters();
     await this.correct(live, differences).finally(() => live.close());
+    // A member may have gone back to an earlier release since the question.
+    if (past.isLimited && this.riskOfWriters() !== risk) say(`warning: ${this.riskOfWriters()}`);
     if (!past.isLimited) await this.lookForWriters(live);
     this.end(`${target.name} is rewound`, { failed: this.failed.size, undo: undoCommand });
   }
@@ -176,6 +179,8 @@ class Rewind {
     const isAgreed =
       (this.target.live?.settings.writes ?? (this.past.source.bucket.kind.isAgreed && "agreed")) === "agreed";
     if (isAgreed) return "writers lose nothing meanwhile, because each correction names the version that it replaces";
+    if (this.target.live?.isAllBackdated && !this.target.hasClientStamps)
+      return "writes that come meanwhile stay, but a delete with a context, or Redis' EXPIRE, affects only the value that it has read";
     return `a write ${moment} its record may be lost`;
   }
 

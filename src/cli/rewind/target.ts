@@ -26,6 +26,7 @@ export interface Target {
   /** Undefined if it does not exist. */
   readonly live: LiveBucket | undefined;
   readonly changedSettings: readonly ChangedSetting[];
+  readonly hasClientStamps?: boolean;
   /** Creates it if it does not exist. */
   open(): Promise<LiveBucket>;
 }
@@ -82,7 +83,7 @@ export async function bucketTarget(
   );
   const lost = commands.map((each) => commandLine(...each)).filter((line) => !kept.includes(line));
   if (lost.length > 0) say([`in the backup, ${name} had the settings of:`, ...lost].join("\n  "));
-  return { name, live, changedSettings, open: async () => live };
+  return { name, live, changedSettings, hasClientStamps: "clientStamps" in now, open: async () => live };
 }
 
 /** `given` is the name of a table or of its bucket. Without it, the table is the one that the backup has. */

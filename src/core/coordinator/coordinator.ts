@@ -303,6 +303,8 @@ export interface WriteRequest extends Checked {
   readonly follows?: MergedState | undefined;
   /** The client's own timestamp, in microseconds since 1970, if a register's bucket allows it. It is never raised. */
   readonly stampUs?: number | undefined;
+  /** Whether a node has chosen `stampUs` in the recent past. The write then counts as old as its stamp, as feeds need. */
+  readonly isBackdated?: boolean | undefined;
   /**
    * The identity of the change, if it has an idempotency key. A change that is sent again with the same id counts once.
    */

@@ -163,6 +163,17 @@ test("new disks repeat every value of a bucket whose clients set the timestamps"
   assert.deepEqual(unique(reader.catchUp()), ["k=1"]);
 });
 
+test("new disks repeat a backdated put, and none stores one that is too old for that", () => {
+  const cluster = new FeedCluster();
+  const reader = new Follower(cluster);
+  reader.followFor(2 * CARRIER_MS);
+  const backdatedBy = (ms: number) => ({ stampUs: Math.floor(cluster.clock.wallMs() - ms) * 1000, isBackdated: true });
+  cluster.change("k", put("1"), backdatedBy(CARRIER_MS / 2));
+  assert.throws(() => cluster.change("late", put("1"), backdatedBy(2 * CARRIER_MS)));
+  cluster.replaceDisks();
+  assert.deepEqual(unique(reader.catchUp()), ["k=1"]);
+});
+
 test("a collected tombstone is delivered from the journals, and a reader is told if these are gone", () => {
   const cluster = new FeedCluster();
   cluster.put("k", "1", "n1", "ALL");

@@ -440,3 +440,35 @@ test("each item counts as a request under way, and in the metrics", async () => 
   assert.match(text, /murmur_request_seconds_count\{operation="batch"\} 4/);
   await busy.stop();
 });
+
+test("a put with the readAt of a read is backdated, and no other write takes that field", async () => {
+  const putAfterRead = async (bucket: string) => {
+    const address = { bucket, key: "backdated" };
+    const { results, readAt } = JSON.parse((await post({ reads: [address], details: true })).body.toString());
+    return { ...address, value: "", context: results[0].context, readAt };
+  };
+  const put = await putAfterRead("users");
+  await resultsOf({ writes: [put] });
+  const stamps = edge.store.writes.map(({ stampUs, isBackdated }) => [stampUs, isBackdated]);
+  assert.deepEqual(stamps, [[(NOW_MS - 60_000) * 1000 + 1, true]]);
+
+  const mistakes: [object, RegExp][] = [
+    [{ ...put, readAt: "now" }, /readAt: takes the readAt of an earlier response/],
+    [{ ...put, readAt: -1 }, /readAt: is too long ago/],
+    [{ ...put, readAt: NOW_MS * 1000 }, /readAt: lies in the future/],
+    [{ ...put, context: undefined }, /readAt: needs the context/],
+    [{ ...put, value: undefined, delete: true }, /readAt: a delete has none/],
+    [{ ...put, idempotencyKey: "once" }, /idempotencyKey: a put with readAt has none/],
+    [{ ...(await putAfterRead("stamped")), stamp: 5 }, /stamp: a put with readAt has none/],
+    [await putAfterRead("locks"), /takes ifVersion instead/],
+    [await putAfterRead("carts"), /not the type siblings/],
+  ];
+  for (const [write, reason] of mistakes) assert.match((await post({ writes: [write] })).body.toString(), reason);
+  assert.equal(edge.store.writes.length, 1);
+});
+
+test("reads tell no readAt while a member would refuse it", async (context) => {
+  context.mock.method(edge.store, "canAllBackdate", () => false);
+  const { body } = await post({ reads: [{ bucket: "users", key: "k" }], details: true });
+  assert.deepEqual(Object.keys(JSON.parse(body.toString())), ["results", "missing"]);
+});

@@ -13,7 +13,9 @@ export const POINTS = ["head", "body", "answer"] as const;
 export type Point = (typeof POINTS)[number];
 
 const HOST = "127.0.0.1";
-const PASSES = /^(GET |HEAD |\*2\r\n\$4\r\nAUTH)/;
+const ANY_CHANGE = /^(?!GET |HEAD |\*2\r\n\$4\r\nAUTH)/;
+/** A gate with this pattern lets batches of reads pass too. */
+export const BATCH_OF_WRITES: RegExp = /"writes":\[\{/;
 /** The time for the rest of the request to come, and for the node to read what has passed. */
 const ARRIVAL_MS = 30;
 /** A node that is paused, or a connection that stays open without an answer, must not hold up an episode. */
@@ -42,14 +44,15 @@ export class Gate {
   private constructor(
     private readonly port: number,
     private readonly point: Point,
+    private readonly pattern: RegExp,
   ) {
     this.caught = new Promise((resolve) => {
       this.onCaught = resolve;
     });
   }
 
-  static async before(nodeUrl: string, point: Point): Promise<Gate> {
-    const gate = new Gate(Number(new URL(nodeUrl).port), point);
+  static async before(nodeUrl: string, point: Point, pattern: RegExp = ANY_CHANGE): Promise<Gate> {
+    const gate = new Gate(Number(new URL(nodeUrl).port), point, pattern);
     await once(gate.server.listen(0, HOST), "listening");
     gate.url = `http://${HOST}:${(gate.server.address() as AddressInfo).port}`;
     return gate;
@@ -78,7 +81,8 @@ export class Gate {
     const far = this.dial(near);
     near.on("close", () => this.isHeld(near) || far.end());
     near.on("data", (bytes: Buffer) => {
-      const isFirst = this.held === undefined && this.released === undefined && !PASSES.test(bytes.toString("latin1"));
+      const isFirst =
+        this.held === undefined && this.released === undefined && this.pattern.test(bytes.toString("latin1"));
       if (isFirst) {
         this.held = { near, far, bytes: Buffer.alloc(0) };
         if (this.point === "answer") far.pause();

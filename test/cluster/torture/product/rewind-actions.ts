@@ -1,12 +1,15 @@
 /** The rewind of a bucket, as a whole or with `--until`, and the undo that it prints. */
+
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurError } from "../../../../src/client/client.js";
 import { happens, pick } from "../../../../src/util/seeded-random.js";
 import { backUp, exportOf, follow, wordsOf } from "./backup-actions.js";
 import { drop } from "./bucket-actions.js";
-import { kindOf, type Settings, traitsOf } from "./buckets.js";
-import { earlierSiblingsOf, entriesOf, type Item, itemsOfExport, slotOf } from "./entries.js";
+import { type BucketKind, kindOf, type Settings, traitsOf } from "./buckets.js";
+import type { Doors } from "./doors.js";
+import { earlierSiblingsOf, entriesOf, type Item, itemsOfExport, LETTERS, letterOf, slotOf } from "./entries.js";
+import { BATCH_OF_WRITES } from "./gate.js";
 import { type Mistake, outcomeOf, recordsOf, reversed } from "./mistake.js";
 import { type Effect, effectsOf, type Model, nowMs, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
@@ -25,7 +28,9 @@ interface Said {
 
 /** The workloads get this long to change what a new backup has, and the last node to write the file of a cut. */
 const DAMAGE_MS = 1000;
-const SHARES = { dropped: 0.4, until: 0.5, undoWithUndo: 0.5 };
+const SHARES = { dropped: 0.4, until: 0.5, undoWithUndo: 0.5, raced: 0.4 };
+/** In these kinds a write must stay although it comes between the read and the correction of its record. */
+const SPARING_KINDS: readonly BucketKind[] = ["register", "row", "agreed", "agreed row"];
 
 /** Puts the bucket back to the last backup or to a drawn cut, in place or after a drop. */
 export async function rewind(operator: Operator): Promise<void> {
@@ -97,6 +102,8 @@ async function rewindUntil(operator: Operator, words: string[], found: Found): P
   const { site, bucket, workloads, random } = operator;
   // This record is part of the mistake, and is written again afterwards.
   await workloads.keepKeyIn(bucket, random);
+  // Nobody writes this one before the rewind, which so has something to correct.
+  await workloads.keepKeyIn(bucket, random, "wronglykept");
   const end = await site.past.nextMoment();
   await sleep(DAMAGE_MS);
   const damaged = (await judge(operator, bucket, end, end.models.get(bucket.name))) as Found;
@@ -120,18 +127,56 @@ async function rewindLimited(operator: Operator, words: string[], mistake: Mista
   const before = bucket.model.copy();
 
   let said: Said | undefined;
+  const raced: Item[] = [];
   const deletes = corrected.map((scope) => ({ scope }));
   const items = corrected.flatMap((record) => mistake.wanted.get(record) ?? []);
   await replace(bucket.model, deletes, items, async () => {
-    said = await orderRewind(operator, words);
+    said = await orderRewind(operator, words, async () => {
+      raced.push(...(await writeBeside(operator, mistake, corrected)));
+    });
   });
+  // From here on, the writers' values must have replaced the corrections.
+  await bucket.model.write(effectsOf(entriesOf(raced), nowMs()), async () => {});
   await exportOf(operator, bucket);
 
+  // The client repeats a held correction, so a write may have come after the command's last read, and be unlisted.
   const unlisted = left.find((record) => !said?.left.some(({ key, sort }) => slotOf(key, sort) === record));
   if (unlisted !== undefined) throw new Violation(`until: in ${bucket.name}, ${unlisted} is not listed as left`);
   site.tally.count("past: records that --until has corrected", corrected.length);
   site.tally.count("past: records that --until has left", left.length);
   return { undo: said?.undo, corrected, before };
+}
+
+/** Writes a new key, and some of the records that are being corrected if that is promised to be safe. Returns those. */
+async function writeBeside(operator: Operator, { wanted, damaged }: Mistake, corrected: string[]): Promise<Item[]> {
+  const { site, bucket, workloads, random } = operator;
+  const isMixed = site.cluster.ids.some((id) => site.cluster.member(id).earlierRelease !== undefined);
+  const isSafe = SPARING_KINDS.includes(kindOf(bucket.settings)) && (!isMixed || isAgreed(bucket));
+  const drawn = (isSafe ? corrected : [])
+    .flatMap((record) => wanted.get(record) ?? damaged.get(record) ?? [])
+    .filter(({ key }) => letterOf(key) === LETTERS.register || letterOf(key) === LETTERS.row)
+    .filter(() => happens(random, SHARES.raced));
+
+  const written = await Promise.all(drawn.map((item) => workloads.overwrite(bucket, item, random)));
+  await workloads.keepKeyIn(bucket, random, `${site.nextId()}kept`);
+  site.tally.count("past: rewinds with --until beside writers");
+  site.tally.count("past: records written just before their correction", written.length);
+  return written;
+}
+
+/** Holds the first corrections of a command until `meanwhile` has ended. By chance, writers would seldom meet them. */
+async function withHeldCorrections<Result>(
+  { site, random }: Operator,
+  run: (doors: Doors) => Promise<Result>,
+  meanwhile: () => Promise<void>,
+): Promise<Result> {
+  const id = pick(random, site.cluster.ids);
+  const gate = await site.gateBefore(id, "body", BATCH_OF_WRITES);
+  const running = run(site.doors(`held rewind at ${id}`, { url: gate.url }));
+  const isCaught = await Promise.race([gate.caught.then(() => true), running.then(() => false)]);
+  if (isCaught) await meanwhile();
+  await gate.release();
+  return running;
 }
 
 /** Notes that `send` deletes these scopes, and writes these items. */
@@ -143,7 +188,11 @@ async function replace(model: Model, deletes: Effect[], items: Item[], send: () 
 }
 
 /** After a failure it goes on with the command that the rewind has printed for that. */
-async function orderRewind(operator: Operator, firstWords: readonly string[]): Promise<Said> {
+async function orderRewind(
+  operator: Operator,
+  firstWords: readonly string[],
+  meanwhile?: () => Promise<void>,
+): Promise<Said> {
   const { site, random } = operator;
   const said: Said = { undo: undefined, left: [], attempts: 0 };
   let words = firstWords;
@@ -155,7 +204,9 @@ async function orderRewind(operator: Operator, firstWords: readonly string[]): P
   await site.insist("rewind", async () => {
     said.attempts++;
     try {
-      const send = () => site.anyDoors(random).command("bucket rewind", [...words, "--yes"]);
+      const run = (doors: Doors) => doors.command("bucket rewind", [...words, "--yes"]);
+      const send = () =>
+        meanwhile && said.attempts === 1 ? withHeldCorrections(operator, run, meanwhile) : run(site.anyDoors(random));
       const { stdout, stderr } = await operator.acting(send);
       operator.say(stderr.trim());
       read(stderr);

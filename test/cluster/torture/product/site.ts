@@ -136,8 +136,8 @@ export class Site {
     return this.doorsOf(pick(random, this.cluster.ids));
   }
 
-  async gateBefore(id: string, point: Point): Promise<Gate> {
-    const gate = await Gate.before(this.cluster.member(id).url, point);
+  async gateBefore(id: string, point: Point, pattern?: RegExp): Promise<Gate> {
+    const gate = await Gate.before(this.cluster.member(id).url, point, pattern);
     this.gates.push(gate);
     return gate;
   }

@@ -178,14 +178,24 @@ export class Workloads {
   }
 
   /** Writes a key that no workload deletes, so that the bucket is known to hold one. */
-  async keepKeyIn(bucket: Bucket, random: Random): Promise<void> {
+  async keepKeyIn(bucket: Bucket, random: Random, name = "kept"): Promise<void> {
     const { shape, redisShapes } = traitsOf(kindOf(bucket.settings));
     const workload = shape === undefined ? "redis" : "http";
     await this.site.insist("write", () => {
       const turn = { workload, bucket, doors: this.site.anyDoors(random), random } as const;
       const used = shape ?? (redisShapes?.[0] as Shape);
-      return this.write(turn, used, this.placeOf(turn, used, "kept"), false);
+      return this.write(turn, used, this.placeOf(turn, used, name), false);
     });
+  }
+
+  /** Gives this register or cell a new value, which it returns. */
+  async overwrite(bucket: Bucket, { key, sort }: Item, random: Random): Promise<Item> {
+    const put: Put = { bucket: bucket.name, key, sort, id: this.site.nextId(), consistency: "QUORUM" };
+    await this.site.insist("write", () => {
+      const turn = { workload: "http", bucket, doors: this.site.anyDoors(random), random } as const;
+      return this.apply(turn, waysOf("http").put, put, [[bucket, effectOf(put)]]);
+    });
+    return { key, sort, value: documentOf(put.id) };
   }
 
   /** Tries one write through this node, for a moment that the workloads would often miss. */
@@ -354,7 +364,7 @@ export class Workloads {
 
   private placeOf({ workload, bucket, random, visitor }: Turn, shape: Shape, name: string): Place {
     const counter = Math.floor((this.increments.get(bucket.name) ?? 0) / COUNTER_BITS);
-    const suffix = shape === "counter" && name !== "kept" ? counter : name;
+    const suffix = shape === "counter" && !name.endsWith("kept") ? counter : name;
     const key = `${workload === "redis" ? `${bucket.name}:` : ""}${LETTERS[shape]}${suffix}`;
     return { bucket: bucket.name, key, sort: shape === "row" ? pick(random, PARTS) : undefined, visitor };
   }
