@@ -1,6 +1,7 @@
 /**
  * The headers of requests for data and of their responses, as /openapi.json describes them.
  */
+import { PRIORITIES, PRIORITY_HEADER } from "../util/priority.js";
 import type { Json } from "./json-schemas.js";
 
 export function headerParameter(name: string, description: string): Json {
@@ -49,6 +50,14 @@ export const SENT_PARAMETER = headerParameter(
   "Murmur-Sent",
   "For an idempotent write: when the client sent this attempt, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. It is refused if its bucket was dropped since.",
 );
+
+export const PRIORITY_PARAMETER = {
+  ...headerParameter(
+    PRIORITY_HEADER,
+    "background: the request may wait for a tenth of its timeout, while the cluster serves other clients.",
+  ),
+  schema: { type: "string", enum: [...PRIORITIES] },
+};
 
 export const TTL_FROM_PARAMETER = headerParameter(
   "Murmur-Ttl-From",

@@ -1,8 +1,10 @@
 /**
  * How commands are declared, and the options that several of them have.
  */
+
 import { Argument, type Command, Option } from "commander";
 import { PASSED_OPTIONS, passedNames } from "../api/passed-options.js";
+import { PRIORITIES } from "../util/priority.js";
 import { dashedKey, textOfWord } from "./output/one-line.js";
 
 /** The function with which a command reports its exit code. */
@@ -18,6 +20,10 @@ export const JSON_OUT = () => new Option("--json", "print JSON for programs");
 export const JSON_VALUES = () => new Option("--json", "print JSON for programs, with values in base64");
 export const TIMEOUT = () =>
   new Option("--timeout <duration>", "how long to wait for the replicas, such as 500ms or 2s");
+export const PRIORITY = () =>
+  new Option("--priority <class>", "background yields to other clients, and normal does not")
+    .choices(PRIORITIES)
+    .default("background");
 export const TRACE = () =>
   new Option("--trace", "draw a timeline: when each replica was called and answered, and which was behind");
 const ID_KEY = () =>

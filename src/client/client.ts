@@ -28,9 +28,16 @@ import { ClientBucket } from "./buckets/bucket.js";
 import { checkOwnLevels, withBucketNames } from "./buckets/bucket-objects.js";
 import { Contexts } from "./buckets/contexts.js";
 import { checkedUrls, droppedPathsOf } from "./checks/addresses.js";
-import { checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./checks/arguments.js";
+import { checkBucket, levelsOf, NO_LEVELS } from "./checks/arguments.js";
 import { checkedBatch } from "./checks/batch-checks.js";
-import { checkedLimits, checkedWindow, drainMsOf, knownNodesOf } from "./checks/client-options.js";
+import {
+  checkedLimits,
+  checkedPriority,
+  checkedWindow,
+  defaultTimeoutMs,
+  drainMsOf,
+  knownNodesOf,
+} from "./checks/client-options.js";
 import { checkBucketOptions, checkOptions } from "./checks/option-checks.js";
 import { ClusterClock } from "./cluster/cluster-clock.js";
 import { NodeLimits } from "./cluster/node-limits.js";
@@ -290,7 +297,9 @@ export class MurmurClient {
       stats: { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 },
       plainGets: new PlainGets(world),
       contexts: new Contexts(limits.contextsMax, (bucket) => knownNodes.typeOf(bucket)),
-      timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
+      timeoutMs: defaultTimeoutMs(options),
+      priority: checkedPriority(options.priority),
+      onYielded: options.onYielded,
       levels: levelsOf(options, NO_LEVELS),
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),

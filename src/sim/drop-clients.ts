@@ -8,6 +8,7 @@ import type { BucketConfig } from "../core/config/cluster.js";
 import type { ReadRequest, WriteOutcome } from "../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";
+import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
 import { ALL_RECORDS, bucketIn } from "../core/replica/storage-keys.js";
 import { isDropped, publicNameOf } from "../core/ring/generations.js";
@@ -156,7 +157,11 @@ export class DropClients {
 
   private write(node: NodeId, target: Target): void {
     const request = { ...target.request, op: putOf(target.name), context: EMPTY_CONTEXT };
-    this.host.cluster.member(node).write(request, (outcome) => outcome.ok && this.onWritten(target, outcome));
+    // A write that waits may be overtaken by the drop.
+    const background = node === this.reader ? new BackgroundRequest(this) : undefined;
+    this.host.cluster
+      .member(node)
+      .write(request, (outcome) => outcome.ok && this.onWritten(target, outcome), background);
   }
 
   private transact(node: NodeId, target: Target): void {

@@ -6,6 +6,7 @@
 
 import type { ChangesOutcome, ChangesPage } from "../core/feed/feed-api.js";
 import { cursorIn } from "../core/feed/feed-cursor.js";
+import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, shuffled } from "../util/seeded-random.js";
@@ -137,6 +138,7 @@ export class FeedReader {
         this.unlisted = [...this.unlisted.slice(cells.length), ...failed];
         this.next(failed.length > 0 ? RETRY_AFTER_MS : 0);
       }),
+      new BackgroundRequest(this),
     );
   }
 

@@ -10,6 +10,7 @@ import { type Context, contextUpTo, EMPTY_CONTEXT, lastStampOf } from "../core/c
 import type { Op } from "../core/crdt/operation.js";
 import { latticeNamed } from "../core/crdt/registry.js";
 import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
+import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { addressOf } from "./cells.js";
@@ -126,13 +127,17 @@ export class Workload {
     const { level, deadlineMs: timeoutMs } = operation;
     const request = { ...addressOf(operation.key), level, timeoutMs, hedge, readRepair: operation.readRepair };
     const done = this.expect(operation, opStart.name, node, tryNumber);
-    cluster.member(node).read(request, (outcome) => {
-      if (outcome.ok) {
-        checker.onRead(opStart, outcome.view, operation.readRepair, this.host.judgeAt(node));
-        this.see(operation, outcome.view.context);
-      }
-      done(outcome);
-    });
+    cluster.member(node).read(
+      request,
+      (outcome) => {
+        if (outcome.ok) {
+          checker.onRead(opStart, outcome.view, operation.readRepair, this.host.judgeAt(node));
+          this.see(operation, outcome.view.context);
+        }
+        done(outcome);
+      },
+      backgroundOf(operation),
+    );
   }
 
   private write(operation: Operation, name: string, node: NodeId, tryNumber: number): void {
@@ -158,18 +163,22 @@ export class Workload {
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, timeoutMs };
     const done = this.expect(operation, opStart.name, node, tryNumber);
     const member = cluster.member(node);
-    member.write(request, (outcome) => {
-      this.clocks.onResponse(operation.client, member.clockForClient(attempt, !outcome.ok));
-      if (outcome.ok) {
-        if (op.kind === "put") this.host.clears.onPut(opStart, node, attempt, lastStampOf(outcome.context) as Stamp);
-        if (takesLatest) checker.onWritten(opStart, value, outcome.context, context);
-        else checker.onTaken(opStart, outcome.context, context);
-        this.see(operation, outcome.context);
-        if (vanishing !== undefined) vanishing.stamp = lastStampOf(outcome.context);
-        if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request, first.begunMs);
-      } else if (!outcome.failure.mayHaveApplied) checker.onRefused(operation.key, value, vanishing);
-      done(outcome);
-    });
+    member.write(
+      request,
+      (outcome) => {
+        this.clocks.onResponse(operation.client, member.clockForClient(attempt, !outcome.ok));
+        if (outcome.ok) {
+          if (op.kind === "put") this.host.clears.onPut(opStart, node, attempt, lastStampOf(outcome.context) as Stamp);
+          if (takesLatest) checker.onWritten(opStart, value, outcome.context, context);
+          else checker.onTaken(opStart, outcome.context, context);
+          this.see(operation, outcome.context);
+          if (vanishing !== undefined) vanishing.stamp = lastStampOf(outcome.context);
+          if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request, first.begunMs);
+        } else if (!outcome.failure.mayHaveApplied) checker.onRefused(operation.key, value, vanishing);
+        done(outcome);
+      },
+      backgroundOf(operation),
+    );
   }
 
   /**
@@ -207,25 +216,33 @@ export class Workload {
     const bounds = boundsOf(clearing);
     const onOutcome = clears.begin(rows.cellsIn({ key, ...bounds }), `${name} at ${node}`, node, level);
     const done = this.expect(clearing, `${name} at ${node}`, node, tryNumber);
-    cluster.member(node).clear({ ...addressOf(key), ...bounds, level, timeoutMs }, (outcome) => {
-      onOutcome(outcome);
-      done(outcome);
-    });
+    cluster.member(node).clear(
+      { ...addressOf(key), ...bounds, level, timeoutMs },
+      (outcome) => {
+        onOutcome(outcome);
+        done(outcome);
+      },
+      backgroundOf(clearing),
+    );
   }
 
   private page(reading: RangeReading, asked: PageAsked, node: NodeId, tryNumber: number): void {
     const { cluster, rows, hedge } = this.host;
     const onPage = rows.begin(asked);
     const done = this.expect(reading, asked.name, node, tryNumber);
-    cluster.member(node).range(requestOf(asked, reading, hedge), (outcome) => {
-      if (outcome.ok) onPage(outcome, this.host.judgeAt(node));
-      done(outcome);
-      if (!outcome.ok || outcome.next === undefined) return;
-      const rest = asked.isReverse ? { ...asked, to: outcome.next } : { ...asked, from: outcome.next };
-      this.host.cluster.clock.after(0, () => {
-        if (this.host.serves(node)) this.page(reading, rest, node, reading.retries);
-      });
-    });
+    cluster.member(node).range(
+      requestOf(asked, reading, hedge),
+      (outcome) => {
+        if (outcome.ok) onPage(outcome, this.host.judgeAt(node));
+        done(outcome);
+        if (!outcome.ok || outcome.next === undefined) return;
+        const rest = asked.isReverse ? { ...asked, to: outcome.next } : { ...asked, from: outcome.next };
+        this.host.cluster.clock.after(0, () => {
+          if (this.host.serves(node)) this.page(reading, rest, node, reading.retries);
+        });
+      },
+      backgroundOf(reading),
+    );
   }
 
   private attemptUpdate(change: UpdateRequest, name: string, node: NodeId, tryNumber: number): void {
@@ -265,16 +282,20 @@ export class Workload {
     const done = this.expect(change, asked.name, node, tryNumber);
     const id = change.isNamed ? changeIdOf(asked.operationId, op) : undefined;
     const request = { ...addressOf(key, type), op, context, id, level, timeoutMs };
-    cluster.member(node).write(request, (outcome) => {
-      if (outcome.ok) {
-        if (latticeNamed(type)?.readsFirst(op, context)) noted.add(READ_FIRST);
-        attempt.onAcknowledged(outcome.context, outcome.view);
-      } else if (!outcome.failure.mayHaveApplied) attempt.onRefused();
-      else if (outcome.failure.received === 0) noted.add(MINTER_SILENT);
-      if (!outcome.ok && outcome.failure.kind === "id-reused")
-        checker.violations.push(`${asked.name}: its id was another's`);
-      done(outcome);
-    });
+    cluster.member(node).write(
+      request,
+      (outcome) => {
+        if (outcome.ok) {
+          if (latticeNamed(type)?.readsFirst(op, context)) noted.add(READ_FIRST);
+          attempt.onAcknowledged(outcome.context, outcome.view);
+        } else if (!outcome.failure.mayHaveApplied) attempt.onRefused();
+        else if (outcome.failure.received === 0) noted.add(MINTER_SILENT);
+        if (!outcome.ok && outcome.failure.kind === "id-reused")
+          checker.violations.push(`${asked.name}: its id was another's`);
+        done(outcome);
+      },
+      backgroundOf(change),
+    );
   }
 
   /**
@@ -392,4 +413,9 @@ class KeptIds {
     const { idKeptMs, clockSkewMsMax } = this.limits;
     return atMs - (this.firstMs.get(name) ?? atMs) + timeoutMs + clockSkewMsMax < idKeptMs;
   }
+}
+
+/** A quarter of the requests are background work. Client and key decide that, so that a shrunk script keeps it. */
+function backgroundOf({ client, key }: AnyRequest): BackgroundRequest | undefined {
+  return (client + key) % 4 === 3 ? new BackgroundRequest(client) : undefined;
 }

@@ -51,6 +51,7 @@ const OPTIONS = {
     mend: "never",
     partial: true,
     return: "representation",
+    priority: "background",
     coalesceMs: 0,
     limits: {},
     allowPlainToken: true,
@@ -66,7 +67,9 @@ type Wish = keyof typeof OPTIONS;
 
 /** These are no options, or need a response to show their effect: options-on-node.test.ts has `single`. */
 const LEFT_OUT =
-  "bucket key value delete op reads writes nodes cluster ca headersFor single merge reset follow schema".split(" ");
+  "bucket key value delete op reads writes nodes cluster ca headersFor onYielded single merge reset follow schema".split(
+    " ",
+  );
 
 const READ: Wish[] = ["level", "readLevel"];
 const CONDITIONS: Wish[] = ["version", "condition", "absence", "fence"];

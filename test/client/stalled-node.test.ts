@@ -80,7 +80,7 @@ class Scene {
       nodeLimits: new NodeLimits(CLIENT_LIMITS, world),
       retries: new TokenBucket(CLIENT_LIMITS.retryTokensMax),
       hedges: new TokenBucket(CLIENT_LIMITS.hedgeTokensMax),
-      clock: { onRead: () => true },
+      clock: { onRead: () => true, nowUs: () => undefined },
       underWay: new TransientSet(),
       admit() {},
       drain: new Drain(),
@@ -103,6 +103,10 @@ class Scene {
 
   get firstNode(): Endpoint {
     return this.nodes.nodes[0] as Endpoint;
+  }
+
+  becomeBackground(): void {
+    Object.assign(this.deps, { priority: "background" });
   }
 
   useUpBudget(): void {
@@ -206,4 +210,16 @@ test("other calls avoid a node that asks for a pause only briefly, and for longe
   assert.deepEqual(Array.from({ length: 6 }, avoidedMsAfterRefusal), [100, 200, 400, 800, 1000, 1000]);
   clock.runUntil(clock.nowMs() + 1000);
   assert.equal(avoidedMsAfterRefusal(), 100);
+});
+
+testEachWay("a background read is hedged only after the time for which its node may let it wait", (scene) => {
+  const waitMs = CLIENT_LIMITS.timeoutMs / 10;
+  scene.becomeBackground();
+  scene.stall(["n2"], 0.9 * waitMs);
+  scene.read(300);
+  assert.equal(scene.stats.hedgesSent, 0);
+
+  scene.stall(["n2"], 5 * waitMs);
+  assert.ok(scene.read(300) < 1.5 * waitMs);
+  assert.ok(scene.stats.hedgesSent > 0);
 });

@@ -2,7 +2,7 @@
  * Declares `murmur bucket create`, `list`, `set`, `clear`, `drop` and `rewind`.
  */
 import { type Command, Option } from "commander";
-import { ARCHIVE, AS_OF, declare, type OnExit, withClusterOptions } from "../options.js";
+import { ARCHIVE, AS_OF, declare, type OnExit, PRIORITY, withClusterOptions } from "../options.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, such as p95, 10ms or never"] as const;
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the most additional reads, in percent of all reads"] as const;
@@ -50,6 +50,7 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     "murmur bucket clear sessions --yes",
   ])
     .argument("<name>")
+    .addOption(PRIORITY())
     .option("-y, --yes", "do not ask")
     .option(...LEVEL);
   withClusterOptions(clear).action(async (name, options) =>
@@ -85,6 +86,7 @@ function addRewind(bucket: Command, onExit: OnExit): void {
     .option("--force", "take what is there, although the backup or the archive has a gap")
     .option("--into <bucket>", "write into this bucket, which is created if it is missing")
     .option("--prefix <text>", "only the keys that begin with this text")
+    .addOption(PRIORITY())
     .option("--dry-run", "print and count the differences, and change nothing")
     .option("--no-undo", "write although neither the archive nor a fresh backup has the present values")
     .option("-y, --yes", "do not ask")

@@ -8,6 +8,7 @@ import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
+import { hasKeysInBody, isInsideBucket } from "../../api/address.js";
 import { PASSED_OPTIONS } from "../../api/passed-options.js";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
@@ -23,6 +24,7 @@ import {
 } from "../../server/cluster-file/cluster-file.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { authority, isLocalUrl, mayHaveSecret, withoutSecrets } from "../../util/network.js";
+import { BACKGROUND_TIMEOUT_MS, PRIORITY_HEADER, type RequestPriority } from "../../util/priority.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
@@ -48,6 +50,8 @@ export interface ClusterOptions {
   readonly config?: string;
   readonly node?: string;
   readonly json?: boolean;
+  /** Only the commands for bulk work have this option. */
+  readonly priority?: RequestPriority;
 }
 
 export interface ClusterRequest {
@@ -84,7 +88,7 @@ export const RESPONSE_TIMEOUT_MS = 5000;
  */
 export class Cluster {
   private readonly agent: Agent;
-  /** The URLs whose proxies have responded in place of their nodes. They are tried last. */
+  /** The URLs whose proxies have responded in place of their nodes, or that bulk work found silent. They come last. */
   private readonly lost = new Set<string>();
 
   constructor(
@@ -93,8 +97,14 @@ export class Cluster {
     private readonly timeoutMs: number,
     /** The cluster to which the nodes must belong. If it is undefined, any cluster that responds is accepted. */
     readonly expected?: ExpectedCluster,
+    readonly priority: RequestPriority = "normal",
   ) {
     this.agent = keepAliveAgent(urls[0] ?? "");
+  }
+
+  /** The same nodes, for requests that must not wait. */
+  withNormalPriority(): Cluster {
+    return new Cluster(this.urls, this.timeoutMs, this.expected);
   }
 
   /** The response of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
@@ -108,7 +118,8 @@ export class Cluster {
     const refusedByProxy: ClusterResponse[] = [];
     const onNoResponse = (url: string, reason: string, wasSent: boolean, status?: number): void => {
       failures.push(`${url} (${reason})`);
-      if (status !== undefined && !mayBeForCaller(status)) this.lost.add(url);
+      const isLost = status === undefined ? this.priority === "background" : !mayBeForCaller(status);
+      if (isLost) this.lost.add(url);
       isInDoubt ||= wasSent && request.method !== "GET" && !request.isRead;
       if (isRepeatable(request) || !wasSent) return;
       const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
@@ -160,6 +171,13 @@ export class Cluster {
     return this.sendOnce(axios, url, request);
   }
 
+  /** Nodes give background work more time, unless it names a timeout. */
+  private timeoutMsFor({ path, query }: ClusterRequest): number {
+    const isForData = hasKeysInBody(path) || isInsideBucket(path);
+    const getsMoreTime = this.priority === "background" && isForData && query?.timeout === undefined;
+    return Math.max(this.timeoutMs, getsMoreTime ? BACKGROUND_TIMEOUT_MS + BEYOND_DEADLINE_MS : 0);
+  }
+
   private async sendOnce(axios: AxiosStatic, url: string, request: ClusterRequest): Promise<AxiosResponse<Buffer>> {
     const adminUrl = adminUrls().get(url);
     // The routes take time to load, and most nodes have no port of their own for administration.
@@ -176,11 +194,12 @@ export class Cluster {
         "Accept-Encoding": "identity",
         ...tokenHeaders(url),
         ...this.expected?.headersFor(url),
+        ...(this.priority === "background" && { [PRIORITY_HEADER]: this.priority }),
         ...request.headers,
       },
       data: request.body,
       responseType: "arraybuffer",
-      timeout: Math.min(this.timeoutMs, TIMER_MS_MAX),
+      timeout: Math.min(this.timeoutMsFor(request), TIMER_MS_MAX),
       httpAgent: this.agent,
       httpsAgent: this.agent,
       proxy: false,
@@ -209,10 +228,17 @@ export async function openCluster(options: ClusterOptions, timeoutMs?: number): 
     return new Cluster(
       [nodeUrl(options.node, options.config)],
       timeoutMs === undefined ? RESPONSE_TIMEOUT_MS : beyond(timeoutMs),
+      undefined,
+      options.priority,
     );
   }
   const { config, expected } = await configOf(options);
-  return new Cluster(config.nodes.map(urlOf), beyond(timeoutMs ?? config.limits.requestDeadlineMs), expected);
+  return new Cluster(
+    config.nodes.map(urlOf),
+    beyond(timeoutMs ?? config.limits.requestDeadlineMs),
+    expected,
+    options.priority,
+  );
 }
 
 /** One node, for requests that concern that node itself. */

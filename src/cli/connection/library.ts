@@ -10,12 +10,20 @@ import { EXPECTATION_FAILED } from "./expected-cluster.js";
 import { trustedCa } from "./tls.js";
 import { tokenHeaders } from "./token.js";
 
+export type Nodes = Pick<Cluster, "urls" | "expected"> & Partial<Pick<Cluster, "priority">>;
+
 /** A client that sends requests to these nodes alone, with the command's token, authorities and cluster name. */
-export function clientOf({ urls, expected }: Pick<Cluster, "urls" | "expected">, timeoutMs?: number): MurmurClient {
+export function clientOf(
+  { urls, expected, priority }: Nodes,
+  timeoutMs?: number,
+  onYielded?: () => void,
+): MurmurClient {
   const headers = new Map(urls.map((url) => [url, tokenHeaders(url)]));
   return new MurmurClient({
     nodes: urls,
     timeoutMs,
+    priority,
+    onYielded,
     onlyGivenNodes: true,
     ca: urls[0]?.startsWith("https:") ? trustedCa() : undefined,
     headersFor: (url) => ({ ...headers.get(url), ...expected?.headersFor(url) }),

@@ -2,7 +2,7 @@
  * Declares `murmur export`.
  */
 import { type Command, Option } from "commander";
-import { ARCHIVE, AS_OF, CONFIG, declare, NODE, type OnExit, READ_LEVEL } from "../options.js";
+import { ARCHIVE, AS_OF, CONFIG, declare, NODE, type OnExit, PRIORITY, READ_LEVEL } from "../options.js";
 import { textOfWord } from "../output/one-line.js";
 import { TARGETS } from "./targets.js";
 
@@ -52,6 +52,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
         .conflicts(["resume", "after"]),
     )
     .option("--force", "with --from-backup or --as-of: write what is there, in spite of gaps or damage")
+    .addOption(PRIORITY())
     .addOption(READ_LEVEL())
     .addOption(CONFIG())
     .addOption(NODE())

@@ -2,7 +2,7 @@
  * Declares `murmur import`.
  */
 import { type Command, Option } from "commander";
-import { declare, type OnExit, WRITE_LEVEL, withClusterOptions } from "../options.js";
+import { declare, type OnExit, PRIORITY, WRITE_LEVEL, withClusterOptions } from "../options.js";
 import { DIALECTS } from "./dialects.js";
 
 const repeated = (word: string, before: readonly string[] | undefined): string[] => [...(before ?? []), word];
@@ -65,6 +65,7 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--rejected <file>", "write the records that were not stored to this file, with the reasons")
     .option("--consistency <level>", `${WRITE_LEVEL().description} (default: the bucket's, but at least QUORUM)`)
     .option("--concurrency <count>", "how many records to send at the same time", "1024")
+    .addOption(PRIORITY())
     .option("--resume", "continue where an earlier run of the same import ended")
     .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)");
   withClusterOptions(command).action(async (file, options) => {

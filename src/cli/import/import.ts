@@ -319,7 +319,9 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
     rejectedFile?.add(rejected);
     showFailure(line, ++complaints, `${plan.where}${rejected.place}: ${inOneLine(rejected.reason)}`, rejectedFile);
   });
-  const line: ProgressLine = new ProgressLine(() => forecast.stateAt(run.settled.counts, line.elapsedMs));
+  const line: ProgressLine = new ProgressLine(() =>
+    sender.yielding.addTo(forecast.stateAt(run.settled.counts, line.elapsedMs)),
+  );
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
   const offSignals = onStopSignals(() => run.stop());
   try {

@@ -19,13 +19,13 @@ import { foreignStatusOf, mayBeForCaller } from "../../client/requests/foreign-r
 import { EXPIRY_MS_MIN } from "../../client/values/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { equalJitterMs } from "../../util/backoff.js";
-import type { Cluster } from "../connection/cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "../connection/expected-cluster.js";
-import { clientOf, commandFailureOf } from "../connection/library.js";
+import { clientOf, commandFailureOf, type Nodes } from "../connection/library.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import type { Write } from "../export/exported.js";
 import { droppedFailure } from "./dropped-bucket.js";
 import { neverExpires } from "./lasting-values.js";
+import { YieldingNote } from "./yielding.js";
 
 export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey & Backdated;
 
@@ -63,17 +63,18 @@ const TOO_LARGE = 413;
 const TRANSIENT = new Set([408, EXPECTATION_FAILED, 429, 500, 502, 503, 504, 507]);
 
 export class Sender {
+  readonly yielding: YieldingNote = new YieldingNote();
   private urls: readonly string[];
   /** The last client is in use. The others may still have calls under way. */
   private readonly clients: MurmurClient[];
 
   constructor(
-    private readonly cluster: Pick<Cluster, "urls" | "expected">,
+    private readonly cluster: Nodes,
     private readonly level: string,
     private readonly stop: AbortSignal,
   ) {
     this.urls = cluster.urls;
-    this.clients = [clientOf(cluster, CALL_MS_MAX)];
+    this.clients = [clientOf(cluster, CALL_MS_MAX, this.yielding.onYielded)];
   }
 
   /**
@@ -136,13 +137,14 @@ export class Sender {
 
   /** Stops using a node that belongs to another cluster. The other nodes may still be this cluster's. */
   private async check(url: string): Promise<void> {
-    const { expected } = this.cluster;
+    const { expected, priority = "normal" } = this.cluster;
     try {
       await expected?.confirm(url);
     } catch (error) {
       const others = this.urls.filter((each) => each !== url);
       if (!(error instanceof OtherCluster) || others.length === 0) throw error;
-      if (others.length < this.urls.length) this.clients.push(clientOf({ urls: others, expected }, CALL_MS_MAX));
+      if (others.length < this.urls.length)
+        this.clients.push(clientOf({ urls: others, expected, priority }, CALL_MS_MAX, this.yielding.onYielded));
       this.urls = others;
     }
   }

@@ -11,6 +11,7 @@ import {
   KEY,
   OF_ONE_DELETE,
   type OnExit,
+  PRIORITY,
   READ_LEVEL,
   SESSION_FILE,
   SORT,
@@ -83,6 +84,7 @@ function addListCommands(program: Command, onExit: OnExit): void {
     .argument("<bucket>")
     .option("--prefix <text>", "only keys that begin with this text", textOfWord)
     .option("--limit <count>", "print at most this many keys (default: all)")
+    .addOption(PRIORITY())
     .option("--after <token>", "continue a listing that ended with this token")
     .addOption(
       new Option("-0, --null", "end each key with a zero byte instead of a line break, for xargs -0").conflicts("json"),

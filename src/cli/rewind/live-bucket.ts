@@ -44,6 +44,8 @@ export class LiveBucket {
   readonly reader: BucketReader;
   /** Whether the correction of each record that was read so far can be backdated. */
   isAllBackdated = true;
+  /** Corrections and their reads never yield: the longer they are apart, the more live writes can come between them. */
+  private readonly promptReader: BucketReader;
   private sender: Sender | undefined;
 
   constructor(
@@ -55,6 +57,7 @@ export class LiveBucket {
     this.settings = bucketSettingsIn(status, name);
     this.level = wholeBucketLevel(status, name, options.consistency);
     this.reader = new BucketReader(cluster, name, this.settings, this.level);
+    this.promptReader = new BucketReader(cluster.withNormalPriority(), name, this.settings, this.level);
   }
 
   /**
@@ -65,7 +68,7 @@ export class LiveBucket {
     const { type } = this.reader;
     const doStampsDecide = type === "register" && this.settings.writes !== "agreed";
     const byAddress = new Map(records.map((record) => [{ ...record.address, bucket: this.name }, record] as const));
-    for await (const { address: read, writes, context, readAt: toldAt } of this.reader.readEach([
+    for await (const { address: read, writes, context, readAt: toldAt } of this.promptReader.readEach([
       ...byAddress.keys(),
     ])) {
       const { address, past, damaged } = byAddress.get(read) as PastRecord;
@@ -123,7 +126,7 @@ export class LiveBucket {
 
   /** Sends one correction of each record. Returns for each why it is refused, or undefined. */
   protected write(records: readonly Comparison[], round: number): Promise<(string | undefined)[]> {
-    this.sender ??= new Sender(this.cluster, this.level, new AbortController().signal);
+    this.sender ??= new Sender(this.cluster.withNormalPriority(), this.level, new AbortController().signal);
     const byItem = new Map(records.map((each) => [this.itemOf(each, round), each]));
     const stillDue = async (items: readonly Item[]) => {
       const due = new Set<Address>();

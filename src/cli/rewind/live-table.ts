@@ -30,7 +30,7 @@ export class LiveTable extends LiveBucket {
     private readonly past: Definition,
   ) {
     super(cluster, status, bucket, options);
-    this.writer = new TableWriter(cluster, this.settings.table as string);
+    this.writer = new TableWriter(cluster.withNormalPriority(), this.settings.table as string);
   }
 
   /** The settings that decide which items are found, as they were and as they are. Refuses a table with other keys. */

@@ -2,6 +2,7 @@
  * Checks of the options of `new MurmurClient` and of `close`. Those of the addresses are in addresses.ts.
  */
 
+import { BACKGROUND_TIMEOUT_MS, PRIORITIES, type RequestPriority } from "../../util/priority.js";
 import { nearestName } from "../../util/text.js";
 import { checkFlag } from "../admin/requests.js";
 import { checkedPin } from "../cluster/cluster-identity.js";
@@ -33,6 +34,17 @@ export function knownNodesOf(
 function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {
   if (headersFor === undefined) return authorize;
   return (url) => () => [...authorize(url)(), ...Object.entries(headersFor(url)).flat()];
+}
+
+export function checkedPriority(priority: RequestPriority = "normal"): RequestPriority {
+  if (PRIORITIES.includes(priority)) return priority;
+  throw badRequest(`priority is "normal" or "background", not ${shown(priority)}`);
+}
+
+/** The timeout of calls that have none. */
+export function defaultTimeoutMs({ timeoutMs, limits, priority }: MurmurClientOptions): number {
+  const usualMs = priority === "background" ? BACKGROUND_TIMEOUT_MS : CLIENT_LIMITS.timeoutMs;
+  return checkedTimeout(timeoutMs ?? limits?.timeoutMs ?? usualMs);
 }
 
 export function checkedWindow(coalesceMs = 0): number {

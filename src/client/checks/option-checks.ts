@@ -98,7 +98,9 @@ const CLIENT: Names<MurmurClientOptions> = {
   token: true,
   allowPlainToken: true,
   onlyGivenNodes: true,
+  priority: true,
   headersFor: true,
+  onYielded: true,
 };
 const BATCH: Names<BatchOptions> = { ...CALL, ...READING, reads: true, writes: true, partial: true, return: true };
 const READ_ITEM: Names<BatchRead> = { bucket: true, key: true, sort: true };

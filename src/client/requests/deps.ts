@@ -2,6 +2,7 @@
  * The parts of a client that every request needs.
  */
 
+import type { RequestPriority } from "../../util/priority.js";
 import type { TokenBucket } from "../../util/token-bucket.js";
 import type { TransientSet } from "../../util/transient-map.js";
 import type { Contexts } from "../buckets/contexts.js";
@@ -44,6 +45,8 @@ export interface RequestDeps extends Admission {
   readonly timeoutMs: number;
   /** The levels of calls that have none. */
   readonly levels: Levels;
+  readonly priority: RequestPriority;
+  readonly onYielded: (() => void) | undefined;
   readonly mayHedge: boolean;
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;

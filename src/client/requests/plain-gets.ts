@@ -65,6 +65,7 @@ export class PlainGets {
   private send(bucket: PlainBucket, key: string, options: GetOptions): Promise<GetResult> | undefined {
     const { shared, name } = bucket;
     const { knownNodes, limits } = shared;
+    if (shared.priority === "background") return undefined;
     checkKey(key);
     const level = levelOf("r", options, shared.levels);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);

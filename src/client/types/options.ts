@@ -42,7 +42,9 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly token?: string | (() => string | undefined) | undefined;
   /** Send the token over `http://` to other machines too, where anybody on the way can read it. Default: false. */
   readonly allowPlainToken?: boolean | undefined;
-  /** Milliseconds for a whole call, retries included. Default: 2000. */
+  /** With `background`, this client's requests yield to those of other clients, as bulk work should. Default: `normal`. */
+  readonly priority?: "normal" | "background" | undefined;
+  /** Milliseconds for a whole call, retries included. Default: 2000, or 10000 with the priority `background`. */
   readonly timeoutMs?: number | undefined;
   /** With `never`, the client sends no hedged reads: it does not ask a second node when the first is slow. */
   readonly hedge?: "never" | undefined;
@@ -56,6 +58,8 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly onlyGivenNodes?: boolean | undefined;
   /** @internal For the command `murmur`: further headers of each request to the node at this address. */
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
+  /** @internal For the command `murmur`: called when a node has let a batch wait. */
+  readonly onYielded?: (() => void) | undefined;
 }
 
 /** The options of `client.ready()`. */

@@ -16,6 +16,7 @@ import { timeLeftMs } from "../../util/request-time.js";
 import { withFields } from "../../util/with-fields.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
 import { bytesOfView } from "../crdt/lattice.js";
+import { SLICE_WEIGHT, type Slicing, weightOf } from "../jobs/background-queue.js";
 import {
   type CoordinatorDeps,
   failureBeforeSending,
@@ -26,6 +27,7 @@ import {
 } from "./coordinator.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 import { read } from "./read.js";
+import { afterWaiting } from "./repeated-write.js";
 import { write } from "./write.js";
 
 /** One write for one or more items of the batch. Several items are increments, and the write is their sum. */
@@ -141,9 +143,19 @@ export function batch(
   request: BatchRequest,
   done: (outcome: BatchOutcome) => void,
   increments?: IncrementCoalescer,
+  slicing?: Slicing,
 ): void {
   if (request.reads.length + request.writes.length === 0) done({ reads: [], writes: [] });
-  else new BatchRun(deps, increments, request, done).startSlice(0);
+  else new BatchRun(deps, increments, request, done, slicing).continueFrom(0);
+}
+
+/** The size of a value is not known before it is read, so a slice has few reads while large values are about. */
+export function weightOfRead({ allowance }: ReadRequest): number {
+  return allowance?.expectsLargeRecords ? SLICE_WEIGHT / 4 : 1;
+}
+
+export function weightOfWrite({ op }: WriteRequest): number {
+  return weightOf(op.kind === "put" ? op.value.length : 0);
 }
 
 class BatchRun {
@@ -154,12 +166,14 @@ class BatchRun {
   private readonly uniqueWrites: readonly BatchWrite[];
   private left: number;
   private valueBytes = 0;
+  private readsEnded = 0;
 
   constructor(
     alone: CoordinatorDeps,
     private readonly increments: IncrementCoalescer | undefined,
     private readonly request: BatchRequest,
     private readonly done: (outcome: BatchOutcome) => void,
+    private readonly slicing: Slicing | undefined,
   ) {
     this.deps = withSharedMessages(alone, () => this.refuseReads());
     this.startedMs = this.deps.clock.nowMs();
@@ -169,27 +183,55 @@ class BatchRun {
     this.left = this.reads.length + this.writes.length;
   }
 
+  private get count(): number {
+    return this.reads.length + this.uniqueWrites.length;
+  }
+
   /** Begins some items from `first` on, reads before writes, and the others in later turns. */
-  startSlice(first: number): void {
-    const { reads } = this.request;
-    const count = reads.length + this.uniqueWrites.length;
-    const end = Math.min(first + this.deps.limits.batchTurnItemsMax, count);
-    for (let index = first; index < end; index++) {
-      if (index < reads.length) this.startRead(index);
-      else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite);
+  continueFrom(first: number): void {
+    if (!this.slicing?.mustYield()) {
+      return this.startItems(first, Math.min(first + this.deps.limits.batchTurnItemsMax, this.count), () => {});
     }
-    if (end < count) this.deps.clock.after(0, () => this.startSlice(end));
+    let end = first;
+    let weight = 0;
+    while (end < this.count && weight < SLICE_WEIGHT) weight += this.weightAt(end++);
+    this.slicing.add(weight, (onEnd) => {
+      let running = end - first;
+      this.startItems(first, end, () => {
+        if (--running === 0) onEnd();
+      });
+    });
   }
 
-  private startRead(index: number): void {
+  private weightAt(index: number): number {
+    const read = this.request.reads[index];
+    if (read === undefined) return weightOfWrite((this.uniqueWrites[index - this.reads.length] as BatchWrite).request);
+    return this.readsEnded === 0 ? weightOfRead(read) : weightOf(this.valueBytes / this.readsEnded);
+  }
+
+  private startItems(first: number, end: number, onItemEnded: () => void): void {
+    const { reads } = this.request;
+    for (let index = first; index < end; index++) {
+      if (index < reads.length) this.startRead(index, onItemEnded);
+      else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite, onItemEnded);
+    }
+    if (end < this.count) this.deps.clock.after(0, () => this.continueFrom(end));
+  }
+
+  private startRead(index: number, onEnded: () => void): void {
     const request = this.request.reads[index] as ReadRequest;
-    if (this.reads[index] !== undefined) return;
-    read(this.deps, this.withTimeLeft(request), (outcome) => this.onRead(index, outcome));
+    if (this.reads[index] !== undefined) return onEnded();
+    read(this.deps, this.withTimeLeft(request), (outcome) => {
+      onEnded();
+      this.onRead(index, outcome);
+    });
   }
 
-  private startWrite({ request: original, items }: BatchWrite): void {
-    const request = this.withTimeLeft(original);
+  private startWrite({ request: original, items }: BatchWrite, onEnded: () => void): void {
+    const timed = this.withTimeLeft(original);
+    const request = this.slicing ? afterWaiting(timed, this.deps.clock.nowMs() - this.startedMs) : timed;
     const onWritten = (outcome: WriteOutcome) => {
+      onEnded();
       const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && items.length > 1;
       if (isTooLarge) this.writeEach(items);
       else this.onWritten(items, outcome);
@@ -213,6 +255,7 @@ class BatchRun {
 
   private onRead(index: number, outcome: ReadOutcome): void {
     if (this.reads[index] !== undefined) return;
+    this.readsEnded++;
     this.valueBytes += outcome.ok ? bytesOfView(outcome.view) : 0;
     // A single key may be larger than a batch. It takes no more memory here than in a read by itself.
     const isAlone = this.request.reads.length === 1;

@@ -16,6 +16,7 @@ import { RequestTime } from "../../util/request-time.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import { hasValue } from "../crdt/lattice.js";
+import { SLICE_RECORDS, SLICE_WEIGHT, type Slicing } from "../jobs/background-queue.js";
 import type { NodeId } from "../ports.js";
 import {
   encodeStorageKey,
@@ -189,9 +190,14 @@ export type ListOutcome =
   | Failed;
 
 /** Lists one page; `done` is called exactly once. */
-export function list(deps: CoordinatorDeps, request: ListRequest, done: (outcome: ListOutcome) => void): void {
+export function list(
+  deps: CoordinatorDeps,
+  request: ListRequest,
+  done: (outcome: ListOutcome) => void,
+  slicing?: Slicing,
+): void {
   const refusal = refusalToBegin(deps, request, deps.refusal());
-  if (refusal === undefined) new ListPath(deps, request, done).nextWave();
+  if (refusal === undefined) new ListPath(deps, request, done, slicing).nextWave();
   else done({ ok: false, failure: refusal });
 }
 
@@ -223,6 +229,7 @@ class ListPath {
     private readonly alone: CoordinatorDeps,
     private readonly request: ListRequest,
     private readonly done: (outcome: ListOutcome) => void,
+    private readonly slicing: Slicing | undefined,
   ) {
     const { bucket, after } = request;
     const deps = withSharedMessages(alone, () => {});
@@ -239,6 +246,11 @@ class ListPath {
   nextWave(): void {
     const { cursor } = this;
     if (cursor === undefined || this.wanted === 0 || this.hasWorkedEnough()) return this.respond();
+    if (this.slicing?.mustYield()) this.slicing.add(SLICE_WEIGHT, (onEnd) => this.scanWave(cursor, onEnd));
+    else this.scanWave(cursor, () => {});
+  }
+
+  private scanWave(cursor: Uint8Array, onEnd: () => void): void {
     const positions = this.positionsFrom(cursor);
     const share = Math.ceil((2 * this.sought) / positions.length) + SPARE_KEYS;
     const keysMax = Math.min(this.sought, share);
@@ -247,7 +259,10 @@ class ListPath {
     allowance?.drop();
     const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
       scan(this.deps, { bucket, level, hedge, allowance, position, keysMax, timeoutMs: this.time.remainingMs }, done);
-    each(positions, scanFrom, (outcomes) => this.onWave(positions, outcomes));
+    each(positions, scanFrom, (outcomes) => {
+      onEnd();
+      this.onWave(positions, outcomes);
+    });
   }
 
   /** Takes the pages in order, up to the first one that is cut or has failed. */
@@ -299,7 +314,7 @@ class ListPath {
 
   /** For a slow page, the number of partitions that probably have no more records together than one scan may read. */
   private sparseWidth(): number {
-    if (this.time.elapsedMs < SLOW_PAGE_MS) return 0;
+    if (this.time.elapsedMs < SLOW_PAGE_MS || this.slicing?.mustYield()) return 0;
     const { scanRowsMax, listRangesMax } = this.deps.limits;
     // The rest of a partition behind a key may be empty in a full bucket too.
     const wholePartitions = this.partitionsSeen - (this.request.after?.key.length ? 1 : 0);
@@ -427,7 +442,8 @@ class ListPath {
 
   /** How many keys the next wave asks for. Few of them may have the prefix. */
   private get sought(): number {
-    return this.request.prefix === undefined ? this.wanted : this.deps.limits.listKeysMax;
+    const keys = this.request.prefix === undefined ? this.wanted : this.deps.limits.listKeysMax;
+    return this.slicing?.mustYield() ? Math.min(keys, SLICE_RECORDS) : keys;
   }
 
   private hasWorkedEnough(): boolean {

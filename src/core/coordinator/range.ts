@@ -34,6 +34,7 @@ import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { type Cell, type Row, type RowLattice, rowOf } from "../crdt/row.js";
 import { isStrippedRegister } from "../crdt/stripped.js";
+import { SLICE_RECORDS, SLICE_WEIGHT, type Slicing } from "../jobs/background-queue.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, sortIn, withSortKey } from "../replica/storage-keys.js";
@@ -368,12 +369,17 @@ export type RangeOutcome =
   | Failed;
 
 /** Reads one range; `done` is called exactly once. */
-export function range(deps: CoordinatorDeps, request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
+export function range(
+  deps: CoordinatorDeps,
+  request: RangeRequest,
+  done: (outcome: RangeOutcome) => void,
+  slicing?: Slicing,
+): void {
   const refusal = refusalToBegin(deps, request, deps.refusal());
   const { from, to } = request;
   if (refusal !== undefined) done({ ok: false, failure: refusal });
   else if (from !== undefined && to !== undefined && compareBytes(from, to) >= 0) done(NOTHING);
-  else new RangePath(deps, request, done).nextPage();
+  else new RangePath(deps, request, done, slicing).nextPage();
 }
 
 const NOTHING: RangeOutcome = { ok: true, cells: [], next: undefined, replicas: [], repaired: [] };
@@ -398,6 +404,7 @@ class RangePath {
     private readonly deps: CoordinatorDeps,
     private readonly request: RangeRequest,
     private readonly done: (outcome: RangeOutcome) => void,
+    private readonly slicing: Slicing | undefined,
   ) {
     const { storageKey } = locate(deps, { ...request, sort: request.from ?? NO_BYTES });
     this.span = {
@@ -409,6 +416,18 @@ class RangePath {
   }
 
   nextPage(): void {
+    if (!this.slicing?.mustYield()) return this.readPage(this.pageCells, () => {});
+    const cells = Math.min(this.pageCells, SLICE_RECORDS);
+    this.slicing.add((SLICE_WEIGHT * cells) / SLICE_RECORDS, (onEnd) => {
+      // The bucket may have been dropped during the wait.
+      const failure = refusalToBegin(this.deps, this.request, this.deps.refusal());
+      if (failure === undefined) return this.readPage(cells, onEnd);
+      onEnd();
+      this.done({ ok: false, failure });
+    });
+  }
+
+  private readPage(cellsMax: number, onEnd: () => void): void {
     const { bucket, level, hedge, readRepair, allowance, isReverse = false } = this.request;
     // A count keeps nothing of its pages.
     if (this.request.isCount) allowance?.drop();
@@ -417,13 +436,14 @@ class RangePath {
       bucket,
       span: this.span,
       isReverse,
-      cellsMax: this.pageCells,
+      cellsMax,
       level,
       hedge,
       readRepair,
       timeoutMs: this.time.remainingMs,
     } satisfies EveryField<RangePageRequest, "needsExpired">;
     rangePage(this.deps, page, (outcome) => {
+      onEnd();
       if (outcome.ok && outcome.unsettled.length > 0) this.readUnsettled(outcome);
       else this.onPage(outcome, []);
     });

@@ -4,10 +4,12 @@
 
 import { digest, readyPartitions } from "./codec-fields.js";
 import { message } from "./declaration.js";
-import { bool, bytes, finite, milliseconds, text, u53, u64 } from "./fields.js";
+import { added, bool, bytes, finite, milliseconds, text, u53, u64 } from "./fields.js";
 
 /** Gossip about members: an encoded part of the member table (core/membership/member-table.ts). */
 const gossip = bytes;
+/** Whether the sender has lately coordinated normal requests (core/jobs/client-activity.ts). */
+const hasClients = added(bool);
 const MEMBERSHIP = { lane: "control", work: "control", isForAnyLayout: true } as const;
 
 export const MEMBERSHIP_MESSAGES = {
@@ -18,6 +20,7 @@ export const MEMBERSHIP_MESSAGES = {
     /** The sender's stamps do not go beyond this time. */
     boundUs: u53,
     gossip,
+    hasClients,
   }),
   pong: message({ code: 1, lane: "control" }).of({
     actor: u64,
@@ -31,6 +34,7 @@ export const MEMBERSHIP_MESSAGES = {
     rememberedBoundUs: u53,
     readyPartitions,
     gossip,
+    hasClients,
   }),
 
   /** SWIM's indirect ping: `target` does not respond to the sender, so another node tries to reach it. */

@@ -1,8 +1,10 @@
 /**
  * One request of DynamoDB's API, with the roles of its token. A role names a table as it names a bucket.
  */
+
 import type { Edge } from "../edge/edge.js";
 import type { HttpRequest } from "../http/server/http-call.js";
+import type { HttpExchange } from "../http/server/http-exchange.js";
 import { DynamoError } from "./errors.js";
 import { errorOfProblem } from "./failures.js";
 import type { OperationCall } from "./operation.js";
@@ -13,15 +15,19 @@ import type { Table } from "./tables/table.js";
 
 export class RequestCall implements OperationCall {
   readonly startedMs: number = performance.now();
+  readonly edge: Edge;
+  readonly request: HttpRequest;
 
   constructor(
-    readonly edge: Edge,
-    readonly request: HttpRequest,
+    readonly exchange: HttpExchange,
     readonly bodyBytes: number,
     private readonly tables: TableCache,
     /** Only requests that change tables have it. */
     readonly caller?: Caller,
-  ) {}
+  ) {
+    this.edge = exchange.edge;
+    this.request = exchange.request;
+  }
 
   get catalogBucket(): string {
     return this.tables.catalogBucket;

@@ -63,7 +63,7 @@ export class DynamoEndpoint {
       if (body === undefined) return exchange.release();
       const service = this.service ?? (await this.load());
       if (service instanceof Problem) exchange.refuse(service);
-      else await service.respond(request, response, target, body, caller);
+      else await service.respond(exchange, target, body, caller);
       exchange.release();
     });
   }

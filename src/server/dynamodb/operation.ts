@@ -1,7 +1,9 @@
 /**
  * What an operation of DynamoDB's API is, and what it gets.
  */
+
 import type { Edge } from "../edge/edge.js";
+import type { Exchange } from "../edge/exchange.js";
 import type { Table } from "./tables/table.js";
 
 /** The JSON object of a request, which nothing has checked yet. */
@@ -13,6 +15,7 @@ export type Output = object | string | Uint8Array;
 /** One request. Its methods throw a `DynamoError`, or reject with one. */
 export interface OperationCall {
   readonly edge: Edge;
+  readonly exchange: Pick<Exchange, "reserve" | "yielding">;
   /** When the request began, by `performance.now()`. */
   readonly startedMs: number;
   /** The length of the request's body. */

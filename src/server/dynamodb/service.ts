@@ -4,8 +4,9 @@
 
 import { asBuffer, textOf } from "../../util/bytes.js";
 import { isObject } from "../../util/json-value.js";
-import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import type { HttpEdge } from "../http/server/http-edge.js";
+import type { HttpExchange } from "../http/server/http-exchange.js";
+import { waitedHeader } from "../http/server/priority-headers.js";
 import { sendTogether } from "../http/server/responses.js";
 import type { Survey } from "../survey/survey.js";
 import { RequestCall } from "./call.js";
@@ -39,21 +40,15 @@ export class Service {
   }
 
   /** Responds to a request whose body has been read. It rejects only if the node must end. */
-  async respond(
-    request: HttpRequest,
-    response: HttpResponse,
-    target: Target,
-    body: Uint8Array,
-    caller?: Caller,
-  ): Promise<void> {
-    const { edge } = this;
+  async respond(exchange: HttpExchange, target: Target, body: Uint8Array, caller?: Caller): Promise<void> {
+    const { edge, response } = exchange;
     // Clients choose the name, so only known ones become labels.
     const operation = this.operations.has(target.name) ? target.name : "unsupported";
     let result = "ok";
     try {
-      const output = await this.run(request, response, target, body, caller);
+      const output = await this.run(exchange, target, body, caller);
       const bytes = output instanceof Uint8Array ? output : Buffer.from(jsonOf(output));
-      sendTogether(edge, response, 200, responseHeaders(bytes), bytes);
+      sendTogether(edge, response, 200, [...responseHeaders(bytes), ...waitedHeader(exchange.background)], bytes);
     } catch (thrown) {
       const error = thrown instanceof DynamoError ? thrown : this.unexpected(operation, thrown);
       const received = errorResponse(error);
@@ -70,13 +65,12 @@ export class Service {
   }
 
   private run(
-    request: HttpRequest,
-    response: HttpResponse,
+    exchange: HttpExchange,
     { name, changes }: Target,
     body: Uint8Array,
     caller: Caller | undefined,
   ): Output | Promise<Output> {
-    const { edge } = this;
+    const { edge, request, response } = exchange;
     const operation = this.operations.get(name);
     if (operation === undefined) throw unsupportedOperation(name);
     const input = inputOf(body);
@@ -85,7 +79,7 @@ export class Service {
       operation: name,
       scope: scopeOf(name, input, this.tables),
     }));
-    const call = new RequestCall(edge, request, body.length, this.tables, caller);
+    const call = new RequestCall(exchange, body.length, this.tables, caller);
     const id = changes && request.headers["amz-sdk-invocation-id"];
     if (typeof id !== "string") return operation(input, call);
     const key = callKey(id, name, edge.access?.tokenOf(request.headers)?.id ?? "", body);

@@ -18,6 +18,7 @@ import {
 } from "../../core/coordinator/coordinator.js";
 import { bytesOfView, type Content, type View } from "../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../core/feed/feed-api.js";
+import type { BackgroundRequest } from "../../core/jobs/background-queue.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { withFields } from "../../util/with-fields.js";
@@ -40,29 +41,34 @@ export class BudgetedReads {
     >,
   ) {}
 
-  readonly read: NodeApi["read"] = (request, done) => this.fetch(new KeyPlan(this.node, request), done);
+  readonly read: NodeApi["read"] = (request, done, background) =>
+    this.fetch(new KeyPlan(this.node, request, background), done);
 
-  readonly readTogether: NodeApi["readTogether"] = (request, done) =>
-    this.fetch(this.planOf(request, this.node.readTogether, sizeOfViews), done);
+  readonly readTogether: NodeApi["readTogether"] = (request, done, background) =>
+    this.fetch(this.planOf(request, background, this.node.readTogether, sizeOfViews), done);
 
   /** A transaction that writes cannot be repeated, so it bypasses the budget. */
-  readonly transact: NodeApi["transact"] = (request, done) => {
-    if (request.writes.length > 0) this.node.transact(request, done);
-    else this.fetch(this.planOf(request, this.node.transact, sizeWithoutValues), done);
+  readonly transact: NodeApi["transact"] = (request, done, background) => {
+    if (request.writes.length > 0) this.node.transact(request, done, background);
+    else this.fetch(this.planOf(request, background, this.node.transact, sizeWithoutValues), done);
   };
 
-  readonly range: NodeApi["range"] = (request, done) => {
-    const plan = this.planOf(request, this.node.range, (page) => (page.ok ? bytesOf(page.cells) : undefined));
+  readonly range: NodeApi["range"] = (request, done, background) => {
+    const plan = this.planOf(request, background, this.node.range, (page) =>
+      page.ok ? bytesOf(page.cells) : undefined,
+    );
     this.fetch(plan, done);
   };
 
-  readonly find: NodeApi["find"] = (request, done) => {
-    const plan = this.planOf(request, this.node.find, (page) => (page.ok ? bytesOf(page.items) : undefined));
+  readonly find: NodeApi["find"] = (request, done, background) => {
+    const plan = this.planOf(request, background, this.node.find, (page) =>
+      page.ok ? bytesOf(page.items) : undefined,
+    );
     this.fetchMany(plan, done);
   };
 
-  readonly list: NodeApi["list"] = (request, done) =>
-    this.fetchMany(this.planOf(request, this.node.list, sizeWithoutValues), done);
+  readonly list: NodeApi["list"] = (request, done, background) =>
+    this.fetchMany(this.planOf(request, background, this.node.list, sizeWithoutValues), done);
 
   readonly changes: NodeApi["changes"] = (request, done) => {
     let endWait: (() => void) | undefined;
@@ -83,9 +89,9 @@ export class BudgetedReads {
   };
 
   /** The writes of a batch are made once and at once. Only its reads wait and are repeated. */
-  readonly batch: NodeApi["batch"] = (request, done) => {
+  readonly batch: NodeApi["batch"] = (request, done, background) => {
     const { reads } = request;
-    if (reads[0] === undefined) return this.node.batch(request, done);
+    if (reads[0] === undefined) return this.node.batch(request, done, background);
     const { topologyVersion } = this.node;
     let written: BatchOutcome["writes"] | undefined;
     const plan: FetchPlan<readonly ReadOutcome[]> = {
@@ -98,6 +104,7 @@ export class BudgetedReads {
             written ??= outcome.writes;
             onRead(outcome.reads);
           },
+          background,
         );
       },
       sizeOf: (outcomes) =>
@@ -128,13 +135,15 @@ export class BudgetedReads {
 
   private planOf<Request extends Timed, Outcome>(
     asked: Request,
-    method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void) => void,
+    background: BackgroundRequest | undefined,
+    method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void, background?: BackgroundRequest) => void,
     sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
   ): FetchPlan<Outcome | Failed> {
     const request = withFields(asked, { checkedAtVersion: asked.checkedAtVersion ?? this.node.topologyVersion });
     return {
       waitMs: request.timeoutMs * WAITING_SHARE,
-      run: (allowance, waitedMs, done) => method.call(this.node, within(request, allowance, waitedMs), done),
+      run: (allowance, waitedMs, done) =>
+        method.call(this.node, within(request, allowance, waitedMs), done, background),
       sizeOf,
       refused: () => noRoom(request.level),
     };
@@ -186,6 +195,7 @@ export class KeyPlan implements FetchPlan<ReadOutcome> {
   constructor(
     protected readonly node: NodeApi,
     protected readonly request: ReadRequest,
+    private readonly background?: BackgroundRequest,
   ) {
     this.topologyVersion = request.checkedAtVersion ?? node.topologyVersion;
   }
@@ -195,7 +205,7 @@ export class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 
   run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.node.read(readWithin(this.request, allowance, waitedMs, this.topologyVersion), done);
+    this.node.read(readWithin(this.request, allowance, waitedMs, this.topologyVersion), done, this.background);
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {

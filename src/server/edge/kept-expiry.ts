@@ -5,7 +5,8 @@
 
 import { lastExpiryMs } from "../../api/value-json.js";
 import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
-import type { Failed, WriteRequest } from "../../core/coordinator/coordinator.js";
+import type { Failed, ReadOutcome, WriteRequest } from "../../core/coordinator/coordinator.js";
+import { WITHOUT_WAITING } from "../../core/jobs/background-queue.js";
 import type { Edge } from "./edge.js";
 
 /**
@@ -32,7 +33,8 @@ export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "
     const { bucket, key, sort } = write;
     const { hedge } = edge.bucket(bucket);
     // A weaker read could find an earlier version than the one that the write names.
-    edge.reads.read({ bucket, key, sort, level: "QUORUM", timeoutMs, hedge, readRepair: true }, (outcome) => {
+    const read = { bucket, key, sort, level: "QUORUM", timeoutMs, hedge, readRepair: true } as const;
+    const onRead = (outcome: ReadOutcome) => {
       if (!outcome.ok) failed ??= outcome;
       else
         ready[writes.indexOf(write)] = {
@@ -42,6 +44,8 @@ export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "
       if (--pending > 0) return;
       if (failed !== undefined) onFailed(failed);
       else onReady(ready, Math.max(1, Math.floor(untilMs - performance.now())));
-    });
+    };
+    // The write that follows decides whether this request makes the node busy.
+    edge.reads.read(read, onRead, WITHOUT_WAITING);
   }
 }

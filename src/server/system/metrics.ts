@@ -367,6 +367,9 @@ const JOB = { name: "the job, as in `murmur jobs`" };
 const JOBS: Metrics = {
   murmur_job_passes_total: counter("Complete passes of a background job.", { name: JOB_NAMES.join(", ") }),
   murmur_job_records_total: counter("Records that a job has read or deleted.", JOB),
+  murmur_background_wait_seconds_total: counter(
+    "The time that clients' background requests have waited, to yield to normal ones. The durations of requests leave it out.",
+  ),
   murmur_job_seconds_total: counter("The event loop's time that the steps of a job have taken.", JOB),
   murmur_job_progress_ratio: gauge(
     "The share of a job's pass that is done: 1 between passes, 0 if its end is unknown.",

@@ -1,6 +1,7 @@
 /**
  * The drop of a bucket in whole simulated clusters. test/sim/mutants/drop-mutants.ts removes one guard after another.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DISPOSED_MAX } from "../../../src/core/cluster-log/drop.js";
@@ -11,6 +12,7 @@ import type { Failed, WriteOutcome, WriteRequest } from "../../../src/core/coord
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
+import { BackgroundRequest } from "../../../src/core/jobs/background-queue.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { bucketIn, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { awaitsFence, isForgotten, storedNameOf } from "../../../src/core/ring/generations.js";
@@ -496,4 +498,28 @@ test("the scrubber removes a record whose damaged key spells a generation that l
   scene.member("n1").repair({ isCheck: false, bucket: undefined });
   scene.run(10_000);
   assert.deepEqual(scene.stored("n1").map(bucketIn), [bucketIn(storageKey)]);
+});
+
+test("background requests that wait through a drop do not reach the next generation", () => {
+  const scene = new Scene();
+  scene.fill(1);
+  const node = scene.member("n1");
+  const how = { ...QUORUM, timeoutMs: 30_000 };
+  const write = { ...putOf("late", "value"), ...how, bucket: TRIAL, context: EMPTY_CONTEXT };
+  const succeeded: boolean[] = [];
+  const note = ({ ok }: { ok: boolean }) => void succeeded.push(ok);
+  const background = () => new BackgroundRequest("one caller");
+  // Each of these listings takes a slice, and all that follows queues behind them.
+  const listing = { ...how, after: undefined, keysMax: 10 };
+  for (let index = 0; index < 500; index++) node.list({ ...listing, bucket: "other" }, () => {}, background());
+  node.write(write, note, background());
+  node.batch({ reads: [], writes: [write] }, ({ writes }) => writes.forEach(note), background());
+  node.list({ ...listing, bucket: TRIAL }, note, background());
+
+  scene.drop();
+  scene.create();
+  assert.deepEqual(succeeded, []);
+  scene.runUntil(() => succeeded.length === 3);
+  assert.deepEqual(succeeded, [false, false, false]);
+  assert.deepEqual(scene.keys(), []);
 });

@@ -81,6 +81,7 @@ export class Flock {
       );
       const others = this.ids.filter((other) => other !== id);
       const made: Peers = new Peers(turn.world, this.limits, id, others, {
+        activity: { hasClients: false, onPeerHasClients: () => {} },
         rpc,
         incarnationStore: { read: () => undefined, write: () => {} },
         present: () => ({

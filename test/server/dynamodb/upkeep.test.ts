@@ -29,7 +29,7 @@ import type { Item } from "../../../src/server/dynamodb/values/value.js";
 import { Edge } from "../../../src/server/edge/edge.js";
 import type { ReportSource } from "../../../src/server/edge/report-source.js";
 import type { ReadableMeter } from "../../../src/server/edge/request-sampler.js";
-import type { HttpRequest } from "../../../src/server/http/server/http-call.js";
+import type { HttpExchange } from "../../../src/server/http/server/http-exchange.js";
 import { decide } from "../../../src/server/layout/deciding.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
@@ -60,7 +60,10 @@ function seatAt(cluster: SimCluster, id: string) {
   });
   const [cache, operations] = [new TableCache(edge), itemOperations(edge)];
   const ask = async (name: string, input: Input) => {
-    const output = await (operations[name] as Operation)(input, new RequestCall(edge, {} as HttpRequest, 0, cache));
+    const output = await (operations[name] as Operation)(
+      input,
+      new RequestCall({ edge, request: {} } as HttpExchange, 0, cache),
+    );
     return typeof output === "string" || output instanceof Buffer ? JSON.parse(String(output)) : output;
   };
   return { edge, ask, tables: new Lifecycle(edge), catalog: () => Catalog.known(edge) as Catalog };

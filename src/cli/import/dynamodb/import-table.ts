@@ -50,7 +50,7 @@ export async function importTable(path: string, options: TableImportOptions): Pr
 class TableImport {
   stored = 0;
   failed = 0;
-  readonly line = new ProgressLine(() => ({ share: undefined, text: this.totals() }));
+  readonly line = new ProgressLine(() => this.writer.yielding.addTo({ share: undefined, text: this.totals() }));
   private readonly round = new Map<string, ItemRecord>();
   private roundBytes = 0;
 

@@ -2,6 +2,7 @@
  * Writes items through DynamoDB's API, so that they are validated like those of any client. A put may be repeated, so
  * what fails for a reason outside the item is sent again, long enough to outlast a restart of the cluster.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Item } from "../../../server/dynamodb/values/value.js";
 import { equalJitterMs } from "../../../util/backoff.js";
@@ -9,6 +10,7 @@ import { Cluster, failureOf, jsonOf, NoResponse } from "../../connection/cluster
 import { CommandFailure, EXIT, usage } from "../../exit.js";
 import { shown } from "../../output/terminal.js";
 import { ATTEMPTS_MAX, BACKOFF } from "../sender.js";
+import { YieldingNote } from "../yielding.js";
 
 export const BATCH_ITEMS_MAX = 25;
 const RESPONSE_MS_MAX = 30_000;
@@ -35,16 +37,17 @@ interface TableResponse {
 }
 
 export class TableWriter {
+  readonly yielding: YieldingNote = new YieldingNote();
   /** Each route tries another node first. They rotate, so a node that drains or is cut off stops no batch. */
   private readonly routes: readonly Cluster[];
   private batches = 0;
 
   constructor(
-    { urls, expected }: Cluster,
+    { urls, expected, priority }: Cluster,
     private readonly table: string,
   ) {
     this.routes = urls.map(
-      (_, first) => new Cluster([...urls.slice(first), ...urls.slice(0, first)], RESPONSE_MS_MAX, expected),
+      (_, first) => new Cluster([...urls.slice(first), ...urls.slice(0, first)], RESPONSE_MS_MAX, expected, priority),
     );
   }
 
@@ -114,6 +117,7 @@ export class TableWriter {
         `${response.url} does not serve DynamoDB's API (status ${response.status}); upgrade that node`,
       );
     }
+    if (response.header("murmur-waited") !== "") this.yielding.onYielded();
     const received = jsonOf(response) as TableResponse & { readonly __type?: string };
     const error = received.__type?.split("#").at(-1);
     const detail = received.message ?? "";

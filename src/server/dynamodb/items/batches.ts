@@ -17,7 +17,7 @@ import { Action, collectionMetricsOf } from "./actions.js";
 import { capacityFor, sizeOf } from "./capacity.js";
 import { type Cells, jsonIn } from "./cells.js";
 import type { Changes, Edit } from "./changes.js";
-import { NodeFailure } from "./failures.js";
+import { NodeFailure, throttled } from "./failures.js";
 import { type Address, addressOfKey, hasDuplicates } from "./keys.js";
 import { ReturnConsumedCapacity, ReturnItemCollectionMetrics } from "./members.js";
 
@@ -109,9 +109,7 @@ export async function batchWriteItem(changes: Changes, input: Input, call: Opera
   }
   const actions = writes.map(({ action }) => action);
   if (hasDuplicates(actions.map(({ address }) => address))) throw invalid(DUPLICATES);
-  const results = await changes.cells.asRequests(actions.length, () =>
-    Promise.allSettled(actions.map((action) => changes.make(action))),
-  );
+  const results = await makeAll(changes, actions, call);
   const unprocessed = new Map<string, object[]>();
   let failures = 0;
   for (const [at, { name, request, action }] of writes.entries()) {
@@ -126,6 +124,18 @@ export async function batchWriteItem(changes: Changes, input: Input, call: Opera
     ItemCollectionMetrics: collectionMetricsOf(batch, actions),
     ConsumedCapacity: capacity?.reports(),
   };
+}
+
+/** Each item counts as a request under way. The items may wait, since `murmur import --table` sends them. */
+function makeAll(
+  changes: Changes,
+  actions: readonly Action[],
+  { edge, exchange }: OperationCall,
+): Promise<PromiseSettledResult<readonly Edit[]>[]> {
+  const noRoom = exchange.reserve(0, Math.min(actions.length, edge.batchItemsMax) - 1);
+  if (noRoom !== undefined) throw throttled(noRoom.detail);
+  const background = exchange.yielding();
+  return Promise.allSettled(actions.map((action) => changes.make(action, background)));
 }
 
 /** Counts the items before they are looked at. DynamoDB words these refusals unlike those of other constraints. */

@@ -17,6 +17,7 @@ import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
+import type { BackgroundRequest } from "../../../core/jobs/background-queue.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
@@ -137,13 +138,21 @@ export class Cells {
     return outcome as Exclude<Page, Failed>;
   }
 
-  async write({ bucket, key, sort, op, condition }: TransactionWrite, timeoutMs: number): Promise<void> {
+  async write(
+    { bucket, key, sort, op, condition }: TransactionWrite,
+    timeoutMs: number,
+    background?: BackgroundRequest,
+  ): Promise<void> {
     this.requireTable(bucket);
     const level: Level = "QUORUM";
     const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, timeoutMs };
     request satisfies Complete<TransactionWrite, "fence">;
     const outcome = await new Promise<WriteOutcome>((done, fail) =>
-      this.edge.node.write(request, this.edge.counting<WriteOutcome>("write", request, { fail }, done)),
+      this.edge.node.write(
+        request,
+        this.edge.counting<WriteOutcome>("write", request, { fail, background }, done),
+        background,
+      ),
     );
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
   }

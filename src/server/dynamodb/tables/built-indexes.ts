@@ -2,7 +2,9 @@
  * Which indexes of a table count as built. A node with a new disk builds its part of each index again, but DynamoDB's
  * statuses never go back, and waiters would wait for an index that serves queries all the time.
  */
+
 import type { FindOutcome } from "../../../core/indexes/find.js";
+import { WITHOUT_WAITING } from "../../../core/jobs/background-queue.js";
 import type { Edge } from "../../edge/edge.js";
 import type { Survey } from "../../survey/survey.js";
 import type { Table } from "./table.js";
@@ -40,7 +42,7 @@ async function servesQueries(edge: Edge, bucket: string, index: string): Promise
     timeoutMs: edge.limits.requestDeadlineMs,
   } as const;
   const outcome = await new Promise<FindOutcome>((done) =>
-    edge.reads.find({ bucket, index, ...NOTHING, ...options }, done),
+    edge.reads.find({ bucket, index, ...NOTHING, ...options }, done, WITHOUT_WAITING),
   );
   return outcome.ok;
 }

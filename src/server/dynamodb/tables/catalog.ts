@@ -11,6 +11,7 @@ import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js
 import type { View } from "../../../core/crdt/lattice.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import type { Stamp } from "../../../core/crdt/stamp.js";
+import { WITHOUT_WAITING } from "../../../core/jobs/background-queue.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
 import { catalogOf } from "../../edge/table-buckets.js";
@@ -48,7 +49,9 @@ export class Catalog {
 
   async read(name: string, level: Level = "QUORUM"): Promise<Entry> {
     const request = { ...this.request(), sort: utf8(name), level };
-    return entryOf(succeeded(await new Promise<ReadOutcome>((done) => this.edge.reads.read(request, done))).view);
+    return entryOf(
+      succeeded(await new Promise<ReadOutcome>((done) => this.edge.reads.read(request, done, WITHOUT_WAITING))).view,
+    );
   }
 
   /** Stores or deletes a definition. Returns false if it has changed since `version`. */
@@ -59,7 +62,7 @@ export class Catalog {
         : { kind: "put", contentType: "application/json", value: utf8(JSON.stringify(table)), expiresAtMs: undefined };
     const condition = { kind: "unchanged", version } as const;
     const request = { ...this.request(), sort: utf8(name), op, context: EMPTY_CONTEXT, condition };
-    const outcome = await new Promise<WriteOutcome>((done) => this.edge.node.write(request, done));
+    const outcome = await new Promise<WriteOutcome>((done) => this.edge.node.write(request, done, WITHOUT_WAITING));
     if (!outcome.ok && outcome.failure.kind === "unmet" && !outcome.failure.mayHaveApplied) return false;
     return succeeded(outcome).ok;
   }
@@ -69,7 +72,9 @@ export class Catalog {
     let from = after === undefined ? undefined : utf8(`${after}\0`);
     do {
       const request = { ...this.request(), from, to: undefined, cellsMax: PAGE_CELLS };
-      const page = succeeded(await new Promise<RangeOutcome>((done) => this.edge.reads.range(request, done)));
+      const page = succeeded(
+        await new Promise<RangeOutcome>((done) => this.edge.reads.range(request, done, WITHOUT_WAITING)),
+      );
       yield* page.cells.flatMap(({ view }) => entryOf(view).table ?? []);
       from = page.next;
     } while (from !== undefined);

@@ -2,12 +2,14 @@
  * Time to live: an index on the attribute finds the items that are due, and each is deleted unless it has changed since.
  * Until then it stays visible, as in DynamoDB.
  */
+
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type { WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { NO_VERSION } from "../../../core/crdt/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import { orderedText } from "../../../core/indexes/ordered-text.js";
+import { WITHOUT_WAITING } from "../../../core/jobs/background-queue.js";
 import type { Edge } from "../../edge/edge.js";
 import { succeeded } from "./catalog.js";
 
@@ -30,7 +32,7 @@ export async function expirePage(edge: Edge, sweep: Sweep): Promise<Sweep | unde
   const common = { bucket, level: "QUORUM", timeoutMs: edge.limits.requestDeadlineMs } as const;
   const { hedge } = edge.bucket(bucket);
   const request = { ...common, ...sweep, hedge, query: { from, to }, isReverse: false, itemsMax: PAGE_ITEMS };
-  const outcome = await new Promise<FindOutcome>((done) => edge.reads.find(request, done));
+  const outcome = await new Promise<FindOutcome>((done) => edge.reads.find(request, done, WITHOUT_WAITING));
   const isEnabled = edge.node
     .features()
     .get(bucket)
@@ -43,7 +45,9 @@ export async function expirePage(edge: Edge, sweep: Sweep): Promise<Sweep | unde
   });
   if (writes.length > 0) {
     // A delete that fails is tried again by the next sweep.
-    const deleted = await new Promise<BatchOutcome>((done) => edge.node.batch({ reads: [], writes }, done));
+    const deleted = await new Promise<BatchOutcome>((done) =>
+      edge.node.batch({ reads: [], writes }, done, WITHOUT_WAITING),
+    );
     edge.meter.count("murmur_dynamodb_expired_total", undefined, deleted.writes.filter(({ ok }) => ok).length);
   }
   return next && { ...sweep, after: next };

@@ -37,7 +37,7 @@ export const LIST_KEYS: DataRoute<string> = {
 };
 
 function begin({ exchange, edge, response, address: bucket, queryText }: HttpCall<string>): Problem | undefined {
-  const query = edge.unknownBucket(bucket) ?? parseQuery("list", queryText, edge.bucket(bucket), edge.limits);
+  const query = edge.unknownBucket(bucket) ?? parseQuery("list", queryText, edge.bucket(bucket), exchange.limits);
   if (query instanceof Problem) return query;
   const after = query.after === undefined ? undefined : readPageToken(bucket, query.after);
   if (query.after !== undefined && after === undefined) {

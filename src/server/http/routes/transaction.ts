@@ -121,6 +121,7 @@ function run({ exchange, edge, response }: HttpCall<unknown>, transaction: Parse
         if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
         else sendProblem(edge, response, problemOf(outcome.failure, []));
       }),
+      exchange.yielding(),
     );
   }
   const respond = exchange.ending((outcome: TransactOutcome, startedMs) => {
@@ -131,7 +132,11 @@ function run({ exchange, edge, response }: HttpCall<unknown>, transaction: Parse
   });
   const checkedAtVersion = edge.node.topologyVersion;
   keepExpiries(edge, transaction, respond, (kept, leftMs) =>
-    edge.reads.transact({ ...transaction, writes: kept, timeoutMs: leftMs, checkedAtVersion }, respond),
+    edge.reads.transact(
+      { ...transaction, writes: kept, timeoutMs: leftMs, checkedAtVersion },
+      respond,
+      exchange.background,
+    ),
   );
 }
 

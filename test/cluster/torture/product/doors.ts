@@ -4,9 +4,11 @@
  * Each of them throws a `MurmurError` that says whether a write may have been applied, and each call goes by its name in
  * coverage.ts, so that a run can tell which names have succeeded.
  */
+
 import { Agent, type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { MurmurClient, MurmurError } from "../../../../src/client/client.js";
+import type { RequestPriority } from "../../../../src/util/priority.js";
 import { murmur, type Ran } from "../../../cli/harness.js";
 import { RawClient, type Shown } from "../../../server/redis/harness.js";
 import type { Drawn } from "./coverage.js";
@@ -17,6 +19,7 @@ export interface DoorOptions {
   readonly timeoutMs: number;
   /** Whether the client stays with this address, and does not learn those of the other nodes. */
   readonly onlyGivenNodes: boolean;
+  readonly priority?: RequestPriority;
   /** The cluster file, for the commands that work on files. */
   readonly file: string;
   /** Called after each call, with its error if it has failed. */
@@ -58,8 +61,8 @@ export class Doors {
   ) {}
 
   client<Result>(method: Drawn<"client">, call: (db: MurmurClient) => Promise<Result>): Promise<Result> {
-    const { url, token, timeoutMs, onlyGivenNodes } = this.options;
-    this.db ??= new MurmurClient({ nodes: [url], token, timeoutMs, onlyGivenNodes });
+    const { url, token, timeoutMs, onlyGivenNodes, priority } = this.options;
+    this.db ??= new MurmurClient({ nodes: [url], token, timeoutMs, onlyGivenNodes, priority });
     return this.noted(`client ${method}`, call(this.db));
   }
 
@@ -140,8 +143,9 @@ export class Doors {
     }
   }
 
-  private async send(method: string, path: string, headers: Record<string, string>, body: unknown) {
-    const { url, timeoutMs } = this.options;
+  private async send(method: string, path: string, given: Record<string, string>, body: unknown) {
+    const { url, timeoutMs, priority = "normal" } = this.options;
+    const headers = { ...given, "murmur-priority": priority };
     try {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         const options = { method, headers, agent: this.agent, signal: AbortSignal.timeout(timeoutMs) };

@@ -231,7 +231,8 @@ export class Workloads {
     const doorsAt = (id: string, isPinned: boolean) => {
       const who = `${caller} ${isPinned ? "at" : "from"} ${id}`;
       const options = { url: cluster.member(id).url, timeoutMs, onlyGivenNodes: isPinned };
-      if (!opened.has(who)) opened.set(who, site.doors(who, options));
+      const priority = opened.size % 3 === 2 ? "background" : "normal";
+      if (!opened.has(who)) opened.set(who, site.doors(`${who}, ${priority}`, { ...options, priority }));
       return opened.get(who) as Doors;
     };
 

@@ -1,0 +1,209 @@
+/**
+ * The queue in which clients' background requests wait while the node is busy (Dean and Barroso 2013, "The Tail at
+ * Scale": classes of service, and short slices against head-of-line blocking).
+ *
+ * A request consists of *pieces*: a single key, some items of a batch, or a short scan. The queue begins one *slice* of
+ * pieces at a time, and callers take turns. So a normal request finds at most one slice of each coordinator before it.
+ *
+ * Most of a slice's work is done at other nodes, where the throttle of this node's jobs cannot see it. So a slice lasts
+ * until its replicas have responded, and then they get as much time for other work.
+ */
+
+import { BACKGROUND_WAIT_SHARE } from "../../util/priority.js";
+import type { Cancel, Clock, Meter } from "../ports.js";
+
+/** The most weight of a slice. The read or write of a small value weighs 1. */
+export const SLICE_WEIGHT = 32;
+/** The most records of a listing or a range in a slice. To scan a record costs less than to read it by its key. */
+export const SLICE_RECORDS = 96;
+const BYTES_PER_WEIGHT = 4096;
+/** After this time a slice is taken to wait for a hung replica or a far datacenter, and holds up no other. */
+export const SLICE_MS_MAX = 8;
+
+export function weightOf(valueBytes: number): number {
+  return 1 + Math.floor(valueBytes / BYTES_PER_WEIGHT);
+}
+
+/** Marks the calls that the node gets for one background request. All of them share one limit for waiting. */
+export class BackgroundRequest {
+  /** For how long any of its pieces has been in the queue. */
+  waitedMs = 0;
+  /** The period in which it may wait. Its first call fixes that. */
+  period: { readonly fromMs: number; readonly untilMs: number } | undefined;
+
+  constructor(
+    /** Requests with the same caller, such as a connection, share one turn. */
+    readonly caller: unknown,
+    /** The time that it has spent on its way to the node, which counts as waiting. */
+    readonly ageMs: number = 0,
+    public mayWait: boolean = true,
+  ) {}
+}
+
+/** Marks work that begins at once, but does not make the node busy. */
+export const WITHOUT_WAITING: BackgroundRequest = new BackgroundRequest(undefined, 0, false);
+
+/** Begins a piece, which calls `onEnd` once when its replicas have responded. */
+export type BeginPiece = (onEnd: () => void) => void;
+
+/** The queue as one request sees it. */
+export interface Slicing {
+  /** Whether the next piece must be small, and go through `add`. Otherwise it runs as that of a normal request. */
+  mustYield(): boolean;
+  /** Calls `begin` in a later turn. */
+  add(weight: number, begin: BeginPiece): void;
+}
+
+interface Piece {
+  readonly request: BackgroundRequest;
+  readonly weight: number;
+  readonly begin: BeginPiece;
+}
+
+/** A request that has pieces in the queue. */
+interface Waiting {
+  readonly pieces: Set<Piece>;
+  /** Up to when its `waitedMs` is counted. */
+  countedMs: number;
+  /** When half of its period is over. */
+  readonly halfwayMs: number;
+  readonly cancelDeadline: Cancel;
+}
+
+interface QueueDeps {
+  readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly meter: Pick<Meter, "count">;
+  readonly isBusy: () => boolean;
+}
+
+export class BackgroundQueue {
+  /** The pieces of each caller, in their order. The first caller has the next turn. */
+  private readonly callers = new Map<unknown, Set<Piece>>();
+  private readonly waiting = new Map<BackgroundRequest, Waiting>();
+  /** Cancels the timer of the present slice or rest. It is undefined while the queue is idle. */
+  private cancelTimer: Cancel | undefined;
+
+  constructor(private readonly deps: QueueDeps) {}
+
+  /**
+   * Returns undefined for a request that need not wait at all. A read keeps what it has fetched while it waits, so it
+   * stops waiting when that `memory` becomes short.
+   */
+  slicingFor(
+    request: BackgroundRequest,
+    timeoutMs: number,
+    memory?: { readonly isTight: boolean },
+  ): Slicing | undefined {
+    if (!request.mayWait) return undefined;
+    const { clock, isBusy } = this.deps;
+    const sentMs = clock.nowMs() - request.ageMs;
+    request.period ??= { fromMs: sentMs, untilMs: sentMs + timeoutMs * BACKGROUND_WAIT_SHARE };
+    const { fromMs, untilMs } = request.period;
+
+    const slicing: Slicing = {
+      mustYield: () => request.mayWait && clock.nowMs() < untilMs && isBusy() && memory?.isTight !== true,
+      add: (weight, begin) => this.add({ request, weight, begin }, fromMs, untilMs),
+    };
+    return slicing.mustYield() ? slicing : undefined;
+  }
+
+  /** Begins the waiting pieces of a request now, and lets it wait no more. */
+  endWait(request: BackgroundRequest): void {
+    request.mayWait = false;
+    for (const piece of this.waiting.get(request)?.pieces ?? []) {
+      this.remove(piece);
+      piece.begin(() => {});
+    }
+  }
+
+  endAllWaits(): void {
+    for (const request of this.waiting.keys()) this.endWait(request);
+  }
+
+  private add(piece: Piece, fromMs: number, untilMs: number): void {
+    const { clock } = this.deps;
+    const { request } = piece;
+    const nowMs = clock.nowMs();
+    const waiting = this.waiting.get(request) ?? {
+      pieces: new Set(),
+      countedMs: nowMs,
+      halfwayMs: (fromMs + untilMs) / 2,
+      cancelDeadline: clock.after(Math.max(0, untilMs - nowMs), () => this.endWait(request)),
+    };
+    waiting.pieces.add(piece);
+    this.waiting.set(request, waiting);
+    this.callers.set(request.caller, (this.callers.get(request.caller) ?? new Set<Piece>()).add(piece));
+    this.cancelTimer ??= clock.after(0, () => this.beginSlice());
+  }
+
+  private remove(piece: Piece): void {
+    const { request } = piece;
+    const ofCaller = this.callers.get(request.caller) as Set<Piece>;
+    ofCaller.delete(piece);
+    if (ofCaller.size === 0) this.callers.delete(request.caller);
+
+    const waiting = this.waiting.get(request) as Waiting;
+    const waitedMs = this.deps.clock.nowMs() - waiting.countedMs;
+    waiting.countedMs += waitedMs;
+    request.waitedMs += waitedMs;
+    if (waitedMs > 0) this.deps.meter.count("murmur_background_wait_seconds_total", undefined, waitedMs / 1000);
+
+    waiting.pieces.delete(piece);
+    if (waiting.pieces.size > 0) return;
+    waiting.cancelDeadline();
+    this.waiting.delete(request);
+  }
+
+  private beginSlice(): void {
+    const { clock, isBusy } = this.deps;
+    if (!isBusy()) this.endAllWaits();
+    const slice = this.takeSlice();
+    this.cancelTimer = undefined;
+    if (slice.length === 0) return;
+
+    const begunMs = clock.nowMs();
+    let running = slice.length;
+    const end = () => {
+      running = 0;
+      this.rest(Math.min(SLICE_MS_MAX, clock.nowMs() - begunMs));
+    };
+    const onPieceEnded = () => {
+      if (--running === 0) end();
+    };
+    this.cancelTimer = clock.after(SLICE_MS_MAX, end);
+    for (const { begin } of slice) begin(onPieceEnded);
+  }
+
+  /** Takes the pieces of the first caller, and those of the next ones if room is left. */
+  private takeSlice(): Piece[] {
+    const slice: Piece[] = [];
+    let weight = 0;
+    for (const [caller, pieces] of this.callers) {
+      for (const piece of pieces) {
+        if (slice.length > 0 && weight + piece.weight > SLICE_WEIGHT) {
+          const hasHadTurn = slice.at(-1)?.request.caller === caller;
+          if (hasHadTurn) this.moveToEnd(caller, pieces);
+          return slice;
+        }
+        this.remove(piece);
+        slice.push(piece);
+        weight += piece.weight;
+      }
+    }
+    return slice;
+  }
+
+  private moveToEnd(caller: unknown, pieces: Set<Piece>): void {
+    this.callers.delete(caller);
+    this.callers.set(caller, pieces);
+  }
+
+  /** A request that runs out of time begins all at once. Slices without rests between them do less harm. */
+  private rest(restMs: number): void {
+    const { clock } = this.deps;
+    const [longest] = this.waiting.values();
+    const isBehind = longest !== undefined && clock.nowMs() > longest.halfwayMs;
+    this.cancelTimer?.();
+    this.cancelTimer = clock.after(isBehind ? 0 : restMs, () => this.beginSlice());
+  }
+}

@@ -1,0 +1,18 @@
+/**
+ * The two classes of service, and what nodes and clients must agree on about them.
+ */
+
+export const PRIORITIES = ["normal", "background"] as const;
+/** `background` says that a request may wait while the cluster serves other clients. */
+export type RequestPriority = (typeof PRIORITIES)[number];
+
+export const PRIORITY_HEADER = "Murmur-Priority";
+
+/**
+ * A background request waits for at most this share of its timeout. It is well below the share after which a write
+ * counts as late (core/coordinator/repeated-write.ts).
+ */
+export const BACKGROUND_WAIT_SHARE = 0.1;
+
+/** The default timeout of background work, which leaves a large batch the time to run in slices. */
+export const BACKGROUND_TIMEOUT_MS = 10_000;
