@@ -38,7 +38,7 @@ function isForwarding(page: string): boolean {
 const RELEASED_LINKS = `agreement.md architecture.md backup.md#several-hosts configuration.md conflicts.md deployment.md
   consistency.md#sessions data-modelling.md#sessions-that-expire
   disks.md docker.md feed.md http.md idempotency.md indexes.md known-problems.md kubernetes.md limits.md members.md
-  buckets.md shelf.md backup.md point-in-time.md
+  buckets.md shelf.md backup.md point-in-time.md point-in-time.md#two-histories
   metrics.md monitoring.md operations.md planning.md#limits redis.md reference/configuration.md reference/http.md reference/limits.md
   reference/metrics.md security.md tracing.md transactions.md types.md`.split(/\s+/);
 

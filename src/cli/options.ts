@@ -50,6 +50,8 @@ export const AS_OF = () =>
   new Option("--as-of <time>", 'replay the archive up to 2026-12-20T14:02Z, "15 minutes ago" or latest').conflicts(
     "at",
   );
+export const SOURCE = () =>
+  new Option("--source <cluster>", "the cluster to read, if the archive has several: its name, or NAME/ID");
 export const ARCHIVE = () =>
   new Option("--archive <dir>", "the folder of the archive (default: that of the backups, or of the cluster file)");
 

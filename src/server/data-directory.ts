@@ -138,30 +138,30 @@ export function noteSpelling(storage: Storage): void {
   storage.release();
 }
 
-/**
- * Says why a node with this cluster file would refuse the store or one of its buckets, or returns undefined if they
- * fit. Nothing is written.
- */
-export function storeMismatch(storage: Readable, file: ClusterConfig): string | undefined {
+/** All reasons why a node with this cluster file would refuse a restored store, or one of its buckets. */
+export function storeMismatches(storage: Readable, file: ClusterConfig): string[] {
   const config = asStored(storage, file);
   const layout = storedLayout(storage);
-  if (layout === "damaged") return "its layout is damaged";
-  if (layout === undefined) return undefined;
+  if (layout === "damaged") return ["its layout is damaged"];
+  if (layout === undefined) return [];
   const hasLog = readStateRecord(storage) !== undefined;
-  return (
-    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ??
-    [...settingMismatches(storage, config, layout), ...misconfiguredBuckets(storage, file)][0]?.sentence
-  );
+  const ofLayout = hasLog ? undefined : describeDifference(layout, layoutSpecOf(config));
+  const ofSettings = settingMismatches(storage, config, layout).map(({ sentence }) => sentence);
+  // The remedy behind the last colon is for a running node, and would have the operator drop what is to be restored.
+  const ofBuckets = misconfiguredBuckets(storage, file).map(({ sentence }) => sentence.replace(/: [^:]*$/, ""));
+  return [ofLayout ?? [], ofSettings, ofBuckets].flat();
 }
 
 /** Says where the settings of the whole cluster do not fit the stored records. */
 function settingMismatches(storage: Readable, file: ClusterConfig, first: Layout): StartRefusal[] {
+  const refusals: StartRefusal[] = [];
   if (file.partitions !== first.partitions) {
     const sentence = `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
-    return [{ at: ["partitions"], sentence }];
+    refusals.push({ at: ["partitions"], sentence });
   }
   const hidden = hiddenRedisKeys(storage, file);
-  return hidden === undefined ? [] : [{ at: ["redis", "keys"], sentence: hidden }];
+  if (hidden !== undefined) refusals.push({ at: ["redis", "keys"], sentence: hidden });
+  return refusals;
 }
 
 /** The buckets for which a node with this store and this cluster file would start, but coordinate no requests. */

@@ -1,9 +1,9 @@
-/** The backups and the archive of 0.6.0 still restore, also with the files that later nodes add in a rolling upgrade. */
+/** The backups and archives of earlier releases still restore, also with the files that a rolling upgrade adds. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { MurmurClient } from "../../src/client/client.js";
@@ -16,12 +16,23 @@ import { COMMAND_MS_MAX, PATIENCE_MS } from "../patience.js";
 import { createCluster } from "../unstarted-cluster.js";
 import { fileOf, moduleOf, packageOf, RELEASES, type Release, reasonToSkip } from "./upgrade/releases.js";
 
-const release = RELEASES.find(({ commit }) => commit === "ba4bcde2") as Release;
-const skip = reasonToSkip(release) ?? false;
+const ARCHIVING = [
+  { version: "0.6.0", commit: "ba4bcde2", hasOwnBackups: false },
+  { version: "0.7.0", commit: "ec7d7813", hasOwnBackups: true },
+];
 
-test("the times that 0.6.0 has archived are exported, rewound and restored, and nodes copy only after the upgrade", {
-  skip,
-}, async (context) => {
+// The tests mostly wait for cuts, so they run side by side.
+describe("archived times are exported, rewound and restored", { concurrency: true }, () => {
+  for (const { version, commit, hasOwnBackups } of ARCHIVING) {
+    const release = RELEASES.find((each) => each.commit === commit) as Release;
+    const skip = reasonToSkip(release) ?? false;
+    // Compiling a release blocks this process, so it must be over before any node starts.
+    if (!skip) packageOf(release);
+    test(`those of ${version}`, { skip }, (context) => upgradeAndGoBack(context, release, hasOwnBackups));
+  }
+});
+
+async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBackups: boolean): Promise<void> {
   const { cluster, nodes } = await createCluster({
     archive: { folder: "./archive" },
     // With one replica, each key shows whether the files of its own node are read.
@@ -77,7 +88,8 @@ test("the times that 0.6.0 has archived are exported, rewound and restored, and 
   const oldCli = join(packageOf(release), "dist", "src", "cli", "main.js");
   await promisify(execFile)(process.execPath, [oldCli, "backup", backups, "--config", cluster.file]);
   await writeAll("archived");
-  const oldTime = await nextTime(backups);
+  const oldFolder = hasOwnBackups ? [] : [backups];
+  const oldTime = await nextTime(...oldFolder);
   await expectValues("backed up", ...fromBackup);
   await expectValues("archived", ...fromBackup, "--as-of", oldTime);
 
@@ -86,9 +98,11 @@ test("the times that 0.6.0 has archived are exported, rewound and restored, and 
   await upgrade(second);
   await writeAll("mixed");
   const mixedTime = await nextTime(backups);
-  for (const node of [first, second])
-    await eventually(async () => /0\.7\.0.* n3$/.test((await archiveOf(node))?.ownBackups?.problem ?? ""));
-  assert.deepEqual(nodes.filter(hasCopied), []);
+  if (!hasOwnBackups) {
+    for (const node of [first, second])
+      await eventually(async () => /0\.7\.0.* n3$/.test((await archiveOf(node))?.ownBackups?.problem ?? ""));
+    assert.deepEqual(nodes.filter(hasCopied), []);
+  }
   await run("bucket", "rewind", "orders", ...fromBackup, "--as-of", oldTime, "--yes");
   await expectValues("archived");
 
@@ -102,7 +116,12 @@ test("the times that 0.6.0 has archived are exported, rewound and restored, and 
 
   await Promise.all(nodes.map(({ id }) => cluster.kill(id)));
   for (const { folder } of nodes) rmSync(folder, { recursive: true });
-  await run("restore", backups, "--as-of", oldTime);
+  await run("restore", ...oldFolder, "--as-of", oldTime);
   await cluster.start();
   await expectValues("archived");
-});
+
+  await Promise.all(nodes.map(({ id }) => cluster.kill(id)));
+  await run("restore", backups, "--replace");
+  await cluster.start();
+  await expectValues("backed up");
+}

@@ -2,7 +2,7 @@
  * Declares `murmur bucket create`, `list`, `set`, `clear`, `drop` and `rewind`.
  */
 import { type Command, Option } from "commander";
-import { ARCHIVE, AS_OF, declare, type OnExit, PRIORITY, withClusterOptions } from "../options.js";
+import { ARCHIVE, AS_OF, declare, type OnExit, PRIORITY, SOURCE, withClusterOptions } from "../options.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, such as p95, 10ms or never"] as const;
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the most additional reads, in percent of all reads"] as const;
@@ -83,6 +83,7 @@ function addRewind(bucket: Command, onExit: OnExit): void {
     )
     .option("--resume", "with --until or --revert: also finish the records that an interrupted run has half corrected")
     .addOption(ARCHIVE())
+    .addOption(SOURCE())
     .option("--force", "take what is there, although the backup or the archive has a gap")
     .option("--into <bucket>", "write into this bucket, which is created if it is missing")
     .option("--prefix <text>", "only the keys that begin with this text")

@@ -2,7 +2,7 @@
  * Declares `murmur export`.
  */
 import { type Command, Option } from "commander";
-import { ARCHIVE, AS_OF, CONFIG, declare, NODE, type OnExit, PRIORITY, READ_LEVEL } from "../options.js";
+import { ARCHIVE, AS_OF, CONFIG, declare, NODE, type OnExit, PRIORITY, READ_LEVEL, SOURCE } from "../options.js";
 import { textOfWord } from "../output/one-line.js";
 import { TARGETS } from "./targets.js";
 
@@ -46,6 +46,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     .option("--at <time>", "with --from-backup: the last backup until this time in UTC (default: the newest)")
     .addOption(AS_OF())
     .addOption(ARCHIVE())
+    .addOption(SOURCE())
     .addOption(
       new Option("--key <key>", "with --from-backup or --as-of: only this key")
         .argParser(textOfWord)

@@ -41,6 +41,7 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
     throw usage("--at and --force go with --from-backup DIR, and --force also with --as-of TIME");
   if (!isOfPast && (options.archive ?? options.key) !== undefined)
     throw usage("--archive and --key go with --as-of TIME, and --key also with --from-backup DIR");
+  if (!isOfPast && options.source !== undefined) throw usage("--source goes with --as-of TIME");
   if (isOfPast && options.consistency !== undefined) throw usage("--consistency is for the cluster, not for --as-of");
   if (options.key !== undefined) checkKey(options.key);
   if (options.columns !== undefined && options.format === "ndjson") throw usage("--columns writes CSV, not ndjson");

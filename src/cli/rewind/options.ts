@@ -37,6 +37,7 @@ export function checkOptions(name: string, options: RewindOptions): void {
   if (prefix === "") throw usage("--prefix is empty, and all keys would be rewound: leave it out if you mean that");
   if (fromBackup === undefined && asOf === undefined)
     throw usage("name the time with --as-of TIME, or a folder of backups with --from-backup DIR");
+  if (options.source !== undefined && asOf === undefined) throw usage("--source goes with --as-of TIME");
 
   const option = until !== undefined ? "--until" : revert !== undefined ? "--revert" : undefined;
   if (option === undefined && resume) throw usage("--resume goes with --until; any other rewind is simply run again");
@@ -47,9 +48,9 @@ export function checkOptions(name: string, options: RewindOptions): void {
 
 /** The command asks its question again, so it has no `--yes`. */
 export function rewindCommand(name: string, options: RewindOptions): string {
-  const { fromBackup, asOf, at, until, revert, into, force, resume, undo, archive } = options;
+  const { fromBackup, asOf, at, until, revert, into, force, resume, undo, archive, source } = options;
   const { prefix, consistency, config, node, tokenFile, ca } = options;
   const past = { "from-backup": fromBackup, "as-of": asOf, at, until, revert };
-  const others = { archive, prefix, consistency, config, node, "token-file": tokenFile, ca };
+  const others = { archive, source, prefix, consistency, config, node, "token-file": tokenFile, ca };
   return commandLine("bucket rewind", [name], { ...past, into, force, resume, "no-undo": !undo, ...others });
 }

@@ -14,7 +14,7 @@ import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { failure, usage } from "../exit.js";
 import { type BackupSource, backupSource, NoSuchBucket } from "../export/from-backup.js";
 import { say, shown } from "../output/terminal.js";
-import { cutNamed, instantText, restorablePeriods } from "../stores/as-of.js";
+import { cutNamed, instantText, lastArrivedCutMs } from "../stores/as-of.js";
 import { areEqual } from "./corrections.js";
 import type { PastOptions, RewindOptions } from "./options.js";
 import { backedUpRecords, type OrderedRecords, type PastRecord, sideBySide } from "./walk.js";
@@ -39,7 +39,7 @@ export class Past {
     const sources: BackupSource[] = [];
     const open = async (asOf: string | undefined) => {
       const { fromBackup, archive, at, force = false, config } = options;
-      const own = { asOf, archive: asOf && archive, isQuiet: isQuiet || sources.length > 0 };
+      const own = { asOf, archive: asOf && archive, source: options.source, isQuiet: isQuiet || sources.length > 0 };
       sources.push(
         await backupSource(name, fromBackup, { ...own, force, ...(at && { at }), ...(config && { config }) }),
       );
@@ -127,7 +127,7 @@ export class Past {
 }
 
 export function latestCutMs(bucket: string, options: RewindOptions): number {
-  return restorablePeriods(options.fromBackup, { ...options, bucket }).at(-1)?.toMs ?? 0;
+  return lastArrivedCutMs(options.fromBackup, bucket, options);
 }
 
 function untilOf({ until }: RewindOptions): number | "latest" | undefined {

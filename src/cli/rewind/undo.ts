@@ -33,8 +33,8 @@ export class Undo {
     /** The command of the rewind itself. */
     private readonly again: string,
   ) {
-    const { fromBackup, archive, at, asOf, until, revert, into, force, resume, ...others } = options;
-    const named = { ...others, fromBackup, archive };
+    const { fromBackup, archive, source, at, asOf, until, revert, into, force, resume, ...others } = options;
+    const named = { ...others, fromBackup, archive, source };
     const isOfOriginal = !this.isWrittenByCluster(named) && this.isWrittenByCluster(others);
     this.inherited = past.otherCluster(status) === undefined && !isOfOriginal ? named : others;
     const dir = this.backupFolder;
@@ -80,7 +80,7 @@ export class Undo {
 
     if (this.status.archive !== undefined) say("warning: the archive cannot undo the rewind, so only a backup can");
     // Without `--no-undo`, the undo would ask for yet another backup.
-    yield { ...inherited, ...fresh, undo: false };
+    yield { ...inherited, ...fresh, source: undefined, undo: false };
   }
 
   /** The cuts that the archive reaches within a short time, all of which have the present state. */

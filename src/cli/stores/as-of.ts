@@ -2,11 +2,11 @@
  * The times of `--as-of`: how they are written, and which ones can be restored.
  */
 import { ARCHIVE_STEP_MS, lastCutMs } from "../../core/config/archive.js";
-import { periodsOf, Reach, type RestorablePeriod } from "../../server/archive/reach.js";
+import type { Reach, RestorablePeriod } from "../../server/archive/reach.js";
 import { backupsIn } from "../../server/storage/backup-folder.js";
 import { parseDurationMs } from "../../util/text.js";
 import { usage } from "../exit.js";
-import { type ArchiveOptions, clusterFolderOf } from "./archive-folder.js";
+import { type ArchiveOptions, clusterFolderOf, reachIn } from "./archive-folder.js";
 
 export interface AsOfOptions extends ArchiveOptions {
   readonly asOf?: string | undefined;
@@ -64,7 +64,18 @@ export function restorablePeriods(
   dir: string | undefined,
   options: AsOfOptions & { readonly bucket?: string } = {},
 ): RestorablePeriod[] {
+  return reachBeside(dir, options)?.periods(options.bucket) ?? [];
+}
+
+/** The last cut that has arrived in the archive, or 0. One with two histories counts, because waiting does not mend it. */
+export function lastArrivedCutMs(dir: string | undefined, bucket: string, options: AsOfOptions): number {
+  const reach = reachBeside(dir, options);
+  const periods = reach === undefined ? [] : [...reach.periods(bucket), ...reach.forks.map(({ later }) => later)];
+  return Math.max(0, ...periods.map(({ toMs }) => toMs));
+}
+
+function reachBeside(dir: string | undefined, options: AsOfOptions): Reach | undefined {
   const named = dir === undefined ? undefined : { dir, backups: backupsIn(dir) };
   const folder = clusterFolderOf(named, options);
-  return folder === undefined ? [] : periodsOf(new Reach(folder, named).replays, options.bucket);
+  return folder === undefined ? undefined : reachIn(folder, named, options);
 }

@@ -1,13 +1,16 @@
 /**
- * `murmur backup --list`: shows the backups in a folder, the nodes' own backups, and the periods that can be restored.
+ * `murmur backup --list`: shows the backups in a folder, the nodes' own backups, the archive's leftovers, and the
+ * periods that can be restored.
  */
-import { incompleteBackupsIn, periodsOf, Reach } from "../../server/archive/reach.js";
+
+import { incompleteBackupsIn, type RestorablePeriod } from "../../server/archive/reach.js";
 import { type Backup, backupsIn } from "../../server/storage/backup-folder.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { print, printJson, say, sayFailure } from "../output/terminal.js";
-import { clusterFolderOf } from "./archive-folder.js";
+import { clusterFolderOf, reachIn } from "./archive-folder.js";
 import { type BackupOptions, backupsTable, folderAndNodes, reported, withRemedy } from "./backup.js";
-import { NOT_READ, periodsTable, reportedPeriod } from "./time-advice.js";
+import { type Leftover, leftoversIn } from "./leftovers.js";
+import { forksText, NOT_READ, periodsTable, reportedFork, reportedPeriod } from "./time-advice.js";
 
 export function listBackups(first: string | undefined, words: readonly string[], options: BackupOptions): ExitCode {
   const [dir, ids] = folderAndNodes(first, words, options);
@@ -17,13 +20,15 @@ export function listBackups(first: string | undefined, words: readonly string[],
     throw usage(
       "name the folder of the backups: the cluster file has no archive, in which the nodes would keep their own",
     );
-  const reach = folder === undefined ? undefined : withRemedy(folder, () => new Reach(folder, named));
+  const reach = folder === undefined ? undefined : withRemedy(folder, () => reachIn(folder, named, options));
 
   const isWanted = (node: string) => ids.length === 0 || ids.includes(node);
   const wanted = (all: readonly Backup[] = []) => all.filter(({ nodes }) => Object.keys(nodes).some(isWanted));
   const backups = wanted(named?.backups);
   const own = wanted(reach?.ownSeries.flatMap((series) => series.backups)).sort((a, b) => a.time.localeCompare(b.time));
-  const periods = periodsOf(reach?.replays ?? []);
+  const periods = reach?.periods() ?? [];
+  const forks = reach?.forks ?? [];
+  const leftovers = reach === undefined ? [] : leftoversIn(reach, options);
   const broken = (reach?.broken ?? incompleteBackupsIn(named === undefined ? [] : [named])).filter(({ node }) =>
     isWanted(node),
   );
@@ -33,22 +38,36 @@ export function listBackups(first: string | undefined, words: readonly string[],
       backups: backups.map(reported),
       ownBackups: own.map(reported),
       periods: periods.map(reportedPeriod),
+      forks: forks.map(reportedFork),
+      leftovers,
     };
     printJson({ ...lists, broken: broken.map(({ reason }) => reason) });
   } else {
-    const sections = [
-      ...(backups.length > 0 ? [backupsTable(backups)] : []),
-      ...(own.length > 0 ? [`The nodes' own backups, for --as-of:\n${backupsTable(own)}`] : []),
-      ...(periods.length > 0 ? [periodsTable(periods)] : []),
-    ];
+    const sections = sectionsOf(backups, own, leftovers, periods);
     if (sections.length === 0) say(`there is no backup in ${dir ?? folder}`);
     else print(sections.join("\n\n"));
     if (periods.length > 0) say(NOT_READ);
-    else if (sections.length > 0 && reach !== undefined && broken.length === 0)
+    else if (sections.length > 0 && reach !== undefined && broken.length + forks.length === 0)
       say("the archive reaches no time yet, or has moved (--archive)");
   }
 
+  if (forks.length > 0) say(`warning: ${forksText(forks)}`);
   // A later backup that is whole has taken the place of a broken one.
   for (const { reason, isNewest } of broken) (isNewest ? sayFailure : say)(isNewest ? reason : `warning: ${reason}`);
   return broken.some(({ isNewest }) => isNewest) ? EXIT.failure : EXIT.ok;
+}
+
+function sectionsOf(
+  backups: readonly Backup[],
+  own: readonly Backup[],
+  leftovers: readonly Leftover[],
+  periods: readonly RestorablePeriod[],
+): string[] {
+  const lines = leftovers.map(({ path, what, mayGo }) => `\n${path}\n  ${what}; it may go ${mayGo}`);
+  return [
+    ...(backups.length > 0 ? [backupsTable(backups)] : []),
+    ...(own.length > 0 ? [`The nodes' own backups, for --as-of:\n${backupsTable(own)}`] : []),
+    ...(leftovers.length > 0 ? [`Leftovers, which no node deletes:${lines.join("")}`] : []),
+    ...(periods.length > 0 ? [periodsTable(periods)] : []),
+  ];
 }

@@ -40,6 +40,7 @@ export interface StoreOptions {
 export interface BackupOptions extends StoreOptions {
   readonly list?: boolean;
   readonly archive?: string;
+  readonly source?: string;
   readonly together?: boolean;
   readonly timeout?: string;
 }
@@ -56,6 +57,7 @@ export async function backup(
 ): Promise<ExitCode> {
   if (dir === undefined) throw usage("name the folder of the backups, as in murmur backup /backup/shop");
   if (options.archive !== undefined) throw usage("--archive goes with --list");
+  if (options.source !== undefined) throw usage("--source goes with --list");
   const startedMs = performance.now();
   const { config, nodes } = nodesHere(ids, options);
   const storeOf = (node: string) => join(options.data ?? config.data, node, "store.db");

@@ -3,7 +3,7 @@
  * `restore` and `upgrade-store`.
  */
 import type { Command } from "commander";
-import { ARCHIVE, AS_OF, CONFIG, DATA, declare, JSON_OUT, type OnExit, TOKEN_FILE } from "../options.js";
+import { ARCHIVE, AS_OF, CONFIG, DATA, declare, JSON_OUT, type OnExit, SOURCE, TOKEN_FILE } from "../options.js";
 
 export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "backup", "back up the nodes on this machine, while they run; later backups store only changes", [
@@ -15,6 +15,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .argument("[node...]", "ids of nodes (default: those of this machine)")
     .option("--list", "list the backups in the folder and the periods that can be restored, and make none")
     .addOption(ARCHIVE())
+    .addOption(SOURCE())
     .option("--timeout <duration>", "wait at most this long for other backups into the folder (default: 6h)")
     .option("--together", "all hosts run this command now: hold transactions until each has opened its snapshots")
     .addOption(TOKEN_FILE())
@@ -44,6 +45,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
     .addOption(AS_OF())
     .addOption(ARCHIVE())
+    .addOption(SOURCE())
     .option("--replace", "move data that are there aside, and say where (default: refuse)")
     .option("--force", "restore although records may be missing: the layout has changed, or the archive has gaps")
     .addOption(CONFIG())

@@ -6,7 +6,7 @@
  */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CUT_SKEW_MS_MAX, lastCutMs } from "../../core/config/archive.js";
 import { kindOfStoredType } from "../../core/replica/stored-buckets.js";
@@ -17,8 +17,7 @@ import {
   clusterIdsOf,
   includes,
   lackingReplicas,
-  periodsOf,
-  Reach,
+  type Reach,
   type Replay,
   replaysOfCluster,
 } from "../../server/archive/reach.js";
@@ -31,11 +30,11 @@ import { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { messageOf } from "../../util/text.js";
 import { failure, onStopSignals, usage } from "../exit.js";
 import { grouped, ProgressLine, say } from "../output/terminal.js";
-import { clusterFolderOf } from "./archive-folder.js";
+import { clusterFolderOf, reachIn } from "./archive-folder.js";
 import { type AsOfOptions, cutNamed, instantText } from "./as-of.js";
 import { withRemedy } from "./backup.js";
 import { restoredMembers } from "./backup-fit.js";
-import { latestCutMs, otherTimesText, periodsTable, WITHOUT_ARCHIVE, whyNotReached } from "./time-advice.js";
+import { forksText, latestCutMs, otherTimesText, periodsTable, WITHOUT_ARCHIVE, whyNotReached } from "./time-advice.js";
 
 interface PointOptions extends AsOfOptions {
   /** The only bucket that will be read. */
@@ -55,11 +54,12 @@ export async function openPointInTime(
 ): Promise<PointInTime | undefined> {
   if (options.asOf === undefined) {
     if (options.archive !== undefined) throw usage("--archive goes with --as-of TIME");
+    if (options.source !== undefined) throw usage("--source goes with --as-of TIME");
     return undefined;
   }
   const wanted = cutNamed(options.asOf);
   const reach = reachOf(named, options);
-  const atMs = wanted === "latest" ? latestCutMs(reach, options.bucket, options.force === true) : wanted;
+  const atMs = wanted === "latest" ? latestCutMs(reach, options) : wanted;
   if (!options.isQuiet) say(`going back to ${instantText(atMs)}`);
   const time = named?.backups.at(-1)?.time;
   if (wanted === "latest" && time !== undefined && msOfTime(time) > atMs)
@@ -86,19 +86,26 @@ function reachOf(named: Series | undefined, options: PointOptions): Reach {
       named === undefined ? "the cluster file names no archive" : `the backups in ${named.dir} name no archive`;
     throw failure(`${lack}: name it with --archive, or see docs/point-in-time.md; ${WITHOUT_ARCHIVE}`);
   }
-  if (!existsSync(folder)) throw failure(`there is no archive in ${folder}: if it has moved, name it with --archive`);
-  return withRemedy(folder, () => new Reach(folder, named));
+  if (!existsSync(folder))
+    throw failure(
+      `there is no archive in ${folder}: if it has moved, name it with --archive; --source names another cluster`,
+    );
+  return withRemedy(folder, () => reachIn(folder, named, options));
 }
 
 /** The replays of the cluster that wrote the archive at that time. Clusters of one name may have shared the folder. */
 function replaysAt(reach: Reach, atMs: number, named: Series | undefined, bucket: string | undefined): Replay[] {
+  const forks = reach.forks.filter(({ later }) => includes(later, atMs));
+  if (forks.length > 0)
+    throw failure(`at ${instantText(atMs)} ${forksText(forks)}\n${otherTimesText(reach.periods(bucket), atMs)}`);
+
   const reaching = reach.replays.filter((replay) => includes(replay, atMs));
   const ids = clusterIdsOf(reaching);
   const namedIds = clusterIdsOf(reaching.filter(({ dir }) => dir === named?.dir));
   if (ids.length > 1 && namedIds.length !== 1) {
     const sentence = `several clusters of this name have written into ${reach.clusterFolder} at that time`;
-    const remedy = "name a folder of murmur backup of one of them, and give each cluster an archive of its own";
-    throw failure(`${sentence}: ${remedy}\n${periodsTable(periodsOf(reach.replays, bucket))}`);
+    const remedy = `choose one with --source ${basename(reach.clusterFolder)}/ID, and give each an archive of its own`;
+    throw failure(`${sentence}: ${remedy}\n${periodsTable(reach.periods(bucket))}`);
   }
 
   const lastEarlier = reach.replays.findLast(({ fromMs, clusterId }) => fromMs <= atMs && clusterId !== undefined);
@@ -267,10 +274,8 @@ export class PointInTime {
 
     const canBeForced = !options.force && this.replays.some(({ fromMs }) => fromMs <= atMs);
     const force = canBeForced ? "\n--force takes what is there, and says which seconds may be missing" : "";
-    const periods = periodsOf(
-      this.reach.replays.map((replay) => this.untilDamage(replay)),
-      options.bucket,
-    );
+    const undamaged = this.reach.replays.map((replay) => this.untilDamage(replay));
+    const periods = this.reach.periods(options.bucket, undamaged);
     throw failure(`${sentence()}\n${otherTimesText(periods, atMs)}${force}`);
   }
 

@@ -4,22 +4,9 @@
  * Everything is checked before the first byte is written, and the new stores change places with the old ones when all
  * of them are complete.
  */
-import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { nodesOf } from "../../core/cluster-log/next-command.js";
-import { readStateRecord } from "../../core/cluster-log/records.js";
-import type { ClusterConfig } from "../../core/config/cluster.js";
-import type { Storage } from "../../core/ports.js";
-import { storeMismatch } from "../../server/data-directory.js";
-import { type CopyCounts, withBackup } from "../../server/storage/backup-entries.js";
-import {
-  type Backup,
-  backupAt,
-  backupsIn,
-  filesOf,
-  isUpTo,
-  type NodeBackup,
-} from "../../server/storage/backup-folder.js";
+import type { CopyCounts } from "../../server/storage/backup-entries.js";
+import { type Backup, backupAt, backupsIn, isUpTo } from "../../server/storage/backup-folder.js";
 import { type MissingRecords, missingRecordsOf, type Part } from "../../server/storage/backup-parts.js";
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
@@ -31,6 +18,7 @@ import { folderAndNodes, nodesNamed, type StoreOptions, sayDamage, withRemedy } 
 import { missingRecordsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import { halfTransactionRisk } from "./backup-hold.js";
 import { openPointInTime, type PointInTime } from "./point-in-time.js";
+import { type BackupOfNode, checkClusterFile, sourceFor } from "./restore-file.js";
 import { keepRevocations, type RestoredTokens, sayTokens, type TokenSources } from "./restore-tokens.js";
 
 export interface RestoreOptions extends StoreOptions, AsOfOptions {
@@ -54,6 +42,8 @@ interface Choice {
   readonly parts: readonly Part[];
   readonly missing: readonly MissingRecords[];
   readonly risk: string | undefined;
+  /** How the cluster file differs from the restored time. */
+  readonly differences: readonly string[];
 }
 
 type Named = ReturnType<typeof nodesNamed>;
@@ -84,14 +74,21 @@ export async function restore(
 }
 
 function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTime, { config, nodes }: Named): Choice {
+  const { members, differences } = checkClusterFile(dir, backupsOf(nodesIn(backups), backups), config);
+  // A member whose archive is left out may be named alone: each host restores its own node, and its old data must go.
+  if (!nodes.some((node) => members.includes(node))) {
+    const cause = `no member would get any data: those of that time were ${members.join(", ")}`;
+    throw failure(`nothing was restored, because ${cause}. ${staysOffText(nodes)}`);
+  }
+
   const sources = nodes.map((node) => {
     const backup = backupAt(backups, node, undefined);
-    if (backup !== undefined) return sourceFor(dir, node, backup, config);
+    if (backup !== undefined) return sourceFor(dir, { node, backup });
     say(`${node} gets an empty store, and fetches its records from the others`);
     return { node, time: "none", files: [] };
   });
   if (risk !== undefined) say(`warning: the cluster may have half a transaction: ${risk}`);
-  return { sources, parts: partsAt(dir, backups, nodes), missing: [], risk };
+  return { sources, parts: partsAt(dir, backups, nodes), missing: [], risk, differences };
 }
 
 function chooseBackups(
@@ -101,8 +98,10 @@ function chooseBackups(
   at: string | undefined,
   options: RestoreOptions,
 ): Choice {
-  const chosen = nodes.map((node) => ({ node, backup: chosenBackup(backups, node, nodes, at, dir) }));
-  const sources = chosen.map(({ node, backup }) => sourceFor(dir, node, backup, config));
+  const own = backupsOf(nodes, backups, at);
+  const compared = own.length > 0 ? own : backupsOf(nodesIn(backups), backups, at);
+  const { differences } = checkClusterFile(dir, compared, config);
+  const sources = nodes.map((node) => sourceFor(dir, { node, backup: chosenBackup(backups, node, nodes, at, dir) }));
   const parts = partsAt(dir, backups, nodes, at);
   // Members that are not restored here may be restored on their own hosts, so their parts count too.
   const others = coversAllMembers(parts) ? [] : nodesIn(backups).filter((id) => !nodes.includes(id));
@@ -111,11 +110,19 @@ function chooseBackups(
   const risk = halfTransactionRisk(all, backups);
   const condition = coversAllMembers(parts) ? "" : "if the other nodes are restored too, ";
   if (risk !== undefined) say(`warning: ${condition}the cluster may have half a transaction: ${risk}`);
-  return { sources, parts, missing, risk };
+  return { sources, parts, missing, risk, differences };
+}
+
+/** The newest backup up to `at` of each of these nodes that has one. */
+function backupsOf(nodes: readonly string[], backups: readonly Backup[], at?: string): BackupOfNode[] {
+  return nodes.flatMap((node) => {
+    const backup = backupAt(backups, node, at);
+    return backup === undefined ? [] : { node, backup };
+  });
 }
 
 async function writeStores(
-  { sources, parts, missing, risk }: Choice,
+  { sources, parts, missing, risk, differences }: Choice,
   found: TokenSources,
   options: RestoreOptions,
 ): Promise<ExitCode> {
@@ -141,7 +148,8 @@ async function writeStores(
       throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
     });
     const tokens = keepRevocations(plans, found);
-    const exitCode = finish(plans, copied, tokens, { missing, wholeTransactions: risk === undefined }, options);
+    const fit = { missing, differences, wholeTransactions: risk === undefined };
+    const exitCode = finish(plans, copied, tokens, fit, options);
     if (config.archive?.hasOwnBackups === false)
       say("make a backup when the nodes are ready: until then, their archive cannot restore any new time");
     sayWhoStaysOff(parts, [...config.nodes.map(({ id }) => id), ...nodesIn(backups)]);
@@ -224,7 +232,7 @@ function finish(
   plans: readonly Plan[],
   results: readonly CopyCounts[],
   tokens: RestoredTokens,
-  fit: { readonly missing: readonly MissingRecords[]; readonly wholeTransactions: boolean },
+  fit: Pick<Choice, "missing" | "differences"> & { readonly wholeTransactions: boolean },
   options: RestoreOptions,
 ): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
@@ -281,25 +289,4 @@ function chosenBackup(
   const isLater = members.length > 0 && !members.includes(node);
   const later = `. The members of that time were ${members.join(", ")}. ${staysOffText(named.filter((id) => !members.includes(id)))}`;
   throw failure(`${dir} has no backup of ${node}${until}: ${remedy}${isLater ? later : ""}`);
-}
-
-/** The files of a node's backup, which must be there and fit the cluster file. */
-function sourceFor(dir: string, node: string, { time, nodes }: Backup, config: ClusterConfig) {
-  const files = filesOf(dir, node, nodes[node] as NodeBackup);
-  const missing = files.find((file) => !existsSync(file));
-  if (missing !== undefined) throw failure(`the backup ${time} of ${node} needs ${missing}, which is missing`);
-  const reason = withRemedy(dir, () =>
-    withBackup(files, (storage) => storeMismatch(storage, config) ?? absentMembers(storage, config)),
-  );
-  if (reason !== undefined) throw failure(`the backup ${time} of ${node} does not fit the cluster file: ${reason}`);
-  return { node, time, files };
-}
-
-/** Nodes would look for members that the file lacks at their former addresses, where another cluster may run. */
-function absentMembers(storage: Pick<Storage, "durable">, config: ClusterConfig): string | undefined {
-  const state = readStateRecord(storage)?.state;
-  const members = state === undefined ? [] : nodesOf(state.topology);
-  const absent = members.filter((id) => !config.nodes.some((node) => node.id === id));
-  if (absent.length === 0) return undefined;
-  return `its members were ${members.join(", ")}; give ${absent.join(", ")} a line in the file too`;
 }

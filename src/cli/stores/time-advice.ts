@@ -1,19 +1,15 @@
 /**
  * Chooses the time that `--as-of latest` means, and says which times can be named in place of one that is refused.
  */
-import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
+import { basename, join } from "node:path";
+import { ARCHIVE_STEP_MS, DEFAULT_KEEP_MS } from "../../core/config/archive.js";
 import type { NodeId } from "../../core/ports.js";
-import {
-  clusterIdsOf,
-  includes,
-  periodsOf,
-  type Reach,
-  type Replay,
-  type RestorablePeriod,
-} from "../../server/archive/reach.js";
+import type { Fork } from "../../server/archive/histories.js";
+import { clusterIdsOf, includes, type Reach, type Replay, type RestorablePeriod } from "../../server/archive/reach.js";
 import { msOfTime } from "../../server/storage/backup-folder.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
-import { span, table } from "../output/terminal.js";
+import { say, span, table } from "../output/terminal.js";
+import { type ArchiveOptions, keepMsOf } from "./archive-folder.js";
 import { instantText } from "./as-of.js";
 
 /** `latest` may leave out so much of the later files: the nodes of a cluster that is lost do not all end at once. */
@@ -23,17 +19,22 @@ export const NOT_READ =
   "these times are judged by the names and some headers of the files; damage shows only when a time is used";
 export const WITHOUT_ARCHIVE = "without --as-of the command takes a backup of `murmur backup` alone";
 
+interface LatestOptions extends ArchiveOptions {
+  readonly bucket?: string;
+  readonly force?: boolean | undefined;
+}
+
 /** With `force`, the result is the last cut that any file reaches, if the last complete one is much earlier. */
-export function latestCutMs(reach: Reach, bucket: string | undefined, force: boolean): number {
-  const periods = periodsOf(reach.replays, bucket);
-  if (clusterIdsOf(reach.replays).length > 1) {
-    const cause = "as after a start with empty data folders, so latest could mean either";
-    throw refusalOfLatest(`the archive has several clusters of this name, ${cause}`, periods);
-  }
+export function latestCutMs(reach: Reach, options: LatestOptions): number {
+  const { bucket, force } = options;
+  const periods = reach.periods(bucket);
+  const completeMs = periods.at(-1)?.toMs;
+  const forks = reach.forks.filter(({ later }) => later.toMs > (completeMs ?? 0));
+  if (forks.length > 0) throw refusalOfLatest(forksText(forks), periods);
+  requireOneCluster(reach, periods, options);
 
   const nodes = [...reach.runs.keys()];
-  const lastFileMs = Math.max(0, ...nodes.map((node) => reach.lastFileMs(node)));
-  const completeMs = periods.at(-1)?.toMs;
+  const lastFileMs = reach.lastFileOfAllMs;
   if (completeMs !== undefined && lastFileMs - completeMs <= LEFT_OUT_MS_MAX) return completeMs;
   if (force && reach.replays.length > 0) return lastFileMs;
 
@@ -45,6 +46,46 @@ export function latestCutMs(reach: Reach, bucket: string | undefined, force: boo
   const reasons = behind.map((node) => `\n${node}: ${whyNotReached(reach, reach.replays, node, nextMs)}`).join("");
   const loss = `the last complete time is ${instantText(completeMs)}, which would leave out ${span(lastFileMs - completeMs)} of later files`;
   throw refusalOfLatest(`${loss}${reasons}\n--force takes what is there until ${instantText(lastFileMs)}`, periods);
+}
+
+/** Another cluster of the same name counts until it has ended more than `keep` before the last restorable time. */
+function requireOneCluster(reach: Reach, periods: readonly RestorablePeriod[], options: ArchiveOptions): void {
+  const ids = clusterIdsOf(reach.replays);
+  if (ids.length <= 1) return;
+  const name = basename(reach.clusterFolder);
+  const last = periods.at(-1);
+  const othersEndMs = Math.max(...ids.filter((id) => id !== last?.clusterId).map((id) => reach.endOfClusterMs(id)));
+  if (othersEndMs + (keepMsOf(name, options) ?? DEFAULT_KEEP_MS) >= (last?.toMs ?? 0)) {
+    const cause = "as after a start with empty data folders, so latest could mean either";
+    const remedy = `choose one with --source ${name}/ID`;
+    throw refusalOfLatest(`the archive has several clusters of this name, ${cause}; ${remedy}`, periods);
+  }
+  say(`another cluster of this name ended at ${instantText(othersEndMs)}, and is left out; see murmur backup --list`);
+}
+
+/** The first line stands alone in the refusal of a rewind whose undo would fail. */
+export function forksText(forks: readonly Fork[]): string {
+  const lines = forks.flatMap(({ nodeFolder, earlier, later }) =>
+    Object.entries({ earlier, later }).flatMap(([which, { fromMs, toMs, runs }]) =>
+      runs.map((run) => [which, instantText(fromMs), instantText(toMs), join(nodeFolder, run)]),
+    ),
+  );
+  const distinct = new Map(lines.map((line) => [line.join(), line])).values();
+  return [
+    "the archive has two histories, as when a restored copy runs under the name of its original (docs/point-in-time.md#two-histories)",
+    table([["HISTORY", "FROM", "TO", "FOLDER"], ...distinct]),
+    "the times of the later one are refused; it is usually that of the copy",
+    "to go on, stop the nodes of the history that you do not want, and move its folders out of the archive",
+  ].join("\n");
+}
+
+export function reportedFork({ nodeFolder, earlier, later }: Fork): Record<string, unknown> {
+  const reported = ({ fromMs, toMs, runs }: Fork["later"]) => ({
+    from: instantText(fromMs),
+    to: instantText(toMs),
+    folders: runs.map((run) => join(nodeFolder, run)),
+  });
+  return { node: basename(nodeFolder), earlier: reported(earlier), later: reported(later) };
 }
 
 function refusalOfLatest(reason: string, periods: readonly RestorablePeriod[]): CommandFailure {

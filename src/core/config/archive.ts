@@ -9,6 +9,8 @@ export interface ArchiveConfig {
   readonly hasOwnBackups: boolean;
 }
 
+export const DEFAULT_KEEP_MS: number = 7 * 86_400_000;
+
 /** The failure that a node reports while its folder in the archive is absent. `murmur status` knows the remedy. */
 export const FOLDER_MISSING = "its folder is missing";
 

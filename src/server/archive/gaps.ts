@@ -59,7 +59,7 @@ function isLater(file: Mark, mark: Mark): boolean {
 }
 
 /** Which store has written a run, and where that store stood before. */
-function originOf(nodeFolder: string, files: readonly ArchiveFile[]): Origin | undefined {
+export function originOf(nodeFolder: string, files: readonly ArchiveFile[]): Origin | undefined {
   let follows: Mark | undefined;
   for (const file of files.slice(0, FILES_SEARCHED_MAX)) {
     try {

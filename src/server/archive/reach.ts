@@ -2,6 +2,7 @@
  * Which times the backups and the archive reach together, as far as the names of the archive's files and a few of their
  * headers tell.
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { clusterIdOf } from "../../core/cluster-log/founding.js";
@@ -11,6 +12,7 @@ import { messageOf } from "../../util/text.js";
 import { type Backup, filesOf, type NodeBackup } from "../storage/backup-folder.js";
 import { type Part, readPart } from "../storage/backup-parts.js";
 import { type ArchiveFile, filesSince, type Mark, namesIn, type ReplicaSets, type Runs, runsIn } from "./files.js";
+import { type Fork, forksIn } from "./histories.js";
 import { type Series, seriesIn } from "./series.js";
 import { type StandingChange, standingChangesIn } from "./standings.js";
 
@@ -47,7 +49,7 @@ export interface BrokenBackup {
   readonly isNewest: boolean;
 }
 
-/** What the backups and the archive of a cluster have. */
+/** What the backups and the archive of a cluster have. `replays` and `runs` lack the later history of each fork. */
 export class Reach {
   /** In the order of their backups. */
   readonly replays: readonly Replay[];
@@ -55,15 +57,23 @@ export class Reach {
   /** The backups that the nodes have made of themselves. */
   readonly ownSeries: readonly Series[];
   readonly runs: ReadonlyMap<NodeId, Runs>;
+  readonly forks: readonly Fork[];
+  /** The cluster of each run in the folder, if a backup tells it. */
+  readonly clusterIds: ReadonlyMap<string, string>;
+  private readonly allRuns: ReadonlyMap<NodeId, Runs>;
   private readonly standings = new Map<string, StandingChange[]>();
 
-  /** `clusterFolder` has a folder for each node. `named` is a folder of `murmur backup`. */
+  /**
+   * `clusterFolder` has a folder for each node. `named` is a folder of `murmur backup`. With `onlyId`, other clusters of
+   * the same name are left out.
+   */
   constructor(
     readonly clusterFolder: string,
     named?: Series,
+    onlyId?: string,
   ) {
     const nodes = namesIn(clusterFolder).sort();
-    this.runs = new Map(nodes.map((node) => [node, runsIn(join(clusterFolder, node))]));
+    this.allRuns = new Map(nodes.map((node) => [node, runsIn(join(clusterFolder, node))]));
     this.ownSeries = nodes.flatMap((node) =>
       seriesIn(join(clusterFolder, node), (reason) => this.broken.push({ node, reason, isNewest: false })),
     );
@@ -73,20 +83,53 @@ export class Reach {
     const replays = places.flat().flatMap(({ dir, backups }) => backups.flatMap((each) => this.replaysOf(dir, each)));
     replays.sort((a, b) => a.backup.time.localeCompare(b.backup.time));
     // A new cluster may change its first log, and so its id, within a run. The later id holds for the whole run.
-    const runOf = ({ node, files }: Replay) => `${node}/${files[0]?.run}`;
-    const ids = new Map(replays.map((replay) => [runOf(replay), replay.clusterId]));
-    this.replays = replays.map((replay) => ({ ...replay, clusterId: ids.get(runOf(replay)) }));
+    const runOf = ({ files }: Replay) => (files[0] as Mark).run;
+    this.clusterIds = new Map(replays.flatMap((each) => (each.clusterId ? [[runOf(each), each.clusterId]] : [])));
+    const identified = replays.map((replay) => ({ ...replay, clusterId: this.clusterIds.get(runOf(replay)) }));
+
+    const isWanted = (run: string) => onlyId === undefined || (this.clusterIds.get(run) ?? onlyId) === onlyId;
+    this.forks = [...this.runsWhere(isWanted)].flatMap(([node, runs]) => {
+      const own = identified.filter((replay) => replay.node === node);
+      return forksIn(join(clusterFolder, node), runs, own, named?.dir);
+    });
+    const isUsed = (run: string) => isWanted(run) && !this.forks.some(({ later }) => later.runs.includes(run));
+    this.runs = this.runsWhere(isUsed);
+    this.replays = identified.filter((replay) => isUsed(runOf(replay)));
+  }
+
+  /** The periods in which a bucket can be restored, or all buckets. The one that ends first comes first. */
+  periods(bucket?: string, replays: readonly Replay[] = this.replays): RestorablePeriod[] {
+    let periods = periodsOf(replays, bucket);
+    for (const { later } of this.forks) periods = periods.flatMap((period) => without(period, later));
+    return periods.sort((a, b) => a.toMs - b.toMs);
   }
 
   /** The last cut that any file of a node reaches, or 0. */
   lastFileMs(node: NodeId): number {
-    const lastFiles = [...(this.runs.get(node)?.values() ?? [])].flatMap((files) => files.slice(-1));
-    return Math.max(0, ...lastFiles.map(({ endMs }) => lastCutMs(endMs)));
+    return lastCutIn([this.runs.get(node) ?? new Map()]);
+  }
+
+  /** The same for all nodes. */
+  get lastFileOfAllMs(): number {
+    return lastCutIn(this.runs.values());
+  }
+
+  /** The same for the whole folder, with the runs that are left out. */
+  get endMs(): number {
+    return lastCutIn(this.allRuns.values());
+  }
+
+  endOfClusterMs(clusterId: string): number {
+    return lastCutIn(this.runsWhere((run) => this.clusterIds.get(run) === clusterId).values());
+  }
+
+  private runsWhere(isKept: (run: string) => boolean): Map<NodeId, Runs> {
+    return new Map([...this.allRuns].map(([node, runs]) => [node, new Map([...runs].filter(([run]) => isKept(run)))]));
   }
 
   private replaysOf(dir: string, backup: Backup): Replay[] {
     return Object.entries(backup.nodes).flatMap(([node, stored]) => {
-      const runs = this.runs.get(node);
+      const runs = this.allRuns.get(node);
       const files = stored.mark === undefined || runs === undefined ? [] : filesSince(stored.mark, runs);
       // The backup may have changes up to the next mark, which lies in the second file.
       const [second, last] = [files[1], files.at(-1)];
@@ -129,10 +172,22 @@ export class Reach {
     const name = `${node}/${run}`;
     const changes =
       this.standings.get(name) ??
-      standingChangesIn(join(this.clusterFolder, node), this.runs.get(node)?.get(run) ?? []);
+      standingChangesIn(join(this.clusterFolder, node), this.allRuns.get(node)?.get(run) ?? []);
     this.standings.set(name, changes);
     return changes;
   }
+}
+
+function lastCutIn(runsOfNodes: Iterable<Runs>): number {
+  const lastFiles = [...runsOfNodes].flatMap((runs) => [...runs.values()].flatMap((files) => files.slice(-1)));
+  return Math.max(0, ...lastFiles.map(({ endMs }) => lastCutMs(endMs)));
+}
+
+/** What is left of a period before and after another one. */
+function without(period: RestorablePeriod, other: Period): RestorablePeriod[] {
+  const before = { ...period, toMs: Math.min(period.toMs, other.fromMs - ARCHIVE_STEP_MS) };
+  const after = { ...period, fromMs: Math.max(period.fromMs, other.toMs + ARCHIVE_STEP_MS) };
+  return [before, after].filter(({ fromMs, toMs }) => fromMs <= toMs);
 }
 
 /** Names each missing file once, with the newest backup that needs it. */
@@ -186,14 +241,12 @@ export function lackingReplicas(
   return meetsEveryQuorum ? [] : replicas.filter((node) => !present.includes(node));
 }
 
-/** The periods that enough replicas of a bucket reach, or of all buckets. The one that ends first comes first. */
-export function periodsOf(replays: readonly Replay[], bucket?: string): RestorablePeriod[] {
+/** The periods that enough replicas of a bucket reach, or of all buckets. */
+function periodsOf(replays: readonly Replay[], bucket?: string): RestorablePeriod[] {
   const ids = clusterIdsOf(replays);
-  return (ids.length === 0 ? [undefined] : ids)
-    .flatMap((clusterId) =>
-      periodsOfCluster(replaysOfCluster(replays, clusterId), bucket).map((period) => ({ ...period, clusterId })),
-    )
-    .sort((a, b) => a.toMs - b.toMs);
+  return (ids.length === 0 ? [undefined] : ids).flatMap((clusterId) =>
+    periodsOfCluster(replaysOfCluster(replays, clusterId), bucket).map((period) => ({ ...period, clusterId })),
+  );
 }
 
 function periodsOfCluster(replays: readonly Replay[], bucket: string | undefined): Period[] {
@@ -239,7 +292,7 @@ function changesUntil({ standings }: Replay, atMs: number): StandingChange[] {
 }
 
 /** The layout of the backup, unless a file since then has a later one. */
-function layoutAt(replay: Replay, atMs: number): ReplicaSets | undefined {
+export function layoutAt(replay: Replay, atMs: number): ReplicaSets | undefined {
   const firstNumber = replay.files[0]?.number ?? 0;
   const change = changesUntil(replay, atMs).findLast(({ number, replicaSets }) => replicaSets && number >= firstNumber);
   return change?.replicaSets ?? replay.part.layout;

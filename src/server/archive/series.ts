@@ -11,11 +11,11 @@ import type { NodeId } from "../../core/ports.js";
 import {
   type Backup,
   BackupError,
-  backupsIn,
   filesOf,
   isBackupName,
   msOfTime,
   type NodeBackup,
+  readManifest,
   UNFINISHED,
 } from "../storage/backup-folder.js";
 import { errorCode } from "../storage/errors.js";
@@ -25,6 +25,8 @@ export interface Series {
   readonly dir: string;
   /** The oldest comes first. */
   readonly backups: readonly Backup[];
+  /** The folders that are named like backups, but have no manifest. */
+  readonly incomplete?: readonly string[];
 }
 
 /** A series of which all backups were made by the node itself, for one cluster. */
@@ -68,18 +70,24 @@ function seriesFoldersIn(nodeFolder: string): string[] {
   return names.map((name) => join(folder, name));
 }
 
-/** The oldest series comes first. One with a manifest that cannot be read is left out, and `onUnreadable` is told why. */
+/** The oldest series comes first. A backup whose manifest is damaged is left out, and `onUnreadable` is told why. */
 export function seriesIn(nodeFolder: string, onUnreadable: (reason: string) => void): Series[] {
-  return seriesFoldersIn(nodeFolder).flatMap((dir) => {
-    try {
-      return { dir, backups: backupsIn(dir) };
-    } catch (error) {
-      if (!(error instanceof BackupError)) throw error;
-      // An error of the volume says nothing about the series, which may be needed.
-      if (!["", "ENOENT"].includes(errorCode(error.cause))) throw error.cause;
-      onUnreadable(error.message);
-      return [];
+  return seriesFoldersIn(nodeFolder).map((dir) => {
+    const backups: Backup[] = [];
+    const incomplete: string[] = [];
+    for (const name of namesIn(dir).filter(isBackupName).sort()) {
+      try {
+        backups.push(readManifest(join(dir, name)));
+      } catch (error) {
+        if (!(error instanceof BackupError)) throw error;
+        const code = errorCode(error.cause);
+        // An error of the volume says nothing about the backup, which may be needed.
+        if (!["", "ENOENT"].includes(code)) throw error.cause;
+        if (code === "ENOENT") incomplete.push(join(dir, name));
+        else onUnreadable(error.message);
+      }
     }
+    return { dir, backups, incomplete };
   });
 }
 
@@ -111,7 +119,9 @@ export class OwnBackups {
   continuedSince(sinceMs: number, clusterId: string): string | undefined {
     const last = this.series.findLast((series) => series.clusterId === clusterId);
     const isYoung = (last?.backups[0]?.atMs ?? 0) > sinceMs;
-    return isYoung && last?.backups.at(-1)?.isWhole ? last.dir : undefined;
+    if (!isYoung || !last?.backups.at(-1)?.isWhole) return undefined;
+    // No backup is added to a folder in which another one cannot be read.
+    return namesIn(last.dir).filter(isBackupName).length === last.backups.length ? last.dir : undefined;
   }
 
   report(run: string | undefined, runs: Runs): OwnBackupsReport {

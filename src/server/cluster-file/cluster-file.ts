@@ -18,7 +18,7 @@ import {
   type YAMLMap,
 } from "yaml";
 import type { z } from "zod";
-import type { ArchiveConfig } from "../../core/config/archive.js";
+import { type ArchiveConfig, DEFAULT_KEEP_MS } from "../../core/config/archive.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -440,8 +440,9 @@ function bucketsOf({ buckets, redis }: ClusterShape): NonNullable<ClusterShape["
 }
 
 function archiveOf(archive: NonNullable<ClusterShape["archive"]>, beside: string): ArchiveConfig {
-  const { folder, keep = "7d", backups = true } = archive;
-  return { folder: fileNamed(folder, beside), keepMs: parseDurationMs(keep) as number, hasOwnBackups: backups };
+  const { folder, keep, backups = true } = archive;
+  const keepMs = keep === undefined ? DEFAULT_KEEP_MS : (parseDurationMs(keep) as number);
+  return { folder: fileNamed(folder, beside), keepMs, hasOwnBackups: backups };
 }
 
 function redisOf({ keys, rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {

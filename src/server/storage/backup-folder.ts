@@ -110,10 +110,12 @@ export function isBackupName(name: string): boolean {
 /** All backups in the folder, the oldest first. */
 export function backupsIn(dir: string): Backup[] {
   const names = existsSync(dir) ? readdirSync(dir).filter(isBackupName) : [];
-  return names.sort().map((name) => readManifest(join(dir, name, MANIFEST)));
+  return names.sort().map((name) => readManifest(join(dir, name)));
 }
 
-function readManifest(path: string): Backup {
+/** Throws a `BackupError`, whose cause is the error of the file system if there was one. */
+export function readManifest(folder: string): Backup {
+  const path = join(folder, MANIFEST);
   try {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
     if ([1, 2, 4, 5, 6, 7].includes(backup.format)) return backup;

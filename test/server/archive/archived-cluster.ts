@@ -57,8 +57,9 @@ export class ArchivedNode {
   constructor(
     private readonly cluster: ArchivedCluster,
     readonly id: string,
+    data: string = cluster.config.data,
   ) {
-    this.dataDir = join(cluster.config.data, id);
+    this.dataDir = join(data, id);
     this.folder = join(cluster.archive.folder, "shop", id);
   }
 
@@ -150,6 +151,8 @@ export class ArchivedCluster {
   readonly config: ClusterConfig;
   readonly archive: ArchiveConfig;
   readonly nodes: readonly [ArchivedNode, ArchivedNode, ArchivedNode];
+  /** Restored stores that write into the same archive. */
+  copies: readonly ArchivedNode[] = [];
   layout: Layout;
   clusterId = "";
   /** The words that name the folder of `murmur backup`, if the cluster uses one. */
@@ -169,7 +172,7 @@ export class ArchivedCluster {
   }
 
   get running(): ArchivedNode[] {
-    return this.nodes.filter(({ isUp }) => isUp);
+    return [...this.nodes, ...this.copies].filter(({ isUp }) => isUp);
   }
 
   /** Backs up new stores at second 0, and runs to second 20, which is the first that can be restored. */
