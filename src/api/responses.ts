@@ -32,6 +32,7 @@ const FENCE = INTEGER.meta({
   format: "int64",
   description: "The fencing token of a value in an agreed bucket. The context is then its version.",
 }).optional();
+const MAP_OP = text("With details, of a map: the operation that makes an equal map, as JSON.").optional();
 const WRAPPED_TYPE = z
   .enum(["counter", "set", "map"])
   .describe('Only in reads of these types, whose values are JSON of the form {"value": …}.')
@@ -141,7 +142,7 @@ const ITEM = report("BatchResult", {
   value: BASE64.optional(),
   contentType: z.string().optional(),
   expiresAt: EXPIRY,
-  op: text("With details, of a map: the operation that makes an equal map, as JSON.").optional(),
+  op: MAP_OP,
   siblings: SIBLING_LIST.optional(),
   merged: z.boolean().optional(),
   context: text("The causal context. For a write with status 412, it is that of the present version.").optional(),
@@ -174,15 +175,6 @@ export const TRANSACTION_REFUSAL = report("TransactionRefusal", {
   remembered: flag("true: all other attempts with this Idempotency-Key are refused too.").optional(),
 });
 
-export type KeyPageResponse = TypeOf<typeof KEY_PAGE>;
-export const KEY_PAGE = report("KeyPage", {
-  keys: texts("In the order of their tokens. May be empty before the end."),
-  keys64: texts(
-    "The keys of this page that are not UTF-8, in base64url, if it has any. Redis' clients write them.",
-  ).optional(),
-  next: AFTER,
-});
-
 export type DeletedResponse = TypeOf<typeof DELETED>;
 export const DELETED = report("Deleted", {
   deleted: INTEGER.describe("How many cells. More may be left even if it is 0. Only a clear leaves it out.").optional(),
@@ -200,6 +192,29 @@ const STORED = z.object({
   context: z.string(),
   fence: FENCE,
   expiresAt: EXPIRY,
+});
+
+export type EntryResponse = TypeOf<typeof ENTRY>;
+const ENTRY = report("ListedEntry", {
+  ...KEY_FIELDS,
+  sort: text("The sort key of a cell, in a row bucket.").optional(),
+  ...STORED.shape,
+  op: MAP_OP,
+  merged: flag("True if the bucket's merge function has made the value from siblings.").optional(),
+});
+
+export type KeyPageResponse = TypeOf<typeof KEY_PAGE>;
+export const KEY_PAGE = report("KeyPage", {
+  keys: texts("In the order of their tokens. May be empty before the end."),
+  keys64: texts(
+    "The keys of this page that are not UTF-8, in base64url, if it has any. Redis' clients write them.",
+  ).optional(),
+  entries: z
+    .array(ENTRY)
+    .describe("With entries=true, in place of the keys and in the same order. A page may end within a row.")
+    .optional(),
+  next: AFTER,
+  type: WRAPPED_TYPE,
 });
 
 export type CellResponse = TypeOf<typeof CELL>;

@@ -38,6 +38,9 @@ beforeEach(async () => {
     if (!path.endsWith("/keys")) {
       return reply(response, 200, { cells: SORTS.slice(first, end).map((sort) => ({ sort })), next: nextIn(SORTS) });
     }
+    // Only a node before release 0.8.0 has values read apart from their keys.
+    if (query.has("entries"))
+      return reply(response, 400, { code: "bad-request", detail: 'unknown parameter "entries"' });
     const status = pageStatuses.shift();
     if (status !== undefined) return problem(response, status, "unavailable");
     return reply(response, 200, { keys: keys.slice(first, end), next: nextIn(keys) });

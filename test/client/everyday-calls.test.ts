@@ -335,7 +335,7 @@ test("no kind of write gets the ttl of its bucket at nodes that do not know none
   await assert.rejects(client.batch({ writes }), refusal);
 });
 
-test("entries retries a read that has failed, and leaves out a key that has gone since it was listed", async (context) => {
+test("through an earlier node, entries retries a failed read, and leaves out a key that has gone", async (context) => {
   const [cluster, bucket] = await onFakes(context);
   const gone = { status: 404, context: CONTEXT };
   const answers = [
@@ -343,7 +343,11 @@ test("entries retries a read that has failed, and leaves out a key that has gone
     { results: [gone, { status: 503, code: "unavailable" }] },
     { results: [gone, { status: 200, value: "Yg==", contentType: "text/plain", context: CONTEXT }] },
   ];
-  for (const fake of cluster.nodes) fake.instead = (_, response) => reply(response, 200, answers.shift() ?? {});
+  const refusals = [{ code: "bad-request", status: 400, detail: 'unknown parameter "entries": a list takes limit' }];
+  for (const fake of cluster.nodes) {
+    fake.instead = (_, response) =>
+      reply(response, refusals[0]?.status ?? 200, refusals.shift() ?? answers.shift() ?? {});
+  }
   assert.deepEqual(
     (await all(bucket.entries())).map(({ key, value }) => [key, value]),
     [["b", "b"]],

@@ -51,19 +51,27 @@ export const COLUMNS = ["bucket", "key", "sort", "contentType", "expiresAt", "va
 /** The columns for a bucket of Redis' clients. */
 export const COLUMNS_WITH_KEY64 = [...COLUMNS, "key64"] as const;
 export type Column = (typeof COLUMNS_WITH_KEY64)[number];
-type Fields = { readonly [Name in Column]?: string };
+type Fields = { readonly [Name in Column]?: string | undefined };
 
-/** In a line of JSON, `value` and `op` are JSON too. In a CSV column, they are plain text. */
-function fieldsOf(bucket: string, { key, key64, sort, content }: Write): Fields {
-  const address = { bucket, ...(key64 === undefined ? { key } : { key64 }), ...(sort === undefined ? {} : { sort }) };
-  if ("op" in content) return { ...address, op: content.op };
-  const { value, contentType, expiresAt } = content;
-  const head = { ...address, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
+/**
+ * In a line of JSON, `value` and `op` are JSON too. In a CSV column, they are plain text. Each field is named, because
+ * V8 adds fields to a copy slowly.
+ */
+function fieldsOf(bucket: string, write: Write): Fields {
+  const { key64, sort, content } = write;
+  const key = key64 === undefined ? write.key : undefined;
+  if ("op" in content) return { bucket, key, key64, sort, op: content.op };
+  const { contentType, expiresAt } = content;
+  const { value, value64 } = valueFieldsOf(content);
+  return { bucket, key, key64, sort, contentType, expiresAt, value, value64 };
+}
+
+function valueFieldsOf({ value, contentType }: Put): Pick<Fields, "value" | "value64"> {
   const text = isUtf8(value) ? value.toString() : undefined;
-  if (text !== undefined && essenceOf(contentType).startsWith("text/")) return { ...head, value: text };
+  if (text !== undefined && essenceOf(contentType).startsWith("text/")) return { value: text };
   const json = text !== undefined && isJson(contentType) && tryParseJson(text) !== undefined ? text : undefined;
-  if (json !== undefined && !/[\r\n]/.test(json) && json.trim() === json) return { ...head, value: json };
-  return { ...head, value64: value.toString("base64"), ...(json === undefined ? {} : { value: compact(json) }) };
+  if (json !== undefined && !/[\r\n]/.test(json) && json.trim() === json) return { value: json };
+  return { value: json === undefined ? undefined : compact(json), value64: value.toString("base64") };
 }
 
 export function isJson(contentType: string): boolean {
@@ -72,7 +80,8 @@ export function isJson(contentType: string): boolean {
 
 /** The line without its line break. `value` and `op` are written as they are stored, so that numbers keep their digits. */
 export function ndjsonLine(bucket: string, write: Write): string {
-  const { value, op, ...head } = fieldsOf(bucket, write);
+  const { key, key64, sort, contentType, expiresAt, value64, value, op } = fieldsOf(bucket, write);
+  const head = { bucket, key, key64, sort, contentType, expiresAt, value64 };
   const isText = "contentType" in write.content && !isJson(write.content.contentType);
   const start = JSON.stringify(write.key64 === undefined ? head : { ...head, ...databaseOf(write.key64) }).slice(0, -1);
   if (op !== undefined) return `${start},"op":${op}}`;

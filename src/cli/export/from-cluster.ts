@@ -1,9 +1,8 @@
 /**
  * The running cluster as the source of an export.
  *
- * Keys come page by page in the order of their tokens, so an export can continue after any page, and within a wide
- * row after any page of its cells. It is not a snapshot: each key is read when its page comes, and a key that is
- * deleted before that is missing.
+ * Keys and cells come with their values, page by page in the order of their tokens, so an export can continue after any
+ * page. It is not a snapshot: each key is read when its page comes, and a key that is deleted before that is missing.
  */
 
 import type { BucketsReport } from "../../api/reports/bucket-reports.js";
@@ -11,10 +10,12 @@ import type { ClusterStatus } from "../../api/reports/reports.js";
 import type {
   BatchResponse,
   CellPageResponse,
+  EntryResponse,
   ItemResponse,
   KeyPageResponse,
   ValueResponse,
 } from "../../api/responses.js";
+import { problemSubjectOf } from "../../client/requests/earlier-releases.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -34,7 +35,14 @@ import { PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { shown } from "../output/terminal.js";
 import { exportedContent, type Write } from "./exported.js";
-import { keysFrom, type NextCell, positionOfText, textOfPosition } from "./position.js";
+import {
+  type ExportPosition,
+  keysFrom,
+  type NextCell,
+  positionBehindEntries,
+  positionOfText,
+  textOfPosition,
+} from "./position.js";
 import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 
@@ -52,7 +60,7 @@ export async function clusterSource(
   return {
     cluster: status.cluster,
     type: settings.type,
-    read: (after) => pagesOf(reader, after),
+    read: (after) => reader.all(after),
     sayFindings: async (records) => {
       if (records === 0) await sayIfUnknown(bucket, options);
     },
@@ -100,16 +108,21 @@ async function sayTable(
   sayUnknownSettings(name, "the cluster has no definition of the table");
 }
 
-async function* pagesOf(reader: BucketReader, after: string | undefined): AsyncGenerator<Write | PageEnd> {
-  let position = positionOfText(after);
+/** Lists the keys and then reads their values, for nodes before release 0.8.0. */
+async function* listAndRead(
+  reader: BucketReader,
+  begin: ExportPosition,
+  prefix: string | undefined,
+): AsyncGenerator<Write | PageEnd> {
+  let position = begin;
   let share = 0;
-  let page = reader.keys(position.page);
+  let page = reader.keys(position.page, prefix);
   for (;;) {
     const { keys: listed, keys64 = [], next } = await page;
     const keys = keysFrom(listed, position.cell);
     // The next page is requested while the values of this one are read. If it fails, the error is thrown in the next
     // round.
-    if (next !== null) page = reader.keys(next);
+    if (next !== null) page = reader.keys(next, prefix);
     page.catch(() => {});
     for await (const item of reader.addresses(keys, keys64, position.cell)) {
       if ("nextCell" in item) yield { after: textOfPosition({ page: position.page, cell: item.nextCell }), share };
@@ -156,6 +169,48 @@ export class BucketReader {
 
   keys(after: string | undefined, prefix?: string): Promise<KeyPageResponse> {
     return this.requests.keys(this.bucket, after, this.level, prefix);
+  }
+
+  /** A page with `entries`, in the order of their storage keys. It is undefined if the node can list only keys. */
+  async entries(after: string | undefined, prefix?: string): Promise<KeyPageResponse | undefined> {
+    const query = { entries: "true", merge: "never", details: "true", after, prefix, r: this.level };
+    const request = { method: "GET", path: `/v1/buckets/${this.bucket}/keys`, query } as const;
+    try {
+      const page = await this.requests.ask<KeyPageResponse>(() => request, "listKeysMax");
+      return page.entries === undefined ? undefined : page;
+    } catch (error) {
+      if (error instanceof CommandFailure && problemSubjectOf(error.data ?? {}).missing === "parameter")
+        return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * The content behind the `after` of a page's end, or all of it. It comes in the order of storage keys only until a
+   * node cannot list `entries`. From then on, large values and keys that are not text may come out of order.
+   */
+  async *all(begin: string | undefined, prefix?: string): AsyncGenerator<Write | PageEnd> {
+    const position = positionOfText(begin);
+    if (position.cell !== undefined) return yield* listAndRead(this, position, prefix);
+
+    let after = position.page;
+    let share = 0;
+    let page = await this.entries(after, prefix);
+    while (page !== undefined) {
+      const { entries = [], next } = page;
+      // The next page is requested while the caller works on this one. If it fails, the error is thrown below.
+      const upcoming = next === null ? undefined : this.entries(next, prefix);
+      upcoming?.catch(() => {});
+      for (const entry of entries) for (const write of writesOf(entry, entry, this.type)) yield write;
+      if (next === null) return;
+
+      const last = entries.at(-1)?.key;
+      if (last !== undefined) share = shareBefore(last);
+      after = next;
+      yield { after, share };
+      page = await upcoming;
+    }
+    yield* listAndRead(this, positionBehindEntries(this.bucket, after), prefix);
   }
 
   /** The addresses of these keys or their cells, from the cell `begin` on. Between two pages of a row it names the next cell. */
@@ -207,7 +262,7 @@ export class BucketReader {
         // Values that did not fit into the response, and keys whose replicas were too slow, are read with the next
         // ones.
         if (result.status === 413 || result.status >= 500) again.push(address);
-        else yield { address, writes: [...writesOf(address, result, this.type)], context: result.context, readAt };
+        else yield { address, writes: writesOfResult(address, result, this.type), context: result.context, readAt };
       }
       if (again.length === results.length) {
         const { code, detail } = results[0] as ItemResponse;
@@ -218,12 +273,20 @@ export class BucketReader {
   }
 }
 
-function* writesOf({ key = "", key64, sort }: Address, result: ItemResponse, type: string): Generator<Write> {
-  if (result.status === 404) return;
-  if (result.status >= 400) throw failure(`${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
-  const values = result.status === 300 ? (result.siblings ?? []) : [result as ValueResponse];
-  for (const { value, contentType, expiresAt } of values) {
+function writesOfResult(address: Address, result: ItemResponse, type: string): Write[] {
+  if (result.status === 404) return [];
+  if (result.status >= 400)
+    throw failure(`${shown(address.key64 ?? address.key ?? "")}: ${result.code}: ${result.detail}`);
+  return writesOf(address, result, type);
+}
+
+function writesOf(
+  { key = "", key64, sort }: Pick<EntryResponse, "key" | "key64" | "sort">,
+  stored: EntryResponse | ItemResponse,
+  type: string,
+): Write[] {
+  return (stored.siblings ?? [stored as ValueResponse]).map(({ value, contentType, expiresAt }) => {
     const put = { value: Buffer.from(value, "base64"), contentType, expiresAt };
-    yield { key, key64, sort, content: exportedContent(type, put, result.op) };
-  }
+    return { key, key64, sort, content: exportedContent(type, put, stored.op) };
+  });
 }

@@ -1,10 +1,12 @@
 /**
  * The place from which an export goes on, and its text for `--after` and for the file of `--resume`.
  *
- * It is a page of keys, and within a wide row also a cell, so that no row has to be written or repeated as a whole.
+ * It is the end of a page of entries. Where a node lists only keys, it is a page of keys, and within a wide row also a
+ * cell. So no row has to be written or repeated as a whole.
  */
 import { textOf, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
+import { positionIn } from "../../util/page-token.js";
 import { usage } from "../exit.js";
 
 /** The first cell of a wide row that is not exported yet. */
@@ -35,6 +37,17 @@ export function positionOfText(text: string | undefined): ExportPosition {
   const [key, sort] = parts.map((part) => textOf(Buffer.from(part, "base64url")));
   if (parts.length !== 2 || !key || !sort) throw usage("--after is not a position that an export has printed");
   return { page: page || undefined, cell: { key, sort } };
+}
+
+/**
+ * The position behind a page of entries, for a node that lists only keys. Such a page may end within a row, whose key
+ * that node lists again.
+ */
+export function positionBehindEntries(bucket: string, page: string | undefined): ExportPosition {
+  const end = page === undefined ? undefined : positionIn(bucket, Buffer.from(page, "base64url"));
+  const key = end && textOf(end.key);
+  const sort = end && textOf(end.sort);
+  return { page, cell: key && sort ? { key, sort } : undefined };
 }
 
 /** The keys of a page that are not exported completely. Keys are listed in the order of their tokens. */

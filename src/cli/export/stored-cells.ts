@@ -9,10 +9,10 @@ import { exportedContent, type Write } from "./exported.js";
 export function writesOfCell(type: string, key: Uint8Array, sort: Uint8Array, contents: readonly Content[]): Write[] {
   const text = textOf(key);
   const key64 = text === undefined ? asBuffer(key).toString("base64url") : undefined;
-  const address = { key: text ?? "", key64, sort: textOf(sort) || undefined };
   return contents.map(({ value, contentType, expiresAtMs, fields }) => {
     const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
     const op = fields === undefined ? undefined : editJson(fields as Fields);
-    return { ...address, content: exportedContent(type, { value: asBuffer(value), contentType, expiresAt }, op) };
+    const content = exportedContent(type, { value: asBuffer(value), contentType, expiresAt }, op);
+    return { key: text ?? "", key64, sort: textOf(sort) || undefined, content };
   });
 }

@@ -1,29 +1,19 @@
 /**
- * `getMany` and `entries`: reads of any number of keys, in batches that keep to the limits of the nodes.
+ * `getMany`: reads of any number of keys, in batches that keep to the limits of the nodes.
  */
 
 import type { EveryField } from "../../util/every-field.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, MurmurError } from "../errors.js";
-import { askAny, countdown, type JsonCall, learnBuckets } from "../requests/cluster-call.js";
+import { askAny, countdown, type JsonCall } from "../requests/cluster-call.js";
 import { isPatient } from "../requests/operation.js";
 import type { PlainBucket } from "../requests/plain-gets.js";
 import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
-import { closable } from "../time/closable.js";
 import { checkedKeys } from "../transactions/items.js";
 import type { BatchOptions, BatchRead, BatchReadResult } from "../types/batch-types.js";
-import type {
-  Abort,
-  EntriesOptions,
-  Entry,
-  GetManyOptions,
-  GetManyResult,
-  GetResult,
-  KeyList,
-} from "../types/options.js";
+import type { GetManyOptions, GetManyResult, GetResult, KeyList } from "../types/options.js";
 import { batchOf, SMALL_BATCH_ITEMS_MAX } from "./batch.js";
-import { allCells, pagesOfKeys, untilAborted } from "./listing.js";
 
 /** Each plain get counts as a call, and a batch as one. So a busy client sends batches, and stays within its limit. */
 const PLAIN_SHARE_OF_LIMIT = 1 / 8;
@@ -108,38 +98,5 @@ async function readBatch(
   } catch (error) {
     if (!(error instanceof MurmurError) || error.code !== "too-large") throw error;
     return options.reads.map(() => ({ ok: false, error }));
-  }
-}
-
-export function entriesOf<Value>(
-  shared: ClientDeps,
-  bucket: string,
-  options: EntriesOptions,
-): AsyncGenerator<Entry<Value>, void, undefined> {
-  return closable(options, (signal) => allEntries(shared, bucket, options, signal));
-}
-
-async function* allEntries<Value>(
-  shared: ClientDeps,
-  bucket: string,
-  options: EntriesOptions,
-  signal: Abort,
-): AsyncGenerator<Entry<Value>, void, undefined> {
-  checkOptions("entries", options);
-  const { prefix, after, limit, consistency, r, timeoutMs, single } = options;
-  const reading = { consistency, r, timeoutMs, single, signal };
-  const { knownNodes } = shared;
-  if (knownNodes.hasCells(bucket) === undefined) await learnBuckets(shared, reading);
-  for await (const keys of pagesOfKeys("entries", shared, bucket, { ...reading, prefix, after, limit })) {
-    if (knownNodes.hasCells(bucket)) {
-      for (const key of keys) {
-        for await (const cell of allCells<Value>(shared, bucket, key, reading)) yield { key, ...cell };
-      }
-    } else {
-      const results = await getMany<Value>(shared, bucket, keys, reading);
-      // A key may have been deleted, or have expired, since it was listed.
-      const entries = results.flatMap(({ found, ...rest }, at) => (found ? { key: keys[at] as string, ...rest } : []));
-      yield* untilAborted(entries, signal);
-    }
   }
 }

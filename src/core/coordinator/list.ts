@@ -1,27 +1,33 @@
 /**
  * Lists the keys of a bucket, a page at a time, in the order of their tokens.
  *
- * One partition after the other is scanned (`scan`), and several at once where keys are sparse. Keys on which the
+ * One partition after the other is scanned (scan.ts), and several at once where keys are sparse. Keys on which the
  * replicas differ are read at the same level, which also repairs them. So a key that exists the whole time is listed
  * exactly once, and a key whose delete was acknowledged before is not listed, as with single reads.
+ *
+ * A listing can return the values too. Most of them come with the scans, and the others are read like the keys on which
+ * the replicas differ.
  *
  * The work for one page is bounded: after `listRowsMax` records, or half of the deadline, the page ends and says where
  * to go on. So a bucket with few keys among many of other buckets does not time out. The scans of one wave share their
  * messages, as in a batch.
  */
 
-import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { compareBytes, equalBytes, NO_BYTES } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { RequestTime } from "../../util/request-time.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
-import { hasValue } from "../crdt/lattice.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import { isDue } from "../crdt/agreed-expiry.js";
+import { bytesOfView, hasValue, type View } from "../crdt/lattice.js";
+import type { AnyLattice } from "../crdt/registry.js";
 import { SLICE_RECORDS, SLICE_WEIGHT, type Slicing } from "../jobs/background-queue.js";
-import type { NodeId } from "../ports.js";
+import { unlessUnusable } from "../replica/damage.js";
 import {
   encodeStorageKey,
-  isPosition,
-  isStorageKey,
+  hasKeyPrefix,
+  hasSortKey,
   keyIn,
   partitionIn,
   partitionTokens,
@@ -31,7 +37,6 @@ import {
   sortIn,
   tokenIn,
 } from "../replica/storage-keys.js";
-import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
 import { type BatchingDeps, batch, withSharedMessages } from "./batch.js";
 import type { Checked } from "./coordinator.js";
@@ -40,118 +45,10 @@ import {
   EXPIRIES_AT_ONCE_MAX,
   type Failed,
   type Failure,
-  failureBeforeSending,
-  hereOf,
   isAgreed,
-  locateRecord,
-  type ReadOutcome,
-  type RestartOptions,
   refusalToBegin,
 } from "./coordinator.js";
-import { countedResponses, planFor } from "./quorum.js";
-import { QuorumRequest } from "./quorum-request.js";
-
-interface ScanRequest {
-  readonly bucket: string;
-  /** Where the page begins. The page ends at the end of this partition at the latest. */
-  readonly position: Uint8Array;
-  readonly keysMax: number;
-  readonly level: Level;
-  readonly timeoutMs: number;
-  readonly hedge: Hedge;
-  readonly allowance?: Allowance | undefined;
-}
-
-interface Candidate {
-  readonly storageKey: Uint8Array;
-  /**
-   * Whether all replicas that count have the record with the same digest, so that it exists. Otherwise only a read can
-   * tell.
-   */
-  readonly isUnanimous: boolean;
-}
-
-interface JoinedPage {
-  /** The keys that any replica has listed, in the order of their records. */
-  readonly candidates: readonly Candidate[];
-  /** Where the page ends, or undefined if it reaches the end of the partition. */
-  readonly next: Uint8Array | undefined;
-  /** The largest number of records that one replica has looked at. */
-  readonly recordsSeen: number;
-}
-
-interface Scanned {
-  readonly ok: true;
-  readonly page: JoinedPage;
-}
-
-type ScanOutcome = Scanned | Failed;
-
-/**
- * Scans one page of a bucket's keys in one partition, at a level; `done` is called exactly once.
- *
- * The path is that of a read: plan, ask, respond or fail. If all replicas have the same digest of a record, a read of
- * that key would find the same.
- */
-function scan(deps: CoordinatorDeps, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
-  const { bucket, keysMax, position } = request;
-  const plan = planFor(request.level, locateRecord(deps, position).replicas, hereOf(deps));
-  if (plan.ok)
-    new ScanPath(deps, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
-  else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
-}
-
-class ScanPath extends QuorumRequest<"scan", Scanned> {
-  declare protected readonly request: ScanRequest;
-  private readonly pages = new Map<NodeId, ScanPage>();
-
-  protected beginAgain(again: RestartOptions): void {
-    scan(this.deps, { ...this.request, ...again }, this.done);
-  }
-
-  protected onReply(node: NodeId, reply: ScanReply | Refused): void {
-    const page = reply.kind === "scan-reply" ? reply.pages[0] : undefined;
-    if (page?.isReady && isWellFormed(page)) this.pages.set(node, page);
-    else this.onUncounted(node, reply);
-  }
-
-  protected received(): number {
-    return countedResponses(
-      this.plan.groups,
-      ({ replicas }) => replicas.filter(({ node }) => this.pages.has(node)).length,
-    );
-  }
-
-  protected respond(): void {
-    this.done({ ok: true, page: joinPages([...this.pages.values()]) });
-  }
-}
-
-function isWellFormed({ keys, next }: ScanPage): boolean {
-  return keys.every(({ storageKey }) => isStorageKey(storageKey)) && (next === undefined || isPosition(next));
-}
-
-/**
- * Joins the pages of several replicas. The result ends where the shortest page ends: behind it one replica has not
- * looked.
- */
-export function joinPages(pages: readonly ScanPage[]): JoinedPage {
-  const next = pages
-    .map((page) => page.next)
-    .reduce((least, end) => (least === undefined || (end && compareBytes(end, least) < 0) ? end : least), undefined);
-  const responses = new Map<string, { storageKey: Uint8Array; digest: Uint8Array | undefined; count: number }>();
-  for (const { storageKey, digest } of pages.flatMap((page) => page.keys)) {
-    if (next !== undefined && compareBytes(storageKey, next) >= 0) continue;
-    const mapKey = bytesToMapKey(storageKey);
-    const known = responses.get(mapKey);
-    if (known === undefined) responses.set(mapKey, { storageKey, digest, count: digest === undefined ? 0 : 1 });
-    else if (digest !== undefined && known.digest !== undefined && equalBytes(digest, known.digest)) known.count++;
-  }
-  const candidates = [...responses.values()]
-    .map(({ storageKey, count }) => ({ storageKey, isUnanimous: count === pages.length }))
-    .sort((a, b) => compareBytes(a.storageKey, b.storageKey));
-  return { candidates, next, recordsSeen: Math.max(...pages.map((page) => page.recordsSeen)) };
-}
+import { type Candidate, type JoinedPage, type ScanOutcome, scan } from "./scan.js";
 
 /** Where a page begins: after the cells of `key` up to `sort`, or at the first key of `token` if `key` is empty. */
 export interface ListPosition {
@@ -170,8 +67,8 @@ export interface ListRequest extends Checked {
    * all of them.
    */
   readonly prefix?: Uint8Array | undefined;
-  /** Lists a key once for each of its cells, whose sort keys the outcome has in `sorts`. */
-  readonly isOfCells?: boolean | undefined;
+  /** Lists each key, or each cell of a row, with its value. The outcome then has `entries`, and its `keys` are empty. */
+  readonly wantsValues?: boolean | undefined;
   readonly keysMax: number;
   readonly level: Level;
   readonly timeoutMs: number;
@@ -179,12 +76,19 @@ export interface ListRequest extends Checked {
   readonly allowance?: Allowance | undefined;
 }
 
+/** A key or a cell, with what a read of it would return. */
+export interface ListedEntry {
+  readonly key: Uint8Array;
+  readonly sort: Uint8Array | undefined;
+  readonly view: View;
+}
+
 export type ListOutcome =
   /** A page may have fewer keys than asked for, even none. Only a page without `next` is the last one. */
   | {
       readonly ok: true;
       readonly keys: readonly Uint8Array[];
-      readonly sorts?: readonly Uint8Array[];
+      readonly entries?: readonly ListedEntry[];
       readonly next: ListPosition | undefined;
     }
   | Failed;
@@ -210,12 +114,20 @@ const SLOW_PAGE_MS = 50;
 /** A wave of such partitions may have this multiple of `listRangesMax`. */
 const SPARSE_WAVE_FACTOR = 16;
 
+/** A record that a scan has found. */
+interface Found {
+  readonly storageKey: Uint8Array;
+  /** What its state or its read has shown. A listing of keys needs neither for a unanimous record. */
+  outcome: { readonly ok: true; readonly view: View } | Failed | undefined;
+}
+
 class ListPath {
   private readonly deps: BatchingDeps;
   private readonly placement: number;
   private readonly time: RequestTime;
   private readonly keys: Uint8Array[] = [];
-  private readonly sorts: Uint8Array[] = [];
+  private readonly entries: ListedEntry[] = [];
+  private valueBytes = 0;
   /** The position before which everything is listed. It is undefined at the end of the bucket. */
   private cursor: Uint8Array | undefined;
   private hasAdvanced = false;
@@ -223,7 +135,9 @@ class ListPath {
   private partitionsSeen = 0;
   private width = 1;
   /** How many keys on which the replicas differ are read at once. */
-  private disputedMax: number;
+  private readonly disputedMax: number;
+  /** How many keys are read at once for any reason. It falls when their values do not fit into a batch. */
+  private readsMax = Number.POSITIVE_INFINITY;
 
   constructor(
     private readonly alone: CoordinatorDeps,
@@ -246,6 +160,11 @@ class ListPath {
   nextWave(): void {
     const { cursor } = this;
     if (cursor === undefined || this.wanted === 0 || this.hasWorkedEnough()) return this.respond();
+    const { allowance } = this.request;
+    // Of the waves before, only the listed keys and their values are kept.
+    allowance?.drop();
+    if (this.valueBytes > 0 && allowance?.take(this.valueBytes, "arrived") !== undefined) return this.respond();
+
     if (this.slicing?.mustYield()) this.slicing.add(SLICE_WEIGHT, (onEnd) => this.scanWave(cursor, onEnd));
     else this.scanWave(cursor, () => {});
   }
@@ -254,11 +173,11 @@ class ListPath {
     const positions = this.positionsFrom(cursor);
     const share = Math.ceil((2 * this.sought) / positions.length) + SPARE_KEYS;
     const keysMax = Math.min(this.sought, share);
-    const { bucket, level, hedge, allowance } = this.request;
-    // Of the waves before, only the listed keys are kept.
-    allowance?.drop();
+    const { bucket, level, hedge, allowance, wantsValues, prefix = NO_BYTES } = this.request;
+    const statesPrefix = wantsValues ? prefix : undefined;
+    const timeoutMs = this.time.remainingMs;
     const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
-      scan(this.deps, { bucket, level, hedge, allowance, position, keysMax, timeoutMs: this.time.remainingMs }, done);
+      scan(this.deps, { bucket, level, hedge, allowance, position, keysMax, statesPrefix, timeoutMs }, done);
     each(positions, scanFrom, (outcomes) => {
       onEnd();
       this.onWave(positions, outcomes);
@@ -292,8 +211,7 @@ class ListPath {
   }
 
   private hasPrefix(storageKey: Uint8Array): boolean {
-    const { prefix } = this.request;
-    return prefix === undefined || equalBytes(keyIn(storageKey).subarray(0, prefix.length), prefix);
+    return hasKeyPrefix(storageKey, this.request.prefix ?? NO_BYTES);
   }
 
   /** Where the scan goes on after a page that is cut. The other cells of a key without the prefix are skipped. */
@@ -322,51 +240,61 @@ class ListPath {
     return Math.min(fitting, SPARSE_WAVE_FACTOR * listRangesMax);
   }
 
-  /** Reads the keys on which the replicas differ, in one batch, and no more of them than have room in it. */
+  /** Reads the keys that the scans have left in doubt, in one batch, and no more of them than have room in it. */
   private resolve(candidates: readonly Candidate[], cursor: Uint8Array | undefined, failure?: Failure): void {
-    const { bucket, level, hedge, allowance } = this.request;
-    const disputed = candidates.filter(({ isUnanimous }) => !isUnanimous);
-    const over = candidates.indexOf(disputed[this.disputedMax] as Candidate);
-    if (over > 0) {
-      const last = candidates[over - 1] as Candidate;
-      return this.resolve(candidates.slice(0, over), positionAfter(last.storageKey));
+    const { bucket, wantsValues } = this.request;
+    const lattice = this.deps.latticeOf(bucket);
+    const nowMs = this.deps.hybridClock.nowMs();
+    const found: Found[] = [];
+    const unread: Found[] = [];
+    let disputed = 0;
+    for (const { storageKey, isUnanimous, state } of candidates) {
+      const view = state && unlessUnusable(() => settledView(lattice, state, nowMs), undefined);
+      const record: Found = { storageKey, outcome: view && { ok: true, view } };
+      if (wantsValues ? view === undefined : !isUnanimous) {
+        // A record that only lacks its state needs no round of consensus.
+        if (!isUnanimous || state !== undefined) disputed++;
+        if (disputed > this.disputedMax || unread.length === this.readsMax) break;
+        unread.push(record);
+      }
+      found.push(record);
     }
-    const rest = {
-      bucket,
-      level,
-      hedge,
-      allowance,
-      timeoutMs: this.time.remainingMs,
-      readRepair: true,
-      isInParts: true,
-    };
-    const reads = disputed.map(({ storageKey }) => ({
-      ...rest,
-      key: keyIn(storageKey),
-      sort: sortIn(storageKey),
-    }));
-    batch(this.alone, { reads, writes: [] }, (outcome) => {
-      const outcomes = new Map(disputed.map((candidate, index) => [candidate, outcome.reads[index] as ReadOutcome]));
-      this.take(candidates, outcomes, cursor, failure);
+
+    this.read(unread, () => {
+      if (found.length === candidates.length) this.take(found, cursor, failure);
+      else this.take(found, positionAfter((found.at(-1) as Found).storageKey));
     });
   }
 
-  private take(
-    candidates: readonly Candidate[],
-    outcomes: ReadonlyMap<Candidate, ReadOutcome>,
-    cursor: Uint8Array | undefined,
-    failure?: Failure,
-  ): void {
-    for (const candidate of candidates) {
-      const outcome = outcomes.get(candidate);
-      if (outcome?.ok === false) return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
-      const isAlive = outcome === undefined || hasValue(outcome.view);
-      if (isAlive) this.list(candidate.storageKey);
-      this.moveTo(
-        isAlive && !this.request.isOfCells
-          ? positionBehindKey(candidate.storageKey)
-          : positionAfter(candidate.storageKey),
-      );
+  private read(records: readonly Found[], onRead: () => void): void {
+    const { bucket, level, hedge, allowance, wantsValues } = this.request;
+    const timeoutMs = this.time.remainingMs;
+    const reads = records.map(({ storageKey }) => ({
+      bucket,
+      key: keyIn(storageKey),
+      sort: sortIn(storageKey),
+      level,
+      hedge,
+      allowance,
+      timeoutMs,
+      readRepair: true,
+      isInParts: !wantsValues,
+    }));
+    batch(this.alone, { reads, writes: [] }, (outcome) => {
+      for (const [index, record] of records.entries()) record.outcome = outcome.reads[index];
+      onRead();
+    });
+  }
+
+  /** Adds records to the page, up to the first one that could not be read or has no room. */
+  private take(found: readonly Found[], cursor: Uint8Array | undefined, failure?: Failure): void {
+    for (const [index, { storageKey, outcome }] of found.entries()) {
+      if (outcome?.ok !== false && this.add(storageKey, outcome?.view)) continue;
+
+      const previous = found[index - 1];
+      if (previous !== undefined) this.moveTo(positionAfter(previous.storageKey));
+      if (outcome?.ok !== false) return this.respond();
+      return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
     }
     this.moveTo(cursor);
     this.goOn(failure);
@@ -380,8 +308,8 @@ class ListPath {
   private mayReadFewer({ kind }: Failure): boolean {
     const { batchAnswerBytesMax, valueBytesMax } = this.deps.limits;
     const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / valueBytesMax));
-    const mayRead = kind === "too-large" && this.disputedMax > 1;
-    if (mayRead) this.disputedMax = this.disputedMax > fitting ? fitting : 1;
+    const mayRead = kind === "too-large" && this.readsMax > 1;
+    if (mayRead) this.readsMax = this.readsMax > fitting ? fitting : 1;
     return mayRead;
   }
 
@@ -397,13 +325,26 @@ class ListPath {
     else this.done({ ok: false, failure });
   }
 
-  /** Adds a key to the page. A key exists if one of its cells does, and is listed once. */
-  private list(storageKey: Uint8Array): void {
-    const { isOfCells } = this.request;
+  /** Adds a record to the page, unless it has no value. Returns false if the page has no room for it. */
+  private add(storageKey: Uint8Array, view: View | undefined): boolean {
+    if (view !== undefined && !hasValue(view)) return true;
+    if (this.request.wantsValues) return this.addEntry(storageKey, view as View);
+
+    // A key exists if one of its cells does, and is listed once.
     const key = keyIn(storageKey);
     const last = this.keys.at(-1);
-    if (isOfCells) this.sorts.push(sortIn(storageKey));
-    if (isOfCells || last === undefined || !equalBytes(last, key)) this.keys.push(key);
+    if (last === undefined || !equalBytes(last, key)) this.keys.push(key);
+    this.moveTo(positionBehindKey(storageKey));
+    return true;
+  }
+
+  /** The first entry always has room, as a read of its key would. */
+  private addEntry(storageKey: Uint8Array, view: View): boolean {
+    const valueBytes = this.valueBytes + bytesOfView(view);
+    if (valueBytes > this.deps.limits.batchAnswerBytesMax && this.entries.length > 0) return false;
+    this.valueBytes = valueBytes;
+    this.entries.push({ key: keyIn(storageKey), sort: hasSortKey(storageKey) ? sortIn(storageKey) : undefined, view });
+    return true;
   }
 
   /** Moves the cursor, but only forward: after a listed key, its other cells are skipped. */
@@ -416,7 +357,7 @@ class ListPath {
   private respond(): void {
     const { cursor } = this;
     const next = cursor === undefined ? undefined : listPositionOf(cursor);
-    this.done({ ok: true, keys: this.keys, next, ...(this.request.isOfCells && { sorts: this.sorts }) });
+    this.done({ ok: true, keys: this.keys, next, ...(this.request.wantsValues && { entries: this.entries }) });
   }
 
   private positionsFrom(cursor: Uint8Array): Uint8Array[] {
@@ -437,7 +378,7 @@ class ListPath {
   }
 
   private get wanted(): number {
-    return this.request.keysMax - this.keys.length;
+    return this.request.keysMax - this.keys.length - this.entries.length;
   }
 
   /** How many keys the next wave asks for. Few of them may have the prefix. */
@@ -447,8 +388,19 @@ class ListPath {
   }
 
   private hasWorkedEnough(): boolean {
+    if (this.valueBytes >= this.deps.limits.scanBytesMax) return true;
     return this.hasAdvanced && (this.time.isMostlyOver || this.recordsSeen >= this.deps.limits.listRowsMax);
   }
+}
+
+/**
+ * What a read returns if its replicas all have this state. It is undefined if only consensus can tell: an agreed value
+ * is due to expire, or a transaction has locked it.
+ */
+function settledView(lattice: AnyLattice, encoded: Uint8Array, nowMs: number): View | undefined {
+  const state = lattice.decode(encoded);
+  const cell = lattice.tag === agreed.tag ? (state as Agreed) : undefined;
+  return cell?.slot?.kind === "lock" || isDue(cell, nowMs) ? undefined : lattice.view(state, nowMs);
 }
 
 function listPositionOf(position: Uint8Array): ListPosition {

@@ -4,6 +4,7 @@
  */
 
 import { bytesToMapKey, compareBytes, copyOf, equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import { isDue } from "../crdt/agreed-expiry.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
@@ -20,7 +21,7 @@ import type { ReplicaDeps } from "./replica.js";
 import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 import {
   bucketIn,
-  digestOfRecord,
+  hasKeyPrefix,
   isPosition,
   isSpan,
   isStorageKey,
@@ -45,6 +46,8 @@ interface Allowance {
 
 /** Each scan has a fixed cost, so it reads at least this many records. */
 const SCAN_RECORDS_MIN = 16;
+/** A larger state is not sent with its key. The coordinator reads it in a batch, which has a bound of bytes. */
+const SCANNED_STATE_BYTES_MAX = 4096;
 const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, recordsSeen: 0 };
 
 /**
@@ -66,13 +69,13 @@ export class KeyScanner {
   ) {}
 
   /** One page from each position, or from as many of the first ones as one message may read. */
-  scan({ bucket, keysMax, positions }: Scan): ScanPage[] {
+  scan(request: Scan): ScanPage[] {
     const { scanRowsMax, scanBytesMax } = this.deps.limits;
     const allowance = { records: scanRowsMax, bytes: scanBytesMax };
     const pages: ScanPage[] = [];
-    for (const position of positions) {
+    for (const position of request.positions) {
       if (allowance.records <= 0 || allowance.bytes <= 0) break;
-      pages.push(this.page(bucket, keysMax, position, allowance));
+      pages.push(this.page(request, position, allowance));
       // An empty page costs something too.
       allowance.records--;
     }
@@ -95,10 +98,11 @@ export class KeyScanner {
     });
   }
 
-  private page(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
+  private page(request: Scan, position: Uint8Array, allowance: Allowance): ScanPage {
     if (!this.isReadyFor(position)) return NOT_MINE;
+    const { bucket } = request;
     try {
-      const page = this.readPage(bucket, keysMax, position, allowance);
+      const page = this.readPage(request, position, allowance);
       const isAgreed = this.deps.latticeOf(bucket).tag === agreed.tag;
       return isAgreed ? this.withAcceptedStates(bucket, page, position, allowance) : page;
     } catch (error) {
@@ -108,7 +112,8 @@ export class KeyScanner {
     }
   }
 
-  private readPage(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
+  private readPage(request: Scan, position: Uint8Array, allowance: Allowance): ScanPage {
+    const { bucket, keysMax } = request;
     const end = this.endOfPartition(position);
     const keys: ScannedKey[] = [];
     const allowed = allowance.records;
@@ -116,7 +121,7 @@ export class KeyScanner {
     let next: Uint8Array | undefined;
     for (const span of this.directory.spans(bucket, position, end, entriesMax)) {
       const recordsLeft = allowance.records;
-      next = this.readSpan(bucket, keysMax, span, keys, allowance);
+      next = this.readSpan(request, span, keys, allowance);
       if (next !== undefined) break;
       const isWholeEntry = span.from !== position && span.to !== end;
       if (!isWholeEntry || allowance.records < recordsLeft) continue;
@@ -128,13 +133,8 @@ export class KeyScanner {
   }
 
   /** Adds the keys of a span to `keys`. Returns where to go on if a limit was reached, and otherwise undefined. */
-  private readSpan(
-    bucket: string,
-    keysMax: number,
-    span: Span,
-    keys: ScannedKey[],
-    allowance: Allowance,
-  ): Uint8Array | undefined {
+  private readSpan(request: Scan, span: Span, keys: ScannedKey[], allowance: Allowance): Uint8Array | undefined {
+    const { bucket, keysMax } = request;
     let from: Uint8Array | undefined = span.from;
     let recordsWanted = keysMax - keys.length;
     while (from !== undefined && keys.length < keysMax && allowance.records > 0 && allowance.bytes > 0) {
@@ -146,7 +146,7 @@ export class KeyScanner {
       allowance.bytes -= bytes;
       recordsWanted = 2 * rowsMax;
       this.directory.upkeep.onListed(bucket, records);
-      from = this.take(bucket, keysMax, records, keys);
+      from = this.take(request, records, keys);
       if (isAll && keys.length < keysMax) from = undefined;
     }
     return from;
@@ -177,16 +177,12 @@ export class KeyScanner {
   }
 
   /** Adds the keys of `bucket` that have a value among `records`. Returns the position behind the last record read. */
-  private take(
-    bucket: string,
-    keysMax: number,
-    records: readonly StoreEntry[],
-    keys: ScannedKey[],
-  ): Uint8Array | undefined {
+  private take(request: Scan, records: readonly StoreEntry[], keys: ScannedKey[]): Uint8Array | undefined {
+    const { bucket, keysMax } = request;
     const markOf = this.markReader(bucket);
     for (const record of records) {
       if (bucketIn(record.key) !== bucket) continue;
-      const scanned = this.scanned(bucket, record, markOf(record.key));
+      const scanned = this.scanned(request, record, markOf(record.key));
       if (scanned !== undefined) keys.push(scanned);
       if (keys.length === keysMax) return positionAfter(record.key);
     }
@@ -212,7 +208,7 @@ export class KeyScanner {
 
   /** The entry of a record in a page, or undefined for a record without a value. */
   private scanned(
-    bucket: string,
+    { bucket, statesPrefix }: Scan,
     { key: storageKey, value: record }: StoreEntry,
     mark: StoredMark,
   ): ScannedKey | undefined {
@@ -220,15 +216,25 @@ export class KeyScanner {
     const { latticeOf, hybridClock } = this.deps;
     const lattice = latticeOf(bucket);
     try {
-      const state = lattice.decode(stateOfRecord(storageKey, record));
+      const encoded = stateOfRecord(storageKey, record);
+      const state = lattice.decode(encoded);
       // One replica's clock does not decide that an agreed value has expired, so the coordinator reads the key.
       if (lattice.tag === agreed.tag && isDue(state as Agreed, hybridClock.nowMs()))
         return { storageKey, digest: undefined };
       const isAbsent =
         lattice.isAbsent(state, hybridClock.nowMs()) ||
         mark?.covers(sortIn(storageKey), lattice.lastStamp(state)) === true;
-      if (isAbsent) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
-      return isAbsent ? undefined : { storageKey, digest: copyOf(digestOfRecord(record)) };
+      if (isAbsent) {
+        this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
+        return undefined;
+      }
+
+      const digest = copyOf(record, DIGEST_BYTES);
+      const sendsState =
+        statesPrefix !== undefined &&
+        encoded.length <= SCANNED_STATE_BYTES_MAX &&
+        hasKeyPrefix(storageKey, statesPrefix);
+      return sendsState ? { storageKey, digest, state: encoded } : { storageKey, digest };
     } catch (error) {
       if (!isUnusable(error)) throw error;
       this.onDamaged(storageKey);

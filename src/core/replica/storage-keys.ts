@@ -97,6 +97,10 @@ export function keyIn(storageKey: Uint8Array): Uint8Array {
   return storageKey.subarray(start, start + asBuffer(storageKey).readUInt16BE(bucketEnd));
 }
 
+export function hasKeyPrefix(storageKey: Uint8Array, prefix: Uint8Array): boolean {
+  return prefix.length === 0 || equalBytes(keyIn(storageKey).subarray(0, prefix.length), prefix);
+}
+
 /** The sort key of a record, or of a position behind it. */
 export function sortIn(storageKey: Uint8Array): Uint8Array {
   return storageKey.subarray(keyEndOf(storageKey));

@@ -67,8 +67,12 @@ export class BudgetedReads {
     this.fetchMany(plan, done);
   };
 
-  readonly list: NodeApi["list"] = (request, done, background) =>
-    this.fetchMany(this.planOf(request, background, this.node.list, sizeWithoutValues), done);
+  readonly list: NodeApi["list"] = (request, done, background) => {
+    const plan = this.planOf(request, background, this.node.list, (page) =>
+      page.ok ? bytesOf(page.entries ?? []) : undefined,
+    );
+    this.fetchMany(plan, done);
+  };
 
   readonly changes: NodeApi["changes"] = (request, done) => {
     let endWait: (() => void) | undefined;

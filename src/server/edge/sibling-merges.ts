@@ -6,7 +6,11 @@
 import type { Address } from "../../api/address.js";
 import { lastExpiryMs } from "../../api/value-json.js";
 import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
-import { textOf } from "../../util/bytes.js";
+import type { ListedEntry, ListPosition } from "../../core/coordinator/list.js";
+import { bytesOfView } from "../../core/crdt/lattice.js";
+import { orderedToken } from "../../core/replica/storage-keys.js";
+import { NO_BYTES, textOf } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
 import type { Mergers } from "./budgeted-reads.js";
 import type { Edge } from "./edge.js";
 
@@ -60,6 +64,58 @@ export function mergeReads(
       if (pending === 0) done(results);
     });
   }
+}
+
+export type MergedEntry = ListedEntry & { readonly isMerged?: boolean };
+
+export interface EntryPage {
+  readonly ok: true;
+  readonly entries?: readonly MergedEntry[];
+  readonly next: ListPosition | undefined;
+}
+
+/**
+ * `mergeSiblings` for the entries of a listing. They are merged one after the other, because a page has more of them
+ * than may wait for a merge function. The page ends early if its time is over or its values have grown too large.
+ */
+export async function mergePage(
+  { mergers, limits, readBudget }: Pick<Edge, "mergers" | "limits" | "readBudget">,
+  bucket: string,
+  { entries: listed = [], next }: EntryPage,
+  deadlineMs: number,
+): Promise<EntryPage> {
+  const account = readBudget.open();
+  for (const { view } of listed) readBudget.add(account, bytesOfView(view));
+  const entries: MergedEntry[] = [];
+  let merges = 0;
+  try {
+    for (const entry of listed) {
+      const { key, view } = entry;
+      if (view.contents.length < 2) {
+        entries.push(entry);
+        continue;
+      }
+      const isSpent = performance.now() > deadlineMs || account.bytes > limits.batchAnswerBytesMax;
+      if (isSpent && merges > 0)
+        return { ok: true, entries, next: { token: orderedToken(tokenOf(key)), key, sort: NO_BYTES } };
+
+      const merged = await mergeEntry(mergers, bucket, entry);
+      merges++;
+      readBudget.add(account, bytesOfView(merged.view) - bytesOfView(view));
+      entries.push(merged);
+    }
+    return { ok: true, entries, next };
+  } finally {
+    account.close();
+  }
+}
+
+async function mergeEntry(mergers: Mergers, bucket: string, entry: ListedEntry): Promise<MergedEntry> {
+  const read: ReadOutcome = { ok: true, view: entry.view, replicas: [], repaired: [] };
+  const result = await new Promise<MergedOutcome>((done) =>
+    mergeSiblings(mergers, { bucket, key: entry.key }, read, done),
+  );
+  return result.ok && result.isMerged ? { ...entry, view: result.view, isMerged: true } : entry;
 }
 
 function bytesOf(outcome: ReadOutcome): number {

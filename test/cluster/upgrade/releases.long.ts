@@ -17,6 +17,7 @@ import { eventually } from "../../eventually.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { bucketsOf, Program } from "./program.js";
 import { fileOf, moduleOf, packageOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { assertEqualWalks } from "./walks.js";
 
 /** How many rounds each program makes, at least, in each state of the cluster. */
 const ROUNDS = 3;
@@ -179,6 +180,7 @@ for (const release of RELEASES) {
         for (const program of programs) await program.check();
         await single.round();
         await assertOldOnesNamed(node, nodes, release);
+        if (node.id === "n1") await assertEqualWalks(node, nodes[2] as TestNode, (working[1] as Program).rounds);
         if (node.id === "n1" && !release.hasTtlNone)
           await assertLastingValues(cluster.file, node, nodes[2] as TestNode);
         if (release.hasTransactions) await assertTransactions(nodes, `after ${node.id}`);

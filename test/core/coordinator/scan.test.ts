@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { joinPages } from "../../../src/core/coordinator/list.js";
+import { joinPages } from "../../../src/core/coordinator/scan.js";
 import type { ScanPage } from "../../../src/core/rpc/messages.js";
 import { utf8 } from "../../../src/util/bytes.js";
 

@@ -10,7 +10,7 @@ import { compareBytes, NO_BYTES, utf8 } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { invalid } from "../errors.js";
 import type { TableIndex } from "../tables/table.js";
-import { type Cells, isTooLarge, viewOf } from "./cells.js";
+import type { Cells } from "./cells.js";
 import { NodeFailure } from "./failures.js";
 import type { Cell } from "./keys.js";
 import type { Source } from "./page.js";
@@ -32,7 +32,7 @@ export interface TokenRange {
 export const ALL_TOKENS: TokenRange = { from: 0n, to: TOKEN_MAX + 1n };
 export const NO_ITEMS: Source = async () => ({ views: [], hasMore: false });
 
-export function tokenOfCell({ key }: Cell): bigint {
+export function tokenOfCell({ key }: Pick<Cell, "key">): bigint {
   return orderedToken(tokenOf(key));
 }
 
@@ -102,20 +102,13 @@ export function listingSource(
   let after: ListPosition | undefined = start
     ? { token: tokenOfCell(start), key: start.key, sort: positionAfter(start.sort) }
     : { token: tokens.from, key: NO_BYTES, sort: NO_BYTES };
-  let unread: Cell[] = [];
   return async (keysMax) => {
-    if (unread.length === 0) {
-      const { keys, sorts, next } = await cells.page<ListOutcome>(bucket, isConsistent, (options, done) =>
-        cells.edge.reads.list({ ...options, after, keysMax, isOfCells: true }, done),
-      );
-      const listed = keys.map((key, at) => ({ bucket, key, sort: sorts?.[at] as Uint8Array }));
-      unread = listed.filter((cell) => tokenOfCell(cell) < tokens.to);
-      after = next !== undefined && next.token < tokens.to ? next : undefined;
-    }
-    const outcomes = await cells.readMany(unread.slice(0, keysMax), () => isConsistent);
-    const fitting = outcomes.findIndex(isTooLarge);
-    const views = (fitting > 0 ? outcomes.slice(0, fitting) : outcomes).map(viewOf);
-    unread = unread.slice(views.length);
-    return { views, hasMore: unread.length > 0 || after !== undefined };
+    const { entries = [], next } = await cells.page<ListOutcome>(bucket, isConsistent, (options, done) =>
+      cells.edge.reads.list({ ...options, after, keysMax, wantsValues: true }, done),
+    );
+    after = next !== undefined && next.token < tokens.to ? next : undefined;
+    // Only the last page of a segment can reach into the next one.
+    const own = after === undefined ? entries.filter((entry) => tokenOfCell(entry) < tokens.to) : entries;
+    return { views: own.map(({ view }) => view), hasMore: after !== undefined };
   };
 }

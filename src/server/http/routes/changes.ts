@@ -18,7 +18,7 @@ import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { changesJson } from "../feed/change-json.js";
-import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
+import { type Listing, listingCursor, listingIn, readListingPage } from "../feed/listing.js";
 import { responseText } from "../json-values.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
@@ -121,7 +121,7 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
 async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageResponse | Problem> {
   const { edge, bucket, query } = call;
   const startedMs = performance.now();
-  const listed = await edge.withRoom(() => new ListingPage(edge, bucket, query, listing.after).read());
+  const listed = await edge.withRoom(() => readListingPage(edge, bucket, query, listing.after));
   if (listed instanceof Problem) return listed;
   edge.time("list", bucket, startedMs);
   if (!listed.ok) return problemIn(bucket, listed);

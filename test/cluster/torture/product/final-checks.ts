@@ -16,7 +16,7 @@ import { BRIEF, documentOf, entriesOf, type Item, LETTERS, letterOf } from "./en
 import type { Level } from "./levels.js";
 import { type Entries, nowMs, showEntry, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
-import { all, find, getItem, readMany, readRow, scanOrQuery } from "./requests.js";
+import { all, find, getItem, readMany, readRow, scanOrQuery, walk } from "./requests.js";
 import { type Action, TABLE } from "./script.js";
 import { expectSettings, expectTokens } from "./settings-check.js";
 import { type Site, Violation } from "./site.js";
@@ -85,6 +85,12 @@ async function checkBucket({ site, workloads, random }: Operator, bucket: Bucket
     if (name === TABLE) return differenceOf(reference, entriesOf(await scanOrQuery(doors, name)));
     return faultOfListing(reference, await doors.client("eachKey", (db) => all(db.bucket(name).eachKey())));
   });
+  if (name !== TABLE) {
+    const limit = 1 + Math.ceil(model.keys().length / 3);
+    await agrees("entries", async (doors, reference) =>
+      differenceOf(reference, entriesOf(await walk(doors, name, limit))),
+    );
+  }
   if (settings.hasIndex) {
     await agrees("index", async (doors, reference) => {
       const items = await Promise.all(TAGS.map((tag) => (name === TABLE ? scanOrQuery : find)(doors, name, tag)));

@@ -467,6 +467,14 @@ export function find(doors: Doors, bucket: string, tag: string, consistency?: Le
   });
 }
 
+/** All values of a bucket, in pages of `limit` entries. */
+export function walk(doors: Doors, bucket: string, limit: number, consistency?: Level): Promise<Item[]> {
+  return doors.client("entries", async (db) => {
+    const entries = await all(db.bucket(bucket).entries({ limit, consistency }));
+    return entries.flatMap((entry) => itemsOfResult(entry.key, entry.sort, entry));
+  });
+}
+
 /** All items of a table, or those that its index has with this tag. */
 export async function scanOrQuery(doors: Doors, TableName: string, tag?: string): Promise<Item[]> {
   const query = {

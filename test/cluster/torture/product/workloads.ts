@@ -26,7 +26,7 @@ import {
 } from "./entries.js";
 import { drawLevel, type Level, type Strength, strengthOf } from "./levels.js";
 import { Mirror } from "./mirror.js";
-import { type Effect, nowMs, type Terms } from "./model.js";
+import { type Effect, nowMs, type Terms, WHOLE_BUCKET } from "./model.js";
 import {
   type DataWorkload,
   find,
@@ -37,6 +37,7 @@ import {
   WAYS,
   type Way,
   type Ways,
+  walk,
 } from "./requests.js";
 import { drawHold, FOCUS_SHARE, TABLE, type Workload } from "./script.js";
 import type { Site } from "./site.js";
@@ -63,6 +64,9 @@ const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
 const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, element: 0.6, ownTtl: 0.3, brief: 0.05 };
+/** This share of the client's turns lists a whole bucket with its values, in pages of one of these sizes. */
+const WALK_SHARE = 0.05;
+const WALK_LIMITS = [13, 1000];
 const CALLER_SHARES = { atLaggard: 0.25, pinned: 0.7, newVisitor: 0.03, levelInSession: 0.2 };
 const BURST_CALLERS: Readonly<Partial<Record<Workload, number>>> = {
   client: 32,
@@ -274,16 +278,28 @@ export class Workloads {
       const fetch = () => find(doors, bucket.name, tag, level);
       return void (await this.site.read("query", bucket, undefined, fetch, termsOf(turn, level, "read")));
     }
+    const mayRead = !turn.isHeld && turn.ownKey === undefined;
+    if (mayRead && workload === "client" && happens(random, WALK_SHARE)) return this.walk(turn);
+
     const { shape: own, redisShapes = [] } = traitsOf(kindOf(bucket.settings));
     const shape = workload === "redis" ? pick(random, redisShapes) : (own as Shape);
     const number = below(random, visitor?.remember === "all" ? WEAK_KEYS : KEYS);
     const place = this.placeOf(turn, shape, turn.ownKey ?? `${number}`);
-    if (!turn.isHeld && turn.ownKey === undefined && happens(random, SHARES.read)) return this.read(turn, shape, place);
+    if (mayRead && happens(random, SHARES.read)) return this.read(turn, shape, place);
 
     const isRemoval = happens(random, SHARES.remove);
     const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kindOf(bucket.settings)));
     await this.write(turn, shape, { ...place, consistency: writeLevelOf(turn, mayBeWeak) }, isRemoval);
     if (farDoors !== undefined) await this.read({ ...turn, doors: farDoors }, shape, place);
+  }
+
+  private async walk(turn: Turn): Promise<void> {
+    const { bucket, doors, random } = turn;
+    const level = readLevelOf(turn);
+    const terms = termsOf(turn, level, "list");
+    const fetch = () => walk(doors, bucket.name, pick(random, WALK_LIMITS), level);
+    this.site.note(`${doors.who} lists the entries of ${bucket.name} at ${level ?? "its default"}`);
+    await this.site.read(`entries at ${terms.strength}`, bucket, WHOLE_BUCKET, fetch, terms);
   }
 
   private async read(turn: Turn, shape: Shape, drawn: Place): Promise<void> {

@@ -1,0 +1,117 @@
+/**
+ * `entries`: all keys or cells of a bucket with their values, in one request for each page.
+ */
+
+import type { EntryResponse, KeyPageResponse } from "../../api/responses.js";
+import { checkOptions } from "../checks/option-checks.js";
+import { MurmurError, SiblingsError } from "../errors.js";
+import { askAny, learnBuckets } from "../requests/cluster-call.js";
+import { problemSubjectOf } from "../requests/earlier-releases.js";
+import type { ClientDeps } from "../shared.js";
+import { closable } from "../time/closable.js";
+import type { Abort, EntriesOptions, Entry } from "../types/options.js";
+import { contentsOf, expiryOf, plainOf } from "../values/values.js";
+import { allCells, listingCall, pagesOfKeys, untilAborted, warnOfBinaryKeys } from "./listing.js";
+import { getMany } from "./many-keys.js";
+
+type Entries<Value> = AsyncGenerator<Entry<Value>, void, undefined>;
+
+interface EntryPage<Value> {
+  readonly entries: readonly Entry<Value>[];
+  readonly next: string | undefined;
+}
+
+export function entriesOf<Value>(shared: ClientDeps, bucket: string, options: EntriesOptions): Entries<Value> {
+  return closable(options, (signal) => allEntries(shared, bucket, options, signal));
+}
+
+async function* allEntries<Value>(
+  shared: ClientDeps,
+  bucket: string,
+  options: EntriesOptions,
+  signal: Abort,
+): Entries<Value> {
+  checkOptions("entries", options);
+  const { prefix, limit, consistency, r, timeoutMs, single } = options;
+  let { after } = options;
+  let last: Entry<Value> | undefined;
+  do {
+    const rest = { prefix, after, limit, consistency, r, timeoutMs, single, signal };
+    const page = await askForEntries<Value>(shared, bucket, rest);
+    if (page === undefined) return yield* listAndRead(shared, bucket, rest, last);
+    for (const entry of untilAborted(page.entries, signal)) yield entry;
+    last = page.entries.at(-1) ?? last;
+    after = page.next;
+  } while (after !== undefined);
+}
+
+/** Returns undefined if the node can list only keys. */
+async function askForEntries<Value>(
+  shared: ClientDeps,
+  bucket: string,
+  options: EntriesOptions,
+): Promise<EntryPage<Value> | undefined> {
+  const response = await askAny(shared, listingCall(shared, bucket, options, true), options).catch(unlessOfOldNode);
+  if (response === undefined) return undefined;
+  const { entries: listed, next, type } = response.json as KeyPageResponse;
+  if (!Array.isArray(listed)) return undefined;
+
+  const entries: Entry<Value>[] = [];
+  for (const item of listed as readonly EntryResponse[]) {
+    const { key, sort, context } = item;
+    if (key === undefined) {
+      warnOfBinaryKeys("entries", bucket);
+      continue;
+    }
+    shared.contexts.onSeen({ bucket, key, sort }, context);
+    const entry = entryOf<Value>(key, item, type);
+    if (options.single === true && entry.siblings.length > 1)
+      throw new SiblingsError(entry.siblings, context, response.from.url);
+    entries.push(entry);
+  }
+  return { entries, next: next ?? undefined };
+}
+
+function unlessOfOldNode(error: unknown): undefined {
+  if (error instanceof MurmurError && problemSubjectOf(error).missing === "parameter") return undefined;
+  throw error;
+}
+
+function entryOf<Value>(key: string, item: EntryResponse, type: string | undefined): Entry<Value> {
+  const { sort, context, fence } = item;
+  const { value, values, siblings, contentType } = contentsOf<Value>(item);
+  const entry =
+    sort === undefined
+      ? { key, value, values, siblings, contentType, context }
+      : { key, sort, value, values, siblings, contentType, context };
+  return Object.assign(entry, expiryOf(item), fence === undefined ? plainOf(type, value) : { version: context });
+}
+
+/**
+ * Lists the keys and then reads their values, for nodes before release 0.8.0. If a page of entries has ended within the
+ * row of `last`, such a node lists its key again.
+ */
+async function* listAndRead<Value>(
+  shared: ClientDeps,
+  bucket: string,
+  options: EntriesOptions,
+  last: Entry<Value> | undefined,
+): Entries<Value> {
+  const { consistency, r, timeoutMs, single, signal } = options;
+  const reading = { consistency, r, timeoutMs, single, signal };
+  const { knownNodes } = shared;
+  if (knownNodes.hasCells(bucket) === undefined) await learnBuckets(shared, reading);
+  for await (const keys of pagesOfKeys("entries", shared, bucket, options)) {
+    if (knownNodes.hasCells(bucket)) {
+      for (const key of keys) {
+        const range = key === last?.key ? { ...reading, from: `${last.sort}\0` } : reading;
+        for await (const cell of allCells<Value>(shared, bucket, key, range)) yield { key, ...cell };
+      }
+    } else {
+      const results = await getMany<Value>(shared, bucket, keys, reading);
+      // A key may have been deleted, or have expired, since it was listed.
+      const entries = results.flatMap(({ found, ...rest }, at) => (found ? { key: keys[at] as string, ...rest } : []));
+      yield* untilAborted(entries, signal);
+    }
+  }
+}
