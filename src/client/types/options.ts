@@ -387,7 +387,7 @@ export interface KeysOptions extends CallOptions {
   readonly prefix?: string | undefined;
 }
 
-/** Options of `entries`. `limit` and `timeoutMs` are for each page. */
+/** Options of `entries`. `limit` and `timeoutMs` are for each page, which has up to 1,000 keys or cells by default. */
 export interface EntriesOptions extends KeysOptions, Pick<GetOptions, "single"> {}
 
 /** Selects cells of a key by their sort keys. Without any of the three, it selects all. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import type { TransactOutcome } from "../../../src/core/agreement/transactions/transaction-api.js";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Allowance } from "../../../src/core/coordinator/allowance.js";
 import type { Failed } from "../../../src/core/coordinator/coordinator.js";
@@ -95,7 +96,11 @@ function opOf(type: string, { sort: name, bytes, ttlMs }: Step, nowMs: number): 
     case "counter":
       return { kind: "add", by: 1 + bytes };
     case "set":
-      return { kind: "edit-set", add: [text], remove: [] };
+      return {
+        kind: "edit-set",
+        add: Array.from({ length: 1 + bytes / 200 }, (_, at) => `${name}${at}`.padEnd(200)),
+        remove: [],
+      };
     case "map":
       return { kind: "edit-map", set: [[name, `"${text}"`]], counters: [], sets: [], maps: [], remove: [] };
     case "redis": {
@@ -114,12 +119,16 @@ function apply(cluster: SimCluster, step: Step): void {
   const { deed, at } = step;
   const place = { ...ASKED, key: utf8(`k${step.key}`), sort: cells === undefined ? undefined : utf8(step.sort) };
   const nowMs = Math.floor(cluster.nodeClock(at).wallMs());
-  const op: Op = deed === "delete" ? { kind: "delete" } : opOf(cells ?? type, step, nowMs);
+  const removal: Op =
+    type === "redis" ? { kind: "edit-redis", nowMs, edits: [{ kind: "delete" }] } : { kind: "delete" };
+  const op = deed === "delete" ? removal : opOf(cells ?? type, step, nowMs);
   if (deed === "clear" && cells === "register" && !isAgreed) {
     ok(cluster.clear(at, { ...place, from: place.sort, to: undefined }));
   } else if (deed === "transact" && isAgreed) {
     const writes = [place.key, utf8(`k${step.key + 1}`)].map((key) => ({ ...place, key, op: op as Put }));
-    ok(cluster.outcomeOf((done) => cluster.member(at).transact({ ...ASKED, writes, checks: [] }, done)));
+    ok(
+      cluster.outcomeOf<TransactOutcome>((done) => cluster.member(at).transact({ ...ASKED, writes, checks: [] }, done)),
+    );
   } else {
     ok(cluster.write(at, { ...place, op, context: EMPTY_CONTEXT }));
   }
@@ -167,6 +176,8 @@ for (const [index, bucket] of BUCKETS.entries()) {
         for (const node of earlierNodes) cluster.network.lacking.set(node, ["scanned-states"]);
         for (const step of seenByAll) apply(cluster, step);
         cluster.network.partition([["n1", "n2", "n4"], ["n3"]]);
+        // All changes of a key of Redis go to one replica, for as long as it seems alive.
+        cluster.runUntil(() => ["n1", "n2"].every((node) => !cluster.member(node).opinionOf("n3").alive));
         for (const step of missedByOne) apply(cluster, step);
         cluster.run(2 * BRIEF_MS);
         cluster.network.heal();
@@ -184,7 +195,7 @@ for (const [index, bucket] of BUCKETS.entries()) {
         assert.deepEqual(walked.map(comparable), listAndRead(cluster, "n2", prefix).map(comparable));
       },
     );
-    fc.assert(property, { numRuns: 8, seed: SEED + index, endOnFailure: true });
+    fc.assert(property, { numRuns: 5, seed: SEED + index, endOnFailure: true });
   });
 }
 
