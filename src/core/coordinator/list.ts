@@ -38,7 +38,7 @@ import {
   tokenIn,
 } from "../replica/storage-keys.js";
 import type { Allowance } from "./allowance.js";
-import { type BatchingDeps, batch, withSharedMessages } from "./batch.js";
+import { type BatchingDeps, type BatchOutcome, batch, withSharedMessages } from "./batch.js";
 import type { Checked } from "./coordinator.js";
 import {
   type CoordinatorDeps,
@@ -113,6 +113,8 @@ const SPARE_KEYS = 16;
 const SLOW_PAGE_MS = 50;
 /** A wave of such partitions may have this multiple of `listRangesMax`. */
 const SPARSE_WAVE_FACTOR = 16;
+/** A response is encoded in one turn. So a page of a background request ends at this size while the node is busy. */
+const YIELDING_PAGE_ENTRIES = 2 * SLICE_RECORDS;
 
 /** A record that a scan has found. */
 interface Found {
@@ -202,7 +204,7 @@ class ListPath {
       taken++;
       if (page.next !== undefined) break;
     }
-    this.adjustWidth(found, taken);
+    this.adjustWidth(this.partitionsNeeded(found, taken, positions[0] as Uint8Array), taken);
     // The pages behind one that is cut were read in vain, and would be again in a wave of the same width.
     if (outcomes.some((outcome) => outcome.ok && outcome.page.next !== undefined)) this.width = Math.max(1, taken);
     const last = candidates[this.wanted - 1];
@@ -222,9 +224,20 @@ class ListPath {
     return compareBytes(next, behind) < 0 ? behind : next;
   }
 
-  /** Gives the next wave as many partitions as are needed for the missing keys, if they are as full as these. */
-  private adjustWidth(found: number, partitions: number): void {
-    const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.sought * partitions) / found);
+  /** How many partitions have the missing keys, if they are as full as those of the wave that began at `start`. */
+  private partitionsNeeded(found: number, taken: number, start: Uint8Array): number {
+    const { wantsValues, prefix } = this.request;
+    if (found === 0) return Number.POSITIVE_INFINITY;
+    if (!wantsValues || prefix !== undefined) return Math.ceil((this.sought * taken) / found);
+
+    // Each record that is found becomes an entry, so the estimate can be closer, and fewer states are sent in vain.
+    const { partitions } = this.deps.ring;
+    const { from, to } = partitionTokens(partitions, partitionIn(start, partitions));
+    const scanned = taken - Number(tokenIn(start) - from) / Number(to - from);
+    return Math.round((Math.min(this.sought, this.wanted - found) * scanned) / found);
+  }
+
+  private adjustWidth(needed: number, partitions: number): void {
     const grown = Math.min(this.width * WAVE_GROWTH, this.deps.limits.listRangesMax);
     this.partitionsSeen += partitions;
     this.width = Math.max(1, Math.min(needed, Math.max(grown, this.sparseWidth())));
@@ -280,10 +293,11 @@ class ListPath {
       readRepair: true,
       isInParts: !wantsValues,
     }));
-    batch(this.alone, { reads, writes: [] }, (outcome) => {
+    const onOutcome = (outcome: BatchOutcome) => {
       for (const [index, record] of records.entries()) record.outcome = outcome.reads[index];
       onRead();
-    });
+    };
+    batch(this.alone, { reads, writes: [] }, onOutcome, undefined, this.slicing);
   }
 
   /** Adds records to the page, up to the first one that could not be read or has no room. */
@@ -389,6 +403,7 @@ class ListPath {
 
   private hasWorkedEnough(): boolean {
     if (this.valueBytes >= this.deps.limits.scanBytesMax) return true;
+    if (this.entries.length >= YIELDING_PAGE_ENTRIES && this.slicing?.mustYield()) return true;
     return this.hasAdvanced && (this.time.isMostlyOver || this.recordsSeen >= this.deps.limits.listRowsMax);
   }
 }

@@ -276,3 +276,18 @@ test("the values of all waves count toward the budget, and a page without room e
   assert.ok(pages.every(({ length }) => length <= 30));
   assert.equal(pages.flat().length, 100);
 });
+
+test("the work of a page follows its limit", SLOW, () => {
+  const cluster = clusterOf({ nodes: 1, partitions: 32 });
+  putKeys(cluster, 1000, putOf("x"));
+  const storage = cluster.storage("n1");
+  const scan = storage.scan.bind(storage);
+  let records = 0;
+  storage.scan = (...range) => {
+    const found = scan(...range);
+    if (range[0][0] === SPACE.records) records += found.length;
+    return found;
+  };
+  assert.equal(walk(cluster, "n1", { keysMax: 80 }).length, 1000);
+  assert.ok(records < 1200, `${records} records were read`);
+});
