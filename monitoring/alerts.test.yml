@@ -298,6 +298,8 @@ tests:
       - { series: 'murmur_backup_age_seconds{instance="n2"}', values: '86400+60x20' }
       - { series: 'murmur_archive_lag_seconds{instance="n1"}', values: '5+60x20' }
       - { series: 'murmur_archive_lag_seconds{instance="n2"}', values: '5x19 65' }
+      - { series: 'murmur_archive_backup_failing{instance="n1"}', values: '1x20' }
+      - { series: 'murmur_archive_backup_failing{instance="n2"}', values: '0x10 1x10' }
       - { series: 'murmur_archive_needs_backup{instance="n1"}', values: '1x20' }
       - { series: 'murmur_archive_needs_backup{instance="n2"}', values: '0x10 1x10' }
     promql_expr_test:
@@ -306,4 +308,5 @@ tests:
         exp_samples:
           - { labels: '{alertname="MurmurBackupTooOld", instance="n1"}', value: 1 }
           - { labels: '{alertname="MurmurArchiveLags", instance="n1"}', value: 1 }
+          - { labels: '{alertname="MurmurArchiveBackupFails", instance="n1"}', value: 1 }
           - { labels: '{alertname="MurmurArchiveNeedsBackup", instance="n1"}', value: 1 }

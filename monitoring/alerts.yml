@@ -164,6 +164,14 @@ groups:
           summary: 'The archive of {{ $labels.instance }} is new or had a gap, and is of no use until the next backup'
           description: '`murmur status` says why the node does not back itself up: docs/point-in-time.md.'
 
+      - alert: MurmurArchiveBackupFails
+        expr: murmur_archive_backup_failing > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} fails to back itself up, so its archive keeps growing'
+          description: '`murmur status` says why, and how much room is lacking, if any: docs/point-in-time.md.'
+
       - alert: MurmurBucketMisconfigured
         expr: murmur_misconfigured_buckets > 0
         for: 1m

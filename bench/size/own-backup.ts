@@ -4,11 +4,9 @@
  * A node copies only when it needs to. So the bench starts the node's process for that itself, with an empty folder, in
  * which each round makes a full backup.
  */
-import { fork } from "node:child_process";
-import { once } from "node:events";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import type { CopyOrder } from "../../src/server/archive/own-copy.js";
-import type { CopyOutcome } from "../../src/server/archive/self-backup-process.js";
+import { copyInProcess } from "../../src/server/archive/copy-process.js";
+import type { CopyOrder, CopyOutcome } from "../../src/server/archive/own-copy.js";
 import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { backedUpFile } from "../../src/server/storage/backup-folder.js";
 import { LoadProcess } from "../../src/testing/load/process.js";
@@ -34,7 +32,6 @@ interface Measured {
   readonly hasFailed: boolean;
 }
 
-const COPY_PROCESS = new URL("../../src/server/archive/self-backup-process.js", import.meta.url);
 /** The load leaves the processors room, because the copy has a low priority. */
 const PER_SECOND = 300;
 const TURN_MS = 10_000;
@@ -103,12 +100,10 @@ function copyFirstNode({ file, nodes: [node] }: TestCluster): Promise<void> {
       nowMs: Date.now(),
     };
 
-    const child = fork(COPY_PROCESS, { execArgv: [], serialization: "advanced" });
-    const ended = once(child, "exit");
-    keep({ close: async () => void (child.kill("SIGKILL") && (await ended)) });
-    child.send(order);
-    const early = ended.then((): CopyOutcome[] => [{ error: "its process has ended" }]);
-    const [{ error }] = (await Promise.race([once(child, "message"), early])) as [CopyOutcome];
-    if (error !== undefined) throw new Error(`the node's backup has failed: ${error}`);
+    const outcome = await new Promise<CopyOutcome>((onEnd) => {
+      const cancel = copyInProcess(order, { onProgress: () => {}, onEnd });
+      keep({ close: async () => cancel() });
+    });
+    if (outcome.kind !== "copied") throw new Error(`the node's backup has failed: ${outcome.reason}`);
   });
 }

@@ -5,14 +5,17 @@
  * The node's folder tells a volume that is away from one that was replaced. A node creates it only once. If it is absent
  * later, the path may be an empty mount point, so the changes wait until it is back, or until an operator creates it.
  */
+
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import type { ArchiveRoom } from "../../api/reports/reports.js";
 import { FOLDER_MISSING, lastCutMs } from "../../core/config/archive.js";
 import { messageOf } from "../../util/text.js";
 import { syncDirectory, syncFile } from "../storage/files.js";
 import { backupNotesIn, neededSince } from "./backup-notes.js";
 import { type ArchiveFile, encodeFile, exists, type Header, pathOf, runsIn } from "./files.js";
 import { checkRoom } from "./room.js";
+import { planRoom } from "./room-plan.js";
 import { type Base, OwnBackups, type OwnBackupsReport, removeUnfinished, USABLE_AFTER_MS } from "./series.js";
 
 export interface FolderOptions {
@@ -21,6 +24,7 @@ export interface FolderOptions {
   readonly dataDir: string;
   /** Whether the store has never had an archive. This decides only if the data folder has no note of the last one. */
   readonly mayCreate: boolean;
+  readonly keepMs: number;
   readonly diskReserveBytes: number;
   /** Whether the node has been told not to back itself up. The series that it has made before then keep no files. */
   readonly ignoresOwnBackups?: boolean;
@@ -41,6 +45,7 @@ export interface WriteResponse {
   /** Whether the run cannot be continued, so that a retry is useless. */
   readonly isBreak?: boolean;
   readonly ownBackups?: OwnBackupsReport;
+  readonly room?: ArchiveRoom | undefined;
 }
 
 /** This file in the data folder has the path of the node's folder in the archive, once that exists. */
@@ -54,18 +59,19 @@ export class ArchiveFolder {
 
   write({ header, changes = new Uint8Array(), keepSinceMs, inspect }: WriteRequest): WriteResponse {
     const { nodeFolder, diskReserveBytes } = this.options;
+    let found: WriteResponse = {};
     try {
       this.openFolder();
-      const ownBackups = inspect && this.inspect(inspect.run, inspect.isFirst);
+      if (inspect !== undefined) found = this.inspect(inspect.run, inspect.isFirst);
       if (header !== undefined) {
         if (!this.continuesRun(header)) return { error: "its last file is gone or replaced", isBreak: true };
         if (keepSinceMs !== undefined) this.prune(lastCutMs(keepSinceMs), header.run);
         checkRoom(nodeFolder, changes.length, diskReserveBytes);
         this.put(header, encodeFile(header, changes));
       }
-      return ownBackups === undefined ? {} : { ownBackups };
+      return found;
     } catch (error) {
-      return { error: messageOf(error) };
+      return { ...found, error: messageOf(error) };
     }
   }
 
@@ -92,11 +98,13 @@ export class ArchiveFolder {
     }
   }
 
-  private inspect(run: string | undefined, isFirst: boolean): OwnBackupsReport {
+  private inspect(run: string | undefined, isFirst: boolean): WriteResponse {
     const { nodeFolder } = this.options;
     // The node starts no copy before it has this response.
     if (isFirst) removeUnfinished(nodeFolder);
-    return new OwnBackups(nodeFolder, basename(nodeFolder)).report(run, runsIn(nodeFolder));
+    const own = new OwnBackups(nodeFolder, basename(nodeFolder));
+    const runs = runsIn(nodeFolder);
+    return { ownBackups: own.report(run, runs), room: planRoom(this.options, runs, own) };
   }
 
   private continuesRun({ run, number }: Header): boolean {

@@ -1,16 +1,19 @@
 /**
  * Wires up what a running node does for backups: the recorder of its archive, its own backups, and their age.
  */
+
 import type { ArchiveStatus } from "../../api/reports/reports.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Node } from "../../core/node/node.js";
 import type { Cancel, NodeId, World } from "../../core/ports.js";
 import { backedUpFile } from "../storage/backup-folder.js";
+import { fileSystemOf } from "../storage/disk-room.js";
 import type { SqliteStorage } from "../storage/storage.js";
 import { reportBackupAge } from "./backup-notes.js";
+import type { StoreDisk } from "./copy-rules.js";
 import { type ArchiveFile, nodeFolderOf } from "./files.js";
 import { Recorder } from "./recorder.js";
-import { SelfBackup } from "./self-backup.js";
+import { type Membership, SelfBackup } from "./self-backup.js";
 
 interface NodeArchiveDeps extends Pick<World, "clock" | "meter" | "log"> {
   readonly config: ClusterConfig;
@@ -49,13 +52,20 @@ export class NodeArchive {
       diskReserveBytes: config.limits.diskReserveBytes,
       file: backedUpFile(config),
     };
-    this.selfBackup = new SelfBackup({ ...deps, recorder, order, membership: () => membershipOf(serving()) });
+    this.selfBackup = new SelfBackup({
+      ...deps,
+      recorder,
+      order,
+      membership: () => membershipOf(serving()),
+      storeDisk: () => storeDiskOf(deps),
+    });
   }
 
   /** Undefined if the cluster has no archive. */
   status(): ArchiveStatus | undefined {
+    const { recorder, selfBackup } = this;
     return (
-      this.recorder && { ...this.recorder.status(), run: this.recorder.run, ownBackups: this.selfBackup?.status() }
+      recorder && { ...recorder.status(), run: recorder.run, room: recorder.room, ownBackups: selfBackup?.status() }
     );
   }
 
@@ -74,7 +84,18 @@ function standingOf(node: Node | undefined) {
   return node && { layout: node.ring.layout, isReady: node.describe().rebuilding === 0 };
 }
 
-function membershipOf(node: Node | undefined) {
+function membershipOf(node: Node | undefined): Membership | undefined {
   if (node === undefined || node.waitsFor() !== undefined) return undefined;
-  return { clusterId: node.clusterLog?.clusterId, earlierMembers: node.membersWithoutOwnBackups() };
+  const members = node.ring.layout.members.map(({ id }) => id);
+  return { clusterId: node.clusterLog?.clusterId, members, earlierMembers: node.membersWithoutOwnBackups() };
+}
+
+function storeDiskOf({ config, dataDir, storage }: NodeArchiveDeps): StoreDisk {
+  const { bytes = 0, freeBytes = Number.POSITIVE_INFINITY } = fileSystemOf(dataDir) ?? {};
+  return {
+    walBytes: storage.walBytes(),
+    // The store's own figure includes its free pages, which the write-ahead log cannot use.
+    roomBytes: Math.min(freeBytes, storage.roomBytes ?? freeBytes),
+    isNearlyFull: freeBytes < Math.min(bytes / 10, 4 * config.limits.diskReserveBytes),
+  };
 }

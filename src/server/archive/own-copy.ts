@@ -3,16 +3,16 @@
  *
  * It takes no hold on transactions, so its backups serve only as bases of the archive, whose cuts keep transactions whole.
  */
-import { existsSync, mkdirSync, statSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeId } from "../../core/ports.js";
 import { type BackedUpFile, NewBackup, timeOfMs } from "../storage/backup-folder.js";
 import { backupFormatOf, readPart } from "../storage/backup-parts.js";
 import { type JobResult, Snapshots } from "../storage/backup-threads.js";
-import { fileSystemOf } from "../storage/disk-room.js";
 import { lockDirectory } from "../storage/open.js";
-import { pathOf, runsIn } from "./files.js";
-import { checkRoom } from "./room.js";
+import { DAY_MS } from "./copy-rules.js";
+import { runsIn } from "./files.js";
+import { archivedBytes, checkRoom, sizeOf } from "./room.js";
 import { backupsFolderOf, OwnBackups, removeUnfinished } from "./series.js";
 
 export interface CopyOrder {
@@ -29,12 +29,21 @@ export interface CopyOrder {
   readonly nowMs: number;
 }
 
-const DAY_MS = 86_400_000;
+/** A copy that is `refused` has not opened the store, so another attempt costs little. */
+export type CopyOutcome =
+  | { readonly kind: "copied" }
+  | { readonly kind: "refused" | "failed"; readonly reason: string };
+
+export type CopyMessage = CopyOutcome | { readonly kind: "progress" };
+
 const WATCH_EVERY_MS = 500;
 
-/** After a failure the thread may still be copying, so the process must end then. */
-export async function backUp(order: CopyOrder): Promise<void> {
-  const { nodeFolder, dataDir, diskReserveBytes } = order;
+/**
+ * `onProgress` is first called when the checks have passed. After a failure the thread may still be copying, so the
+ * process must end then.
+ */
+export async function backUp(order: CopyOrder, onProgress: () => void = () => {}): Promise<void> {
+  const { node, nodeFolder, dataDir, diskReserveBytes, nowMs } = order;
   const folder = backupsFolderOf(nodeFolder);
   // This fails if the node's folder is missing, so that nothing is written beneath a mount point.
   if (!existsSync(folder)) mkdirSync(folder, { mode: 0o700 });
@@ -43,16 +52,23 @@ export async function backUp(order: CopyOrder): Promise<void> {
 
   try {
     removeUnfinished(nodeFolder);
-    const dayBytes = archivedBytesSince(order.nowMs - DAY_MS, nodeFolder);
-    // An increment can be as large as a full backup.
+    const runs = runsIn(nodeFolder);
+    const own = new OwnBackups(nodeFolder, node);
+    const continued = own.continuedSince(nowMs - order.keepMs, order.clusterId);
+    const dayBytes = archivedBytes(nodeFolder, runs, nowMs - DAY_MS);
     const storeBytes = sizeOf(join(dataDir, "store.db")) + sizeOf(join(dataDir, "store.db-wal"));
-    checkRoom(nodeFolder, storeBytes + dayBytes, diskReserveBytes);
-    checkRoomOfStore(order);
+    // An increment has about what was archived since the last backup. If it has more, the watch below guards the room.
+    const changedBytes =
+      continued === undefined ? storeBytes : archivedBytes(nodeFolder, runs, own.bases().at(-1)?.atMs ?? 0);
+    checkRoom(nodeFolder, Math.min(storeBytes, changedBytes) + dayBytes, diskReserveBytes);
 
-    await copy(order, () => {
+    onProgress();
+    let lastSteps = 0;
+    await copy(order, continued ?? join(folder, timeOfMs(nowMs)), (steps) => {
+      if (steps !== lastSteps) onProgress();
+      lastSteps = steps;
       // Other nodes may fill the same volume meanwhile.
       checkRoom(nodeFolder, dayBytes, diskReserveBytes);
-      checkRoomOfStore(order);
     });
   } finally {
     removeUnfinished(nodeFolder);
@@ -60,16 +76,16 @@ export async function backUp(order: CopyOrder): Promise<void> {
   }
 }
 
-/** `watch` is called now and then, and ends the copy by throwing. */
-async function copy(order: CopyOrder, watch: () => void): Promise<void> {
-  const { cluster, clusterId, node, nodeFolder, nowMs } = order;
-  const continued = new OwnBackups(nodeFolder, node).continuedSince(nowMs - order.keepMs, clusterId);
-  const fresh = new NewBackup(continued ?? join(backupsFolderOf(nodeFolder), timeOfMs(nowMs)), cluster, nowMs);
+/** `watch` is called now and then with the number of steps so far, and ends the copy by throwing. */
+async function copy(order: CopyOrder, series: string, watch: (steps: number) => void): Promise<void> {
+  const { cluster, clusterId, node, nowMs } = order;
+  const fresh = new NewBackup(series, cluster, nowMs);
   const { chain, earlier, target } = fresh.plan(node);
 
   const snapshots = await Snapshots.prepare([join(order.dataDir, "store.db")]);
   await snapshots.open();
-  const [result] = (await watched(snapshots.copy([{ files: earlier, target }]), watch)) as [JobResult];
+  const copied = snapshots.copy([{ files: earlier, target }]);
+  const [result] = (await watched(copied, () => watch(snapshots.steps))) as [JobResult];
   if ("error" in result) throw new Error(result.error);
   if (result.mark === undefined) throw new Error("its store was rebuilt meanwhile");
 
@@ -90,20 +106,4 @@ function watched<Result>(work: Promise<Result>, watch: () => void): Promise<Resu
     }, WATCH_EVERY_MS);
     work.then(resolve, reject).finally(() => clearInterval(timer));
   });
-}
-
-/** The store's write-ahead log grows while the snapshot is open, and must not take the room that the node needs. */
-function checkRoomOfStore({ dataDir, diskReserveBytes }: CopyOrder): void {
-  const disk = fileSystemOf(dataDir);
-  if (disk !== undefined && disk.freeBytes < Math.min(disk.bytes / 10, 4 * diskReserveBytes))
-    throw new Error("the disk of its store is nearly full");
-}
-
-function archivedBytesSince(sinceMs: number, nodeFolder: string): number {
-  const files = [...runsIn(nodeFolder).values()].flat().filter(({ endMs }) => endMs > sinceMs);
-  return files.reduce((sum, file) => sum + sizeOf(pathOf(nodeFolder, file)), 0);
-}
-
-function sizeOf(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -5,7 +5,7 @@
  * wrong, or the store was rebuilt, the run ends. The next run can be restored from the node's next backup on.
  */
 import { randomBytes } from "node:crypto";
-import type { ArchiveStatus } from "../../api/reports/reports.js";
+import type { ArchiveRoom, ArchiveStatus } from "../../api/reports/reports.js";
 import { ARCHIVE_STEP_MS, type ArchiveConfig, nextCutMs } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
@@ -63,6 +63,8 @@ const QUEUE_FILES_MAX = 10_000;
 export class Recorder {
   /** What the folder has of the node's own backups. It is undefined until the folder was read for the present run. */
   ownBackups: OwnBackupsReport | undefined;
+  /** The room on the volume, when the folder was last read. */
+  room: ArchiveRoom | undefined;
   /** The folder is read again while the first of these numbers is the higher one. */
   private readonly inspections = { wanted: 1, done: 0 };
   private readonly writer: FileWriter;
@@ -98,6 +100,7 @@ export class Recorder {
       nodeFolder: nodeFolderOf(config, archive, id),
       dataDir,
       mayCreate: markIn(storage, storage.identity()) === undefined,
+      keepMs: archive.keepMs,
       diskReserveBytes: config.limits.diskReserveBytes,
       ignoresOwnBackups: !archive.hasOwnBackups,
     });
@@ -127,13 +130,17 @@ export class Recorder {
     return this.current?.run;
   }
 
-  /** Whether a run is being recorded, and its files are written. */
+  /**
+   * Whether a run is being recorded, and all its files so far are written. Only then may the node start a process, which
+   * would inherit a file that is open on the volume, and keep the node waiting until it has closed that.
+   */
   get isFolderWorking(): boolean {
-    return this.current !== undefined && this.writeError === undefined && !this.writer.isHung;
+    return this.current !== undefined && this.writeError === undefined && !this.isWriting;
   }
 
-  /** Reads the node's own backups from the folder again. */
+  /** Removes what an ended copy has left unfinished, and reads the node's own backups from the folder again. */
   inspect(): void {
+    this.inspections.done = 0;
     this.ownBackups = undefined;
     this.inspections.wanted++;
     this.writeNext();
@@ -294,6 +301,7 @@ export class Recorder {
       if (response.ownBackups !== undefined && wanted === inspections.wanted) {
         inspections.done = wanted;
         this.ownBackups = response.ownBackups;
+        this.room = response.room;
       }
       this.onWritten(file, response);
     });

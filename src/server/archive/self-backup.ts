@@ -1,42 +1,52 @@
 /**
  * Decides when a node backs itself up, so that its archive always has a base: when its run has none, and once a day.
  *
- * The copy runs in a process of its own (self-backup-process.ts). A thread would not do, because closing the store's file
- * releases all locks that its process has on that file.
+ * It also watches the copy, and gives it up if it stalls or endangers the disk of the store. Nothing here touches the
+ * archive's volume, which may hang.
  */
-import { type ChildProcess, fork } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ArchiveStatus } from "../../api/reports/reports.js";
 import type { Cancel, NodeId, World } from "../../core/ports.js";
-import { messageOf } from "../../util/text.js";
 import { bytesText } from "../../util/words.js";
-import { LateFile } from "../system/late-file.js";
-import type { CopyOrder } from "./own-copy.js";
+import { copyInProcess } from "./copy-process.js";
+import { dailyCopyDueMs, reasonToGiveUp, STORE_DISK_LOW, type StoreDisk } from "./copy-rules.js";
+import type { CopyOrder, CopyOutcome } from "./own-copy.js";
 import type { Recorder } from "./recorder.js";
-import type { CopyOutcome } from "./self-backup-process.js";
 
-interface SelfBackupDeps extends Pick<World, "clock" | "log"> {
+interface SelfBackupDeps extends Pick<World, "clock" | "log" | "meter"> {
   readonly recorder: Pick<Recorder, "ownBackups" | "isFolderWorking" | "inspect">;
   readonly order: Omit<CopyOrder, "nowMs" | "clusterId">;
   /** Undefined while the node is not ready. */
-  membership(): { readonly clusterId: string | undefined; readonly earlierMembers: readonly NodeId[] } | undefined;
+  membership(): Membership | undefined;
+  storeDisk(): StoreDisk;
 }
 
-/** Starts a copy, and calls `onEnd` once it is over. The result ends it early. */
-type StartCopy = (order: CopyOrder, onEnd: (outcome: CopyOutcome) => void) => Cancel;
+export interface Membership {
+  readonly clusterId: string | undefined;
+  readonly members: readonly NodeId[];
+  /** The members that are not known to run 0.7.0 or later. */
+  readonly earlierMembers: readonly NodeId[];
+}
 
-const PROCESS_URL = new URL("./self-backup-process.js", import.meta.url);
-const PROCESS_FILE = new LateFile(PROCESS_URL);
+/** A copy whose process has not ended. One that was given up still keeps the next from beginning. */
+interface RunningCopy {
+  readonly cancel: Cancel;
+  readonly firstWalBytes: number;
+  progressMs: number;
+  silentChecks: number;
+  isGivenUp: boolean;
+}
 
 const TICK_MS = 500;
-const BACKUP_EVERY_MS = 86_400_000;
 /**
  * A copy that follows another one waits first, and each further one twice as long. The count outlasts a crash, so a node
  * that crashes again and again soon dies before it copies. It begins anew when the node has needed no copy for a while.
  */
 const FIRST_BACKOFF_MS = 1000;
 const BACKOFF_MS_MAX = 3_600_000;
+/** A refusal does not count as a copy. Its check is repeated after this time at the latest. */
+const RECHECK_MS_MAX = 30_000;
 const CALM_MS = 10 * 60_000;
 const ATTEMPTS_NOTE = "backup-attempts.txt";
 /** A wait up to this length is not worth a warning. */
@@ -50,12 +60,13 @@ export class SelfBackup {
   private obstacle: string | undefined;
   private lastError: string | undefined;
   private hasJustCopied = false;
-  private cancelCopy: Cancel | undefined;
+  private refusal: { readonly reason: string; readonly atMs: number; readonly waitMs: number } | undefined;
+  private running: RunningCopy | undefined;
   private cancelTick: Cancel = () => {};
 
   constructor(
     private readonly deps: SelfBackupDeps,
-    private readonly startCopy: StartCopy = copyInProcess,
+    private readonly startCopy: typeof copyInProcess = copyInProcess,
   ) {
     this.attempts = this.notedAttempts();
     this.calmSinceMs = deps.clock.nowMs();
@@ -63,28 +74,35 @@ export class SelfBackup {
   }
 
   status(): NonNullable<ArchiveStatus["ownBackups"]> {
-    return { bytes: this.deps.recorder.ownBackups?.bytes ?? 0, problem: this.lastError ?? this.obstacle };
+    const problem = this.refusal?.reason ?? this.lastError ?? this.obstacle;
+    return { bytes: this.deps.recorder.ownBackups?.bytes ?? 0, problem };
   }
 
   close(): void {
     this.cancelTick();
-    this.cancelCopy?.();
+    this.running?.cancel();
+    this.running = undefined;
   }
 
   private tick(): void {
-    if (this.cancelCopy === undefined) this.copyIfDue();
+    if (this.running === undefined) this.copyIfDue();
+    else if (!this.running.isGivenUp) this.watch(this.running);
+    this.deps.meter.gauge("murmur_archive_backup_failing", Number(this.status().problem !== undefined));
     this.cancelTick = this.deps.clock.after(TICK_MS, () => this.tick());
   }
 
   private copyIfDue(): void {
-    const { clock, recorder } = this.deps;
+    const { clock, recorder, order } = this.deps;
     const { ownBackups } = recorder;
     const membership = this.deps.membership();
     if (ownBackups === undefined || membership === undefined || !recorder.isFolderWorking) return;
 
     const { base, bytes } = ownBackups;
-    const { clusterId, earlierMembers } = membership;
-    const isFresh = base !== undefined && base.clusterId === clusterId && clock.wallMs() - base.atMs < BACKUP_EVERY_MS;
+    const { clusterId, members, earlierMembers } = membership;
+    const isFresh =
+      base !== undefined &&
+      base.clusterId === clusterId &&
+      clock.wallMs() < dailyCopyDueMs(base.atMs, order.node, members);
     if (isFresh) return this.onCalm(bytes);
 
     this.calmSinceMs = clock.nowMs();
@@ -96,10 +114,15 @@ export class SelfBackup {
       this.obstacle = `it waits until it has seen all members run 0.7.0 or later, also ${earlierMembers.join(", ")}`;
     } else if (clusterId === undefined) {
       if (dueForMs > BRIEF_MS) this.obstacle = "it waits until the cluster has its log";
+    } else if (this.deps.storeDisk().isNearlyFull) {
+      this.obstacle = STORE_DISK_LOW;
+      this.refusal = undefined;
     } else if (dueForMs < backoffMs) {
       const wait = `it has begun ${this.attempts} copies lately, and waits ${backoffMs / 1000} s before the next`;
       if (backoffMs > BRIEF_MS) this.obstacle = wait;
-    } else this.copy(clusterId);
+    } else if (this.refusal === undefined || clock.nowMs() - this.refusal.atMs >= this.refusal.waitMs) {
+      this.copy(clusterId);
+    }
   }
 
   private onCalm(bytes: number): void {
@@ -112,20 +135,71 @@ export class SelfBackup {
     this.dueSinceMs = undefined;
     this.obstacle = undefined;
     this.lastError = undefined;
+    this.refusal = undefined;
     if (this.attempts > 0 && clock.nowMs() - this.calmSinceMs >= CALM_MS) this.noteAttempts(0);
   }
 
   private copy(clusterId: string): void {
-    const { clock, log, order, recorder } = this.deps;
+    const { clock, order, storeDisk } = this.deps;
     this.noteAttempts(this.attempts + 1);
-    this.cancelCopy = this.startCopy({ ...order, clusterId, nowMs: clock.wallMs() }, ({ error }) => {
-      if (error !== undefined) log.warn(`this node cannot back itself up: ${error}`, { folder: order.nodeFolder });
-      this.cancelCopy = undefined;
-      this.dueSinceMs = undefined;
-      this.lastError = error;
-      this.hasJustCopied = error === undefined;
-      recorder.inspect();
-    });
+    const cancel = this.startCopy(
+      { ...order, clusterId, nowMs: clock.wallMs() },
+      { onProgress: () => this.onProgress(), onEnd: (outcome) => this.onEnd(outcome) },
+    );
+    this.running = {
+      cancel,
+      firstWalBytes: storeDisk().walBytes,
+      progressMs: clock.nowMs(),
+      silentChecks: 0,
+      isGivenUp: false,
+    };
+  }
+
+  private onProgress(): void {
+    if (this.running === undefined) return;
+    this.running.progressMs = this.deps.clock.nowMs();
+    this.running.silentChecks = 0;
+    this.refusal = undefined;
+  }
+
+  private watch(copy: RunningCopy): void {
+    const { clock, storeDisk } = this.deps;
+    copy.silentChecks++;
+    const reason = reasonToGiveUp({ ...copy, silentMs: clock.nowMs() - copy.progressMs }, storeDisk());
+    if (reason === undefined) return;
+    copy.isGivenUp = true;
+    copy.cancel();
+    this.onFailed(`its copy was given up, because ${reason}`);
+  }
+
+  private onEnd(outcome: CopyOutcome): void {
+    if (this.running === undefined) return;
+    const { isGivenUp } = this.running;
+    this.running = undefined;
+    if (outcome.kind === "refused") return this.onRefused(outcome.reason);
+
+    if (outcome.kind === "copied") this.lastError = undefined;
+    else if (!isGivenUp) this.onFailed(outcome.reason);
+    this.dueSinceMs = undefined;
+    this.hasJustCopied = outcome.kind === "copied";
+    this.deps.recorder.inspect();
+  }
+
+  private onRefused(reason: string): void {
+    if (this.refusal === undefined) this.warn(reason);
+    const waitMs = this.refusal === undefined ? FIRST_BACKOFF_MS : Math.min(2 * this.refusal.waitMs, RECHECK_MS_MAX);
+    this.refusal = { reason, atMs: this.deps.clock.nowMs(), waitMs };
+    this.noteAttempts(this.attempts - 1);
+  }
+
+  private onFailed(reason: string): void {
+    this.warn(reason);
+    this.lastError = reason;
+    this.refusal = undefined;
+  }
+
+  private warn(reason: string): void {
+    this.deps.log.warn(`this node cannot back itself up: ${reason}`, { folder: this.deps.order.nodeFolder });
   }
 
   private notedAttempts(): number {
@@ -144,41 +218,4 @@ export class SelfBackup {
       // The disk of the store is full or broken. This process still backs off.
     }
   }
-}
-
-function copyInProcess(order: CopyOrder, onEnd: (outcome: CopyOutcome) => void): Cancel {
-  let child: ChildProcess | undefined;
-  let outcome: CopyOutcome | undefined;
-  let isOver = false;
-  const end = (error: string): void => {
-    if (!isOver) onEnd(outcome ?? { error });
-    isOver = true;
-  };
-
-  try {
-    PROCESS_FILE.checkRelease();
-    child = fork(PROCESS_URL, {
-      execArgv: [],
-      serialization: "advanced",
-      // Whoever waits for the end of the node's output, to delete its folder, thus waits for the copy's end too.
-      stdio: ["ignore", "ignore", "inherit", "ipc"],
-    });
-    child.on("error", (error) => end(`the process that copies the store cannot start: ${messageOf(error)}`));
-    child.on("close", (code, signal) => end(`the process that copies the store has ended with ${signal ?? code}`));
-    child.on("message", (message: CopyOutcome) => {
-      outcome = message;
-      // The process may have threads that are still copying, or that hang in the archive's file system.
-      child?.kill("SIGKILL");
-    });
-    child.send(order);
-  } catch (error) {
-    setImmediate(end, messageOf(error));
-  }
-
-  return () => {
-    isOver = true;
-    child?.kill("SIGKILL");
-    child?.unref();
-    child?.channel?.unref();
-  };
 }

@@ -138,6 +138,12 @@ export class OwnBackups {
     };
   }
 
+  /** The backups of the cluster that has begun the newest series, the oldest first. */
+  ofLastCluster(): OwnBackup[] {
+    const last = this.series.at(-1);
+    return this.series.flatMap(({ clusterId, backups }) => (clusterId === last?.clusterId ? backups : []));
+  }
+
   /** The backups that are whole, the oldest first. */
   bases(): Base[] {
     const all = this.series.flatMap(({ backups }) => backups);

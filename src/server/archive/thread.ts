@@ -10,7 +10,15 @@ const HUNG_MS = 3000;
 /** Shells and containers report this code for a process that SIGKILL has ended. */
 const KILLED_EXIT_CODE = 137;
 
+/** What the thread is doing. It lies in shared memory, because an exiting process gets no more messages. */
+export const PHASE = { idle: 0, writing: 1, exiting: 2 } as const;
+
+export interface ThreadData extends FolderOptions {
+  readonly phase: Int32Array;
+}
+
 export class ArchiveThread {
+  private readonly phase = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   private worker: Worker | undefined;
   private pending: { readonly sentMs: number; readonly done: (response: WriteResponse) => void } | undefined;
 
@@ -27,7 +35,8 @@ export class ArchiveThread {
       this.worker = undefined;
       this.onResponse({ error });
     };
-    this.worker ??= THREAD.start({ workerData: this.options }, { onMessage: this.onResponse, onEnd });
+    const workerData: ThreadData = { ...this.options, phase: this.phase };
+    this.worker ??= THREAD.start({ workerData }, { onMessage: this.onResponse, onEnd });
     this.worker?.postMessage(request);
   }
 
@@ -45,7 +54,8 @@ export class ArchiveThread {
 
   /** An exiting process waits for its threads, so one that is stuck in a system call would keep it for ever. */
   private readonly killIfHung = (): void => {
-    if (this.isHung) killProcess();
+    Atomics.compareExchange(this.phase, 0, PHASE.idle, PHASE.exiting);
+    if (Atomics.wait(this.phase, 0, PHASE.writing, this.isHung ? 0 : HUNG_MS) === "timed-out") killProcess();
   };
 }
 

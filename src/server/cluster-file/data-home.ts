@@ -42,7 +42,9 @@ function oddPath(written: string): string | undefined {
 /** The absolute path of a file that a cluster file names. */
 export function fileNamed(written: string, beside: string): string {
   const literal = resolve(beside, written);
-  return existsSync(literal) ? literal : pathOf(written, beside);
+  const path = pathOf(written, beside);
+  // Only a folder named `~` is looked for. The path itself may lead to a volume that hangs.
+  return path !== literal && existsSync(literal) ? literal : path;
 }
 
 function pathOf(written: string, beside: string): string {

@@ -82,11 +82,19 @@ export interface CopyPlan {
   readonly target: string;
 }
 
+interface WatchedPlan extends CopyPlan {
+  /** Called for each entry that is read. */
+  readonly onStep?: () => void;
+}
+
 /**
  * Writes into a new file what has changed in `store` since earlier backups. `onSnapshot` is called when the snapshot of
  * the store is open, and the copying begins when it returns.
  */
-export function copyChanges(store: string, onSnapshot: (snapshot: Pick<Storage, "durable">) => CopyPlan): CopyCounts {
+export function copyChanges(
+  store: string,
+  onSnapshot: (snapshot: Pick<Storage, "durable">) => WatchedPlan,
+): CopyCounts {
   return withReaders([store], ([from]) => {
     // Takes a snapshot, because the node may write meanwhile.
     const table = new Table(from as Connection);
@@ -100,29 +108,34 @@ export function copyChanges(store: string, onSnapshot: (snapshot: Pick<Storage, 
   });
 }
 
-function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, target }: CopyPlan): CopyCounts {
+function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, target, onStep }: WatchedPlan): CopyCounts {
   const isFull = earlier.length === 0;
   return withReaders(earlier, (files) => {
     const table = new Table(from, isFull ? "value" : DIGEST);
     const known = new Cursor(newest(files.map((file) => entriesIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
       const copy = new CheckedWriter(to);
+      const remove = (key: Uint8Array): void => {
+        onStep?.();
+        copy.remove(key);
+      };
       for (const item of walk(table, ahead)) {
+        onStep?.();
         if ("to" in item) {
           copy.gaps++;
-          known.passTo(item.from, (key) => copy.remove(key));
+          known.passTo(item.from, remove);
           // The entries in the gap cannot be read. So their values in earlier backups stay valid.
           known.passTo(item.to, () => {});
           continue;
         }
         if (OF_THIS_STORE.some((key) => equalBytes(key, item.key))) continue;
-        known.passTo(item.key, (key) => copy.remove(key));
+        known.passTo(item.key, remove);
         const before = known.take(item.key);
         copy.count(item.key);
         if (before !== undefined && equalBytes(before, item.value)) continue;
         copy.put(item.key, isFull ? item.value : readable(() => table.get(item.key)));
       }
-      known.passTo(END, (key) => copy.remove(key));
+      known.passTo(END, remove);
       return copy.result();
     });
   });

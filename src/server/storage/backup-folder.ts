@@ -101,7 +101,7 @@ export const UNFINISHED = "unfinished";
 const MANIFEST = "backup.json";
 const NAME = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/;
 /** How many files of each level a chain may have. */
-const FILES_PER_LEVEL = 7;
+export const FILES_PER_LEVEL = 7;
 
 export function isBackupName(name: string): boolean {
   return NAME.test(name);

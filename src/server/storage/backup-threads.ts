@@ -22,6 +22,8 @@ export interface ThreadData {
   readonly store: string | undefined;
   /** What the thread may do. The field keeps its name, because the thread may be of a later release. */
   readonly turn: Int32Array;
+  /** The thread counts the steps of its copy here. Releases up to 0.7.0 do not pass this. */
+  readonly steps?: Int32Array;
 }
 
 export const WAITING = "waiting";
@@ -45,6 +47,11 @@ export class Snapshots {
   /** Copies the open snapshots. Plans and results are in the order of the stores. */
   copy(plans: readonly CopyPlan[]): Promise<JobResult[]> {
     return runJobs(plans, (plan, index) => (this.threads[index] as Thread).copy(plan));
+  }
+
+  /** A number that changes as long as a copy makes progress. */
+  get steps(): number {
+    return this.threads.reduce((sum, { steps }) => sum + Atomics.load(steps, 0), 0);
   }
 
   /** Ends the threads that still wait. */
@@ -79,6 +86,7 @@ async function runJobs(
 export const ALLOWED = { none: 0, open: 1, copy: 2 } as const;
 
 interface Thread {
+  readonly steps: Int32Array;
   open(): Promise<unknown>;
   /** Without a plan the thread ends with an error. */
   copy(plan: CopyPlan | undefined): Promise<JobResult>;
@@ -87,12 +95,13 @@ interface Thread {
 /** Resolves when the thread has loaded its code, or has failed. */
 async function startThread(store: string | undefined, workerFile: URL): Promise<Thread> {
   const allowed = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  const steps = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   let worker: Worker;
   try {
-    worker = new Worker(workerFile, { workerData: { store, turn: allowed } satisfies ThreadData });
+    worker = new Worker(workerFile, { workerData: { store, turn: allowed, steps } satisfies ThreadData });
   } catch (error) {
     const fail = async () => threadFailure(`cannot start (${(error as Error).message})`);
-    return { open: fail, copy: fail };
+    return { steps, open: fail, copy: fail };
   }
   const ended = new Promise<JobResult>((resolve) => {
     let result: JobResult | undefined;
@@ -111,6 +120,7 @@ async function startThread(store: string | undefined, workerFile: URL): Promise<
   };
   await nextMessage();
   return {
+    steps,
     open() {
       allow(ALLOWED.open);
       return nextMessage();

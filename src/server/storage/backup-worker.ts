@@ -19,13 +19,17 @@ import { identityOf } from "./files.js";
 
 assert(parentPort !== null, "this file runs as a worker thread of a backup");
 const port = parentPort;
-const { store, turn: allowed } = workerData as ThreadData;
+const { store, turn: allowed, steps } = workerData as ThreadData;
 /** The file that this thread writes, once it has its plan. */
 let target: string | undefined;
 
 function waitWhile(present: number): void {
   port.postMessage(WAITING);
   Atomics.wait(allowed, 0, present);
+}
+
+function onStep(): void {
+  if (steps !== undefined) Atomics.add(steps, 0, 1);
 }
 
 function receivePlan(): CopyPlan {
@@ -60,8 +64,8 @@ function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "ma
       const plan = receivePlan();
       lowerPriority();
       descriptor = openSync(file, "r");
-      cacheOpenFile(descriptor);
-      return plan;
+      cacheOpenFile(descriptor, onStep);
+      return { ...plan, onStep };
     });
     return { ...counts, incarnation, mark };
   } finally {

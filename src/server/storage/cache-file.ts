@@ -28,13 +28,16 @@ export function cacheFile(file: string): void {
 }
 
 /** Does what `cacheFile` does while a connection is open. The caller closes the descriptor after that connection. */
-export function cacheOpenFile(descriptor: number): void {
+export function cacheOpenFile(descriptor: number, onStep?: () => void): void {
   const roomBytes = Math.min(freemem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   try {
     const bytes = fstatSync(descriptor).size;
     if (bytes > MEMORY_SHARE * roomBytes) return;
     const piece = Buffer.allocUnsafe(PIECE_BYTES);
-    for (let at = 0; at < bytes; at += PIECE_BYTES) readSync(descriptor, piece, 0, PIECE_BYTES, at);
+    for (let at = 0; at < bytes; at += PIECE_BYTES) {
+      readSync(descriptor, piece, 0, PIECE_BYTES, at);
+      onStep?.();
+    }
   } catch {
     // The walk meets the same error, and knows what it means: a backup goes on behind an unreadable page.
   }

@@ -7,7 +7,7 @@ import type { ClusterStatus, RingStatus } from "../../api/reports/reports.js";
 import { FOLDER_MISSING } from "../../core/config/archive.js";
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
-import { counted, duration, grouped, list } from "../../util/words.js";
+import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
 
 type Troubles =
   | "phase"
@@ -117,6 +117,7 @@ export function verdictOf(
     ...settingsOf(reports),
     ...hintsOf(reports, down),
     ...archivesOf(reports),
+    ...archiveVolumesOf(reports),
     ...deadRecordsOf(reports),
     ...versionsOf(reports),
     ...others,
@@ -312,13 +313,33 @@ function archivesOf(reports: Reports): Finding[] {
     return finding("warning", "archive", ids, `The archive of ${named(ids)} is not written (${failure}): ${remedy}`);
   });
 
-  const written = reports.filter(({ archive }) => archive !== undefined && archive.failure === undefined);
+  // An archive that is not written gains nothing from a backup, but the operator must learn why a copy has failed.
+  const advised = reports.filter(
+    ({ archive }) => archive?.failure === undefined || archive.ownBackups?.problem !== undefined,
+  );
   const adviceOf = ({ archive }: NodeReport) => archive && backupAdviceOf(archive);
-  for (const advice of new Set(written.flatMap((report) => adviceOf(report) ?? []))) {
-    const ids = written.flatMap((report) => (adviceOf(report) === advice ? report.self : []));
+  for (const advice of new Set(advised.flatMap((report) => adviceOf(report) ?? []))) {
+    const ids = advised.flatMap((report) => (adviceOf(report) === advice ? report.self : []));
     findings.push(finding("warning", "archive", ids, `The archive of ${named(ids)} ${advice}`));
   }
   return findings;
+}
+
+/** The volumes that are too small for what the archives on them will grow to. */
+function archiveVolumesOf(reports: Reports): Finding[] {
+  const rooms = reports.flatMap(({ self, archive }) => (archive?.room === undefined ? [] : { ...archive.room, self }));
+  return [...new Set(rooms.map(({ folders }) => folders.join()))].flatMap((volume) => {
+    const sharing = rooms.filter(({ folders }) => folders.join() === volume);
+    const spareBytes = Math.min(...sharing.map(({ freeBytes, reserveBytes }) => freeBytes - reserveBytes));
+    const lackingBytes = sharing.reduce((sum, { growthBytes }) => sum + growthBytes, 0) - spareBytes;
+    if (lackingBytes <= 0) return [];
+
+    const ids = sharing.map(({ self }) => self);
+    // Up to a fifth of the added room stays free too.
+    const what = `The archive of ${named(ids)} outgrows its volume: add about ${bytesText(Math.ceil(lackingBytes * 1.25))}`;
+    const meanwhile = `to free room now, copy the archive's folder to another volume, where \`--archive DIR\` reads it, and then empty ${nodeFoldersOf(reports, ids)} in the original`;
+    return finding("warning", "archive", ids, `${what}; ${meanwhile}`);
+  });
 }
 
 /** What is wrong with the backups on which a node's archive builds, as the end of a sentence. */

@@ -317,6 +317,9 @@ const TOMBSTONES: Metrics = {
     "The time since `murmur backup` last copied this node; without that, since its own backup or its start.",
   ),
   murmur_archive_lag_seconds: gauge("The age of the last file of this node's archive. Up to 10 is normal."),
+  murmur_archive_backup_failing: gauge(
+    "1 if the backup that this node should make of itself has failed or cannot begin, else 0.",
+  ),
   murmur_archive_needs_backup: gauge("1 if this node has no backup since its archive began or had a gap, else 0."),
   murmur_shelved_records: gauge("Records on this node's shelf, which nobody has deleted and no request can read."),
   murmur_misconfigured_buckets: gauge("Buckets that this node refuses, because its cluster file contradicts the data."),
