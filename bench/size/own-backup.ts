@@ -12,7 +12,7 @@ import { backedUpFile } from "../../src/server/storage/backup-folder.js";
 import { LoadProcess } from "../../src/testing/load/process.js";
 import { allErrors, type LoadReport } from "../../src/testing/load/report.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
-import { closingAfter, type Keep, temporaryFolder } from "../shared/closing.js";
+import { type Keep, temporaryFolder } from "../shared/closing.js";
 import { NODE_WARM_UP_MS } from "../shared/cluster.js";
 import { p99Ms, readsOf } from "../shared/large-stores.js";
 import type { Table } from "../shared/report.js";
@@ -58,7 +58,7 @@ export async function measureOwnBackup(keep: Keep, cluster: TestCluster, plan: P
     const begun = new Promise<void>((resolve) => {
       onBegun = resolve;
     });
-    const copied = begun.then(() => copyFirstNode(cluster)).finally(() => load.stop());
+    const copied = begun.then(() => copyFirstNode(keep, cluster)).finally(() => load.stop());
     const [report] = await Promise.all([loadFor(COPY_MS_MAX, onBegun), copied]);
     during.push(report);
   }
@@ -83,8 +83,8 @@ export async function measureOwnBackup(keep: Keep, cluster: TestCluster, plan: P
   };
 }
 
-function copyFirstNode({ file, nodes: [node] }: TestCluster): Promise<void> {
-  return closingAfter(async (keep) => {
+/** The copy stays until the bench ends. Deleting it delays the disk's syncs, and is no part of making a backup. */
+async function copyFirstNode(keep: Keep, { file, nodes: [node] }: TestCluster): Promise<void> {
     const config = loadClusterFile(file) as ClusterConfig;
     const { path } = keep(temporaryFolder());
     const order: CopyOrder = {
@@ -105,5 +105,4 @@ function copyFirstNode({ file, nodes: [node] }: TestCluster): Promise<void> {
       keep({ close: async () => cancel() });
     });
     if (outcome.kind !== "copied") throw new Error(`the node's backup has failed: ${outcome.reason}`);
-  });
 }

@@ -158,3 +158,17 @@ test("errors come before warnings, and each trouble is told once", () => {
     ["disk n3", "down n2", "authority n1", "versions n1"],
   );
 });
+
+test("the growth of the archives on one volume is added up, before that volume is full", () => {
+  const seeing = (...folders: string[]) => ({
+    archive: { lagMs: 0, needsBackup: false, room: { freeBytes: 700, reserveBytes: 200, growthBytes: 450, folders } },
+  });
+  assert.equal(verdict({ n1: seeing("n1"), n2: seeing("n2") }).level, "ok");
+  const shared = seeing("n1", "n2");
+  assert.match(verdict({ n1: shared, n2: shared }).sentence, /n1 and n2 outgrows its volume: add about 500 /);
+});
+
+test("the reason of a failed copy is told also while the archive's folder hangs", () => {
+  const { findings } = archived({ failure: "its folder is slow or hung", ownBackups: { bytes: 0, problem: "given up" } });
+  assert.match(findings.map(({ sentence }) => sentence).join(), /slow or hung.*given up/);
+});

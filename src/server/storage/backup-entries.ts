@@ -24,6 +24,7 @@ import { DIGEST_BYTES } from "../../util/hash.js";
 import { errorCode } from "./errors.js";
 import { type Connection, connectReader, writeStore } from "./open.js";
 import { WalkAhead } from "./read-ahead/walk-ahead.js";
+import { SteadySync } from "./steady-sync.js";
 import { Table } from "./table.js";
 
 /** A damaged record. The key is in base64, because it may be any bytes. */
@@ -114,7 +115,9 @@ function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, targ
     const table = new Table(from, isFull ? "value" : DIGEST);
     const known = new Cursor(newest(files.map((file) => entriesIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
-      const copy = new CheckedWriter(to);
+      // What stays in the cache is written all at once at the end.
+      to.pragma(`cache_size = -${CACHE_KIB}`);
+      const copy = new CheckedWriter(to, new SteadySync(target));
       const remove = (key: Uint8Array): void => {
         onStep?.();
         copy.remove(key);
@@ -316,7 +319,10 @@ class CheckedWriter {
   private readonly table: Table;
   private readonly insertGone;
 
-  constructor(to: Connection) {
+  constructor(
+    to: Connection,
+    private readonly sync?: SteadySync,
+  ) {
     this.table = new Table(to);
     this.insertGone = to.prepare<[Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, x'')");
   }
@@ -329,6 +335,7 @@ class CheckedWriter {
   put(key: Uint8Array, value: Uint8Array | undefined): void {
     if (value !== undefined && (key[0] === SPACE.self || isSoundRecord(key, value))) {
       this.table.put(key, value);
+      this.sync?.onWritten(key.length + value.length);
       if (isOfBucket(key)) this.written++;
       return;
     }
@@ -341,6 +348,7 @@ class CheckedWriter {
 
   remove(key: Uint8Array): void {
     this.insertGone.run(key);
+    this.sync?.onWritten(key.length);
     if (isOfBucket(key)) this.gone++;
   }
 

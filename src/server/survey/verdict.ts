@@ -337,7 +337,7 @@ function archiveVolumesOf(reports: Reports): Finding[] {
     const ids = sharing.map(({ self }) => self);
     // Up to a fifth of the added room stays free too.
     const what = `The archive of ${named(ids)} outgrows its volume: add about ${bytesText(Math.ceil(lackingBytes * 1.25))}`;
-    const meanwhile = `to free room now, copy the archive's folder to another volume, where \`--archive DIR\` reads it, and then empty ${nodeFoldersOf(reports, ids)} in the original`;
+    const meanwhile = `to free room now, copy the archive's folder to another volume, check it with \`murmur backup --list --archive DIR\`, and then empty ${nodeFoldersOf(reports, ids)} in the original`;
     return finding("warning", "archive", ids, `${what}; ${meanwhile}`);
   });
 }

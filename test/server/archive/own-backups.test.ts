@@ -1,13 +1,16 @@
 /** The backups that nodes make of themselves: when they are due, what they restore, and when they are deleted. */
+import type { CopyListener } from "../../../src/server/archive/copy-process.js";
+import { syncBuiltinESMExports } from "node:module";
+import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import fs, { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { reportBackupAge } from "../../../src/server/archive/backup-notes.js";
 import { backUp, type CopyOrder } from "../../../src/server/archive/own-copy.js";
-import { SelfBackup } from "../../../src/server/archive/self-backup.js";
+import { type Membership, SelfBackup } from "../../../src/server/archive/self-backup.js";
 import { backupsFolderOf, type OwnBackupsReport } from "../../../src/server/archive/series.js";
 import { backupsIn } from "../../../src/server/storage/backup-folder.js";
 import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
@@ -19,12 +22,22 @@ import { ArchivedCluster, type ArchivedNode, QUIET, timeAt } from "./archived-cl
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
+const MEMBERSHIP: Membership = { clusterId: "id", members: ["n1", "n2"], earlierMembers: [] };
 
 async function started(context: TestContext, keep = "7d"): Promise<ArchivedCluster> {
   const cluster = new ArchivedCluster(keep);
   context.after(() => cluster.stop());
   await cluster.startWithOwnBackups();
   return cluster;
+}
+
+/** Lets named imports see the mocks of Node's modules, until the test ends. */
+function exportMocks(context: TestContext): void {
+  syncBuiltinESMExports();
+  context.after(() => {
+    context.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
 }
 
 const needsBackup = ({ recorder }: ArchivedNode) => recorder?.status().needsBackup;
@@ -38,22 +51,20 @@ class Schedule {
     isFolderWorking: true,
     inspect() {},
   };
-  membership: { clusterId: string | undefined; earlierMembers: string[] } | undefined = {
-    clusterId: "id",
-    earlierMembers: [],
-  };
+  membership: Membership | undefined = MEMBERSHIP;
+  readonly disk = { walBytes: 0, roomBytes: 100, isNearlyFull: false };
   copies = 0;
   cancelled = 0;
   backup = this.start();
-  private end: (outcome: { error?: string }) => void = () => {};
+  listener!: CopyListener;
 
   private start(): SelfBackup {
     const { recorder, dataDir } = this;
-    const deps = { ...QUIET, clock: this.clock.nodeClock(), recorder, order: { dataDir } as CopyOrder };
+    const deps = { ...QUIET, clock: this.clock.nodeClock(), recorder, order: { dataDir, node: "n2" } as CopyOrder, storeDisk: () => this.disk };
     // The first tick comes before the fields of this class are complete, so the node is not ready then.
-    return new SelfBackup({ ...deps, membership: () => this.backup && this.membership }, (_, onEnd) => {
+    return new SelfBackup({ ...deps, membership: () => this.backup && this.membership }, (_, listener) => {
       this.copies++;
-      this.end = onEnd;
+      this.listener = listener;
       return () => this.cancelled++;
     });
   }
@@ -66,7 +77,7 @@ class Schedule {
   finish(error?: string): void {
     if (error === undefined)
       this.recorder.ownBackups = { base: { atMs: this.clock.wallMs(), run: "", clusterId: "id" }, bytes: 1 };
-    this.end(error === undefined ? {} : { error });
+    this.listener.onEnd(error === undefined ? { kind: "copied" } : { kind: "failed", reason: error });
   }
 
   crash(): void {
@@ -80,10 +91,10 @@ test("a copy waits for a ready node, a working folder, and all members' upgrade"
   const schedule = new Schedule();
   schedule.membership = undefined;
   assert.equal(schedule.run(MINUTE_MS), 0);
-  schedule.membership = { clusterId: "id", earlierMembers: ["n3"] };
+  schedule.membership = { ...MEMBERSHIP, earlierMembers: ["n3"] };
   assert.equal(schedule.run(MINUTE_MS), 0);
   assert.match(schedule.backup.status().problem ?? "", /0\.7\.0 or later, also n3/);
-  schedule.membership.earlierMembers = [];
+  schedule.membership = MEMBERSHIP;
   schedule.recorder.isFolderWorking = false;
   assert.equal(schedule.run(MINUTE_MS), 0);
   schedule.recorder.isFolderWorking = true;
@@ -91,14 +102,47 @@ test("a copy waits for a ready node, a working folder, and all members' upgrade"
   assert.equal(schedule.backup.status().problem, undefined);
 });
 
-test("a node copies once a day, never twice at once, and ends the copy when it stops", SLOW, () => {
+test("a node copies at its time of day, never twice at once, and ends the copy when it stops", SLOW, () => {
   const schedule = new Schedule();
-  assert.equal(schedule.run(2 * 60 * MINUTE_MS), 1);
+  for (let minute = 0; minute < 120; minute++) {
+    assert.equal(schedule.run(MINUTE_MS), 1);
+    schedule.listener.onProgress();
+  }
   schedule.finish();
-  assert.equal(schedule.run(DAY_MS - MINUTE_MS), 1);
+  const untilNoonMs = DAY_MS - ((schedule.clock.wallMs() + DAY_MS / 2) % DAY_MS);
+  assert.equal(schedule.run(untilNoonMs - MINUTE_MS), 1);
   assert.equal(schedule.run(MINUTE_MS + 1000), 2);
   schedule.backup.close();
   assert.equal(schedule.cancelled, 1);
+});
+
+test("a stalled copy is given up once, and the next waits for the end of its process and for the backoff", () => {
+  const schedule = new Schedule();
+  assert.deepEqual([schedule.run(4 * MINUTE_MS), schedule.cancelled], [1, 0]);
+  assert.deepEqual([schedule.run(20 * MINUTE_MS), schedule.cancelled], [1, 1]);
+  schedule.finish("killed");
+  assert.match(schedule.backup.status().problem ?? "", /given up, because it has made no progress for 5 minutes/);
+  assert.deepEqual([schedule.run(1000), schedule.run(1000)], [1, 2]);
+});
+
+test("a refused copy is tried again within a minute, and a restart does not make it wait", () => {
+  const schedule = new Schedule();
+  schedule.disk.isNearlyFull = true;
+  assert.equal(schedule.run(10 * MINUTE_MS), 0);
+  assert.match(schedule.backup.status().problem ?? "", /nearly full/);
+  schedule.disk.isNearlyFull = false;
+
+  for (let minute = 1; minute <= 30; minute++) {
+    assert.equal(schedule.run(MINUTE_MS), minute);
+    schedule.listener.onEnd({ kind: "refused", reason: "no room" });
+    assert.equal(schedule.backup.status().problem, "no room");
+  }
+  schedule.crash();
+  assert.equal(schedule.run(500), 31);
+  schedule.listener.onEnd({ kind: "refused", reason: "no room" });
+  assert.equal(schedule.run(MINUTE_MS), 32);
+  schedule.listener.onProgress();
+  assert.equal(schedule.backup.status().problem, undefined);
 });
 
 test("a node that keeps crashing or failing stops copying, and a calm one copies at once again", () => {
@@ -272,6 +316,28 @@ test("a copy does not begin unless a day of the archive still fits", {
   truncateSync(file, fileSystemOf(node.folder)?.bytes);
   await assert.rejects(backUp(node.order), /its disk has less than .* free/);
   await backUp({ ...node.order, nowMs: node.order.nowMs + DAY_MS });
+});
+
+test("an increment is made where a full copy has no room", SLOW, async (context) => {
+  const cluster = await started(context);
+  const [node] = cluster.nodes;
+  await cluster.put("large", "x".repeat(500_000));
+  await node.backUpItself();
+  context.mock.method(fs, "statfsSync", () => ({ bsize: 1, blocks: 1_000_000, bavail: 300_000, files: 0, ffree: 0 }));
+  exportMocks(context);
+  await assert.rejects(backUp({ ...node.order, keepMs: 0 }, assert.fail), /its disk has less than .* free/);
+  await backUp(node.order);
+  assert.equal(backupsIn(node.series()[0] as string).length, 3);
+});
+
+test("loading the cluster file, as each start and each command does, touches nothing in the archive", (context) => {
+  const { file, archive } = new ArchivedCluster("7d");
+  const names = ["existsSync", "statSync", "lstatSync", "accessSync", "realpathSync", "readdirSync"] as const;
+  const spies = names.map((name) => context.mock.method(fs, name));
+  exportMocks(context);
+  loadClusterFile(file);
+  const paths = spies.flatMap(({ mock }) => mock.calls.map((call) => String(call.arguments[0])));
+  assert.ok(paths.length > 0 && !paths.some((path) => path.startsWith(archive.folder)), paths.join());
 });
 
 test("the process that copies ends with its node, also if it has only just been started", SLOW, async (context) => {
