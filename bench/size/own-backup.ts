@@ -85,24 +85,24 @@ export async function measureOwnBackup(keep: Keep, cluster: TestCluster, plan: P
 
 /** The copy stays until the bench ends. Deleting it delays the disk's syncs, and is no part of making a backup. */
 async function copyFirstNode(keep: Keep, { file, nodes: [node] }: TestCluster): Promise<void> {
-    const config = loadClusterFile(file) as ClusterConfig;
-    const { path } = keep(temporaryFolder());
-    const order: CopyOrder = {
-      cluster: config.cluster,
-      clusterId: "bench",
-      node: node?.id as string,
-      dataDir: node?.folder as string,
-      root: path,
-      nodeFolder: path,
-      keepMs: 0,
-      diskReserveBytes: config.limits.diskReserveBytes,
-      file: backedUpFile(config),
-      nowMs: Date.now(),
-    };
+  const config = loadClusterFile(file) as ClusterConfig;
+  const { path } = keep(temporaryFolder());
+  const order: CopyOrder = {
+    cluster: config.cluster,
+    clusterId: "bench",
+    node: node?.id as string,
+    dataDir: node?.folder as string,
+    root: path,
+    nodeFolder: path,
+    keepMs: 0,
+    diskReserveBytes: config.limits.diskReserveBytes,
+    file: backedUpFile(config),
+    nowMs: Date.now(),
+  };
 
-    const outcome = await new Promise<CopyOutcome>((onEnd) => {
-      const cancel = copyInProcess(order, { onProgress: () => {}, onEnd });
-      keep({ close: async () => cancel() });
-    });
-    if (outcome.kind !== "copied") throw new Error(`the node's backup has failed: ${outcome.reason}`);
+  const outcome = await new Promise<CopyOutcome>((onEnd) => {
+    const cancel = copyInProcess(order, { onProgress: () => {}, onEnd });
+    keep({ close: async () => cancel() });
+  });
+  if (outcome.kind !== "copied") throw new Error(`the node's backup has failed: ${outcome.reason}`);
 }

@@ -169,6 +169,9 @@ test("the growth of the archives on one volume is added up, before that volume i
 });
 
 test("the reason of a failed copy is told also while the archive's folder hangs", () => {
-  const { findings } = archived({ failure: "its folder is slow or hung", ownBackups: { bytes: 0, problem: "given up" } });
+  const { findings } = archived({
+    failure: "its folder is slow or hung",
+    ownBackups: { bytes: 0, problem: "given up" },
+  });
   assert.match(findings.map(({ sentence }) => sentence).join(), /slow or hung.*given up/);
 });

@@ -15,7 +15,11 @@ test("members that began together soon copy at even distances, and never later t
         assert.ok(dueMs >= lastMs + HOUR_MS && dueMs <= lastMs + DAY_MS);
         lastMs = dueMs;
       }
-      assert.equal(dailyCopyDueMs(lastMs + 1000, node, members), lastMs + DAY_MS, "a late copy does not shift the next");
+      assert.equal(
+        dailyCopyDueMs(lastMs + 1000, node, members),
+        lastMs + DAY_MS,
+        "a late copy does not shift the next",
+      );
       return (lastMs % DAY_MS) / HOUR_MS;
     });
     assert.deepEqual(hours, [0, 8, 16]);

@@ -1,17 +1,18 @@
 /** The backups that nodes make of themselves: when they are due, what they restore, and when they are deleted. */
-import type { CopyListener } from "../../../src/server/archive/copy-process.js";
-import { syncBuiltinESMExports } from "node:module";
-import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import fs, { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { reportBackupAge } from "../../../src/server/archive/backup-notes.js";
+import type { CopyListener } from "../../../src/server/archive/copy-process.js";
 import { backUp, type CopyOrder } from "../../../src/server/archive/own-copy.js";
 import { type Membership, SelfBackup } from "../../../src/server/archive/self-backup.js";
 import { backupsFolderOf, type OwnBackupsReport } from "../../../src/server/archive/series.js";
+import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { backupsIn } from "../../../src/server/storage/backup-folder.js";
 import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
 import { lockDirectory } from "../../../src/server/storage/open.js";
@@ -60,7 +61,13 @@ class Schedule {
 
   private start(): SelfBackup {
     const { recorder, dataDir } = this;
-    const deps = { ...QUIET, clock: this.clock.nodeClock(), recorder, order: { dataDir, node: "n2" } as CopyOrder, storeDisk: () => this.disk };
+    const deps = {
+      ...QUIET,
+      clock: this.clock.nodeClock(),
+      recorder,
+      order: { dataDir, node: "n2" } as CopyOrder,
+      storeDisk: () => this.disk,
+    };
     // The first tick comes before the fields of this class are complete, so the node is not ready then.
     return new SelfBackup({ ...deps, membership: () => this.backup && this.membership }, (_, listener) => {
       this.copies++;
