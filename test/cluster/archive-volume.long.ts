@@ -73,10 +73,10 @@ test("a frozen copy is given up and releases the store, and no write is refused"
   await cluster.start("n1");
   await eventually(() => !readdirSync(volume).includes("freeze"));
 
-  await eventually(
-    () => write(10).then(archive),
-    ({ ownBackups }) => ownBackups?.problem !== undefined,
-  );
+  await eventually(async () => {
+    await write(10);
+    return (await archive()).ownBackups?.problem !== undefined;
+  });
   assert.match(await status(), /copy was given up, because the write-ahead log has taken half/);
   assert.match(await textAt("/metrics"), /^murmur_archive_backup_failing\S* 1$/m);
   await eventually(() => write(1).then(() => statSync(join(data, "store.db-wal")).size < 10 * MIB));

@@ -8,5 +8,5 @@ spec:
   # Unless your default class can be shared by machines, name one that can, such as NFS or CephFS. No object store serves.
   # storageClassName: nfs
   resources:
-    # This is room for three copies of each of the five stores, and for the changes of some days.
+    # Size this for all five stores, by the formula in docs/point-in-time.md.
     requests: { storage: 200Gi }

@@ -24,7 +24,6 @@ export interface FolderOptions {
   readonly dataDir: string;
   /** Whether the store has never had an archive. This decides only if the data folder has no note of the last one. */
   readonly mayCreate: boolean;
-  readonly keepMs: number;
   readonly diskReserveBytes: number;
   /** Whether the node has been told not to back itself up. The series that it has made before then keep no files. */
   readonly ignoresOwnBackups?: boolean;
@@ -36,8 +35,15 @@ export interface WriteRequest {
   readonly changes?: Uint8Array;
   /** If this is set, the files and backups that no time since then needs are deleted first. */
   readonly keepSinceMs?: number | undefined;
-  /** If this is set, the response tells of the node's own backups, and of the base that they give this run. */
-  readonly inspect?: { readonly run: string | undefined; readonly isFirst: boolean } | undefined;
+  /** If this is set, the response tells of the node's own backups, the base that they give this run, and the room. */
+  readonly inspect?: Inspection | undefined;
+}
+
+interface Inspection {
+  readonly run: string | undefined;
+  /** Whether this is the first since the node's start, or since the end of a copy. */
+  readonly isFirst: boolean;
+  readonly keepMs: number;
 }
 
 export interface WriteResponse {
@@ -62,7 +68,7 @@ export class ArchiveFolder {
     let found: WriteResponse = {};
     try {
       this.openFolder();
-      if (inspect !== undefined) found = this.inspect(inspect.run, inspect.isFirst);
+      if (inspect !== undefined) found = this.inspect(inspect);
       if (header !== undefined) {
         if (!this.continuesRun(header)) return { error: "its last file is gone or replaced", isBreak: true };
         if (keepSinceMs !== undefined) this.prune(lastCutMs(keepSinceMs), header.run);
@@ -98,13 +104,13 @@ export class ArchiveFolder {
     }
   }
 
-  private inspect(run: string | undefined, isFirst: boolean): WriteResponse {
+  private inspect({ run, isFirst, keepMs }: Inspection): WriteResponse {
     const { nodeFolder } = this.options;
     // The node starts no copy before it has this response.
     if (isFirst) removeUnfinished(nodeFolder);
     const own = new OwnBackups(nodeFolder, basename(nodeFolder));
     const runs = runsIn(nodeFolder);
-    return { ownBackups: own.report(run, runs), room: planRoom(this.options, runs, own) };
+    return { ownBackups: own.report(run, runs), room: planRoom({ ...this.options, keepMs }, runs, own) };
   }
 
   private continuesRun({ run, number }: Header): boolean {

@@ -100,7 +100,6 @@ export class Recorder {
       nodeFolder: nodeFolderOf(config, archive, id),
       dataDir,
       mayCreate: markIn(storage, storage.identity()) === undefined,
-      keepMs: archive.keepMs,
       diskReserveBytes: config.limits.diskReserveBytes,
       ignoresOwnBackups: !archive.hasOwnBackups,
     });
@@ -131,8 +130,8 @@ export class Recorder {
   }
 
   /**
-   * Whether a run is being recorded, and all its files so far are written. Only then may the node start a process, which
-   * would inherit a file that is open on the volume, and keep the node waiting until it has closed that.
+   * Whether a run is being recorded, and the folder has done all writes and inspections so far. Only then may a copy
+   * begin: its process would inherit a file that is open on the volume, and the node would wait until that is closed.
    */
   get isFolderWorking(): boolean {
     return this.current !== undefined && this.writeError === undefined && !this.isWriting;
@@ -141,7 +140,6 @@ export class Recorder {
   /** Removes what an ended copy has left unfinished, and reads the node's own backups from the folder again. */
   inspect(): void {
     this.inspections.done = 0;
-    this.ownBackups = undefined;
     this.inspections.wanted++;
     this.writeNext();
   }
@@ -292,7 +290,10 @@ export class Recorder {
       inspections.wanted++;
     }
     const { wanted, done } = inspections;
-    const inspect = wanted > done && !this.isStopping ? { run: this.current?.run, isFirst: done === 0 } : undefined;
+    const inspect =
+      wanted > done && !this.isStopping
+        ? { run: this.current?.run, isFirst: done === 0, keepMs: archive.keepMs }
+        : undefined;
     if (file === undefined && inspect === undefined) return;
 
     const keepSinceMs = isPruneDue ? clock.wallMs() - archive.keepMs : undefined;

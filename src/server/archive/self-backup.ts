@@ -103,6 +103,9 @@ export class SelfBackup {
       base !== undefined &&
       base.clusterId === clusterId &&
       clock.wallMs() < dailyCopyDueMs(base.atMs, order.node, members);
+    const hasBeenCalm =
+      base !== undefined && this.lastError === undefined && clock.nowMs() - this.calmSinceMs >= CALM_MS;
+    if (hasBeenCalm && this.attempts > 0) this.noteAttempts(0);
     if (isFresh) return this.onCalm(bytes);
 
     this.calmSinceMs = clock.nowMs();
@@ -126,7 +129,7 @@ export class SelfBackup {
   }
 
   private onCalm(bytes: number): void {
-    const { clock, log, order } = this.deps;
+    const { log, order } = this.deps;
     if (this.hasJustCopied) {
       const room = `its own backups take ${bytesText(bytes)}, and \`backups: false\` in \`archive\` turns them off`;
       log.info(`this node has backed itself up: ${room}`, { folder: order.nodeFolder });
@@ -136,7 +139,6 @@ export class SelfBackup {
     this.obstacle = undefined;
     this.lastError = undefined;
     this.refusal = undefined;
-    if (this.attempts > 0 && clock.nowMs() - this.calmSinceMs >= CALM_MS) this.noteAttempts(0);
   }
 
   private copy(clusterId: string): void {
