@@ -144,13 +144,17 @@ export function archiveTable(archive: Saved, rewind: Saved): string {
     return lineOf(`${load} a second with the archive`, rows, "a second", "of the rate without", "without it");
   });
   const latencies = ["running", "none"].map((backup) => rowOf(rewind, { backup }));
-  const times = ["rewind", "import"].map((step) => rowOf(rewind, { step }));
+  const timeOf = (what: string, step: string) => {
+    const times = [rowOf(rewind, { step }), rowOf(rewind, { step: "import" })];
+    return lineOf(`${what}, s`, times, "seconds", "of the import", "the import that damaged them");
+  };
   return tableOf(
     ["measure", "figure", "beside", "its figure", "ratio", "least", "most"],
     [
       ...rates,
       lineOf("p99 while a node backs itself up, ms", latencies, "p99 ms", "of that without", "no backup"),
-      lineOf(`${rewind.title.toLowerCase()}, s`, times, "seconds", "of the import", "the import that damaged them"),
+      timeOf(rewind.title.toLowerCase(), "rewind"),
+      timeOf("the same with `--until`", "rewind --until"),
     ],
   );
 }

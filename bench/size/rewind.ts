@@ -1,7 +1,8 @@
 /**
- * A large bucket with an archive: how long `murmur bucket rewind` takes when a hundredth of it is damaged, and the latency
- * of requests while a node backs itself up.
+ * A large bucket with an archive: how long `murmur bucket rewind` takes when a hundredth of it is damaged, also with
+ * `--until`, and the latency of requests while a node backs itself up.
  */
+
 import { execFile } from "node:child_process";
 import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
+import { nextCutMs } from "../../src/core/config/archive.js";
 import { writeStore } from "../../src/server/storage/open.js";
 import { keyName } from "../../src/testing/load/plan.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
@@ -48,10 +50,19 @@ export async function run({ quick, tiny, size = {}, onProgress = () => {} }: Ben
     const lines = Array.from({ length: damaged }, (_, index) => JSON.stringify({ id: keyName(index) })).join("\n");
     const imports: Timed[] = [];
     const rewinds: Timed[] = [];
+    const limited: Timed[] = [];
+    const damage = () => timed(keep, cluster, ["import", "-", "--bucket", "values", "--key", "id"], lines);
+    const rewind = (...more: string[]) =>
+      timed(keep, cluster, ["bucket", "rewind", "values", "--as-of", asOf, "--yes", ...more]);
     for (const untilMs = performance.now() + REWINDS_MS; rewinds.length < rounds && performance.now() < untilMs; ) {
       onProgress(`rewind ${rewinds.length + 1} of ${rounds}`);
-      imports.push(await timed(keep, cluster, ["import", "-", "--bucket", "values", "--key", "id"], lines));
-      rewinds.push(await timed(keep, cluster, ["bucket", "rewind", "values", "--as-of", asOf, "--yes"]));
+      imports.push(await damage());
+      const damagedMs = Date.now();
+      rewinds.push(await rewind());
+
+      // The first rewind has waited for this cut, as the time of its undo. The same damage then matches it again.
+      await damage();
+      limited.push(await rewind("--until", instantText(nextCutMs(damagedMs))));
     }
     const backup = await measureOwnBackup(keep, cluster, { keys, bytes, rounds, isBrief: quick, onProgress });
 
@@ -62,19 +73,21 @@ export async function run({ quick, tiny, size = {}, onProgress = () => {} }: Ben
       "of the import": ratioSpread(secondsOf(some), secondsOf(imports)),
       "peak MiB": Math.max(...some.map(({ peakMib }) => peakMib)) || undefined,
     });
-    const isRight = rewinds.every(({ report }) => report.update === damaged && report.equal === keys - damaged);
+    const isRight = [...rewinds, ...limited].every(
+      ({ report }) => report.update === damaged && report.equal === keys - damaged,
+    );
     const [all, some] = [keys, damaged].map((count) => count.toLocaleString("en-US"));
     return {
       name: "rewind",
       command: commandOf("rewind", size),
       title: `A rewind of ${some} of ${all} keys`,
       columns: [{ name: "step", isLabel: true }, { name: "seconds" }, { name: "of the import" }, { name: "peak MiB" }],
-      rows: [rowOf("import", imports), rowOf("rewind", rewinds)],
+      rows: [rowOf("import", imports), rowOf("rewind", rewinds), rowOf("rewind --until", limited)],
       more: [backup.table],
       hasFailed: !isRight || backup.hasFailed,
       notes: [
         `The large bucket has ${all} values of ${bytes} bytes. Nodes that hold every key: ${nodes}.`,
-        `Rounds of the rewind: ${rewinds.length}. Each has compared all keys, waited for its undo and checked it.`,
+        `Rounds of the rewind: ${rewinds.length}. Each has counted all keys, waited for its undo and checked it.`,
         ...(isRight ? [] : [`FAILED: a rewind has not written exactly the ${some} damaged keys.`]),
         ...backup.notes,
       ],

@@ -117,6 +117,7 @@ test("the table of the archive has each figure beside its reference, with the sp
   const rows = [
     { step: "import", seconds: 2 },
     { step: "rewind", seconds: 60, "of the import": spreadOf([20, 30, 40]) },
+    { step: "rewind --until", seconds: 20, "of the import": spreadOf([5, 10, 15]) },
     { backup: "none", "p99 ms": 10 },
     { backup: "running", "p99 ms": 20, "of that without": spreadOf([1, 2, 3]) },
   ];
@@ -126,6 +127,7 @@ test("the table of the archive has each figure beside its reference, with the sp
     "| transactions a second with the archive | 90 | without it | 100 | 0.90 | 0.80 | 0.95 |",
     "| p99 while a node backs itself up, ms | 20 | no backup | 10 | 2 | 1 | 3 |",
     "| a rewind of 1 of 100 keys, s | 60 | the import that damaged them | 2 | 30 | 20 | 40 |",
+    "| the same with `--until`, s | 20 | the import that damaged them | 2 | 10 | 5 | 15 |",
   ]);
 });
 

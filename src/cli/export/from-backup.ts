@@ -17,16 +17,18 @@ import {
   placementIn,
   positionAfter,
   positionBehindKey,
+  recordBounds,
   sortIn,
 } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
+import type { Folded } from "../../server/archive/fold.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { catalogOf } from "../../server/edge/table-buckets.js";
 import type { Backup } from "../../server/storage/backup-folder.js";
 import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
 import { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { type MergedRecord, MergedRecords } from "../../server/storage/merged-backup/merged-records.js";
-import type { OpenPart } from "../../server/storage/merged-backup/part.js";
+import { hasKeyPrefix, type OpenPart } from "../../server/storage/merged-backup/part.js";
 import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { asBuffer, MalformedBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
@@ -50,6 +52,19 @@ interface BackupOptions extends ClusterOptions, AsOfOptions {
   readonly at?: string;
   readonly force?: boolean | undefined;
   readonly output?: string;
+}
+
+/** The keys that are read. Without any field, these are all. */
+export interface Selection {
+  readonly prefix?: string | undefined;
+  readonly tokens?: ReadonlySet<bigint> | undefined;
+}
+
+export interface BackupPage {
+  /** These are in the order of their storage keys, and all siblings of a key are on one page. */
+  readonly writes: readonly Write[];
+  /** The last page has none. */
+  readonly end?: PageEnd;
 }
 
 /** A page ends after so many bytes of keys and values. */
@@ -118,7 +133,7 @@ export class BackupSource implements ExportSource {
   private readonly unconfirmed = { count: 0, keys: new Set<string>(), nodes: new Set<string>() };
 
   constructor(
-    private readonly name: string,
+    readonly name: string,
     backups: readonly Backup[],
     private readonly parts: readonly OpenPart[],
     onLoss: (sentence: string) => void,
@@ -156,14 +171,29 @@ export class BackupSource implements ExportSource {
     return this.point && instantText(this.point.atMs);
   }
 
+  /** What was folded for each node. It is empty without `--as-of`. */
+  get folded(): ReadonlyMap<string, Folded> {
+    return this.point?.folded ?? new Map();
+  }
+
   async *read(after: string | undefined): AsyncGenerator<Write | PageEnd> {
     try {
-      if (this.options.key !== undefined) yield* this.writesOfKey(this.options.key);
-      else yield* this.pagesBehind(after === undefined ? undefined : this.storageKeyOfPosition(after));
+      if (this.options.key !== undefined) return yield* this.writesOfKey(this.options.key);
+      const begin = after === undefined ? undefined : this.storageKeyOfPosition(after);
+      for await (const { writes, end } of this.pagesBehind(begin, {})) {
+        for (const write of writes) yield write;
+        if (end !== undefined) yield end;
+      }
     } catch (error) {
-      if (!(error instanceof MalformedBytes)) throw error;
-      const remedy = "use the version of MurmurDB that made the backup";
-      throw failure(`a record of ${this.name} cannot be read (${error.message}): ${remedy}`);
+      throw this.explained(error);
+    }
+  }
+
+  async *pages(selection: Selection): AsyncGenerator<BackupPage> {
+    try {
+      yield* this.pagesBehind(undefined, selection);
+    } catch (error) {
+      throw this.explained(error);
     }
   }
 
@@ -233,33 +263,65 @@ export class BackupSource implements ExportSource {
     if (!isFound && !this.bucket.isKnown) this.refuseName();
   }
 
-  private async *pagesBehind(begin: Uint8Array | undefined): AsyncGenerator<Write | PageEnd> {
+  private explained(error: unknown): unknown {
+    if (!(error instanceof MalformedBytes)) return error;
+    const remedy = "use the version of MurmurDB that made the backup";
+    return failure(`a record of ${this.name} cannot be read (${error.message}): ${remedy}`);
+  }
+
+  private async *pagesBehind(begin: Uint8Array | undefined, selection: Selection): AsyncGenerator<BackupPage> {
     const { partitions } = this.coverage;
+    const writes: Write[] = [];
     let last = begin;
     let bytes = 0;
     let beganMs = performance.now();
-    async function endPage(partition: number): Promise<PageEnd> {
+    async function* endPage(partition: number): AsyncGenerator<BackupPage> {
       // The files are read synchronously, so signals and the progress line are handled only here.
       await nextTurn();
+      const end = { after: last && asBuffer(last).toString("base64url"), share: partition / partitions };
+      yield { writes: writes.splice(0), end };
       bytes = 0;
       beganMs = performance.now();
-      return { after: last && asBuffer(last).toString("base64url"), share: partition / partitions };
     }
-    const first = begin === undefined ? 0 : partitionIn(begin, partitions);
-    for (let partition = first; partition < partitions; partition++) {
-      const { from, to } = partitionBounds(this.bucket.placement, partitions, partition);
-      for (const merged of this.records.between(begin && partition === first ? positionAfter(begin) : from, to)) {
+
+    const prefix = selection.prefix === undefined ? undefined : utf8(selection.prefix);
+    // If the backup does not mention the bucket, a record with any prefix proves that it exists.
+    const decodedPrefix = this.bucket.isKnown ? prefix : undefined;
+    for (const { from, to } of this.rangesOf(begin, selection)) {
+      const partition = partitionIn(from, partitions);
+      for (const merged of this.records.between(from, to, decodedPrefix)) {
         last = merged.storageKey;
-        bytes += last.length;
-        for (const write of this.writesOf(merged)) {
-          bytes += "op" in write.content ? write.content.op.length : write.content.value.length;
-          yield write;
-        }
-        if (bytes >= PAGE_BYTES) yield await endPage(partition);
+        const own = hasKeyPrefix(last, prefix) ? this.writesOf(merged) : [];
+        writes.push(...own);
+        bytes += own.reduce(
+          (sum, { content }) => sum + ("op" in content ? content.op : content.value).length,
+          last.length,
+        );
+        if (bytes >= PAGE_BYTES) yield* endPage(partition);
       }
-      if (performance.now() - beganMs >= PAGE_MS) yield await endPage(partition + 1);
+      if (performance.now() - beganMs >= PAGE_MS) yield* endPage(partition + 1);
     }
     if (last === undefined && !this.bucket.isKnown) this.refuseName();
+    yield { writes };
+  }
+
+  /** The ranges of the selected tokens, or else those of the partitions behind `begin`, in ascending order. */
+  private *rangesOf(
+    begin: Uint8Array | undefined,
+    { tokens }: Selection,
+  ): Generator<{ from: Uint8Array; to: Uint8Array }> {
+    const { partitions } = this.coverage;
+    const { placement } = this.bucket;
+    if (tokens !== undefined) {
+      for (const token of BigUint64Array.from(tokens).sort()) yield recordBounds(placement, token, token);
+      return;
+    }
+
+    const first = begin === undefined ? 0 : partitionIn(begin, partitions);
+    for (let partition = first; partition < partitions; partition++) {
+      const { from, to } = partitionBounds(placement, partitions, partition);
+      yield { from: begin && partition === first ? positionAfter(begin) : from, to };
+    }
   }
 
   private writesOf({ storageKey, state, unconfirmed }: MergedRecord): Write[] {

@@ -158,7 +158,7 @@ export class BucketReader {
 
   constructor(
     cluster: Cluster,
-    private readonly bucket: string,
+    readonly bucket: string,
     { type, cells }: ClusterStatus["defaults"],
     private readonly level: string | undefined,
   ) {
@@ -185,6 +185,22 @@ export class BucketReader {
     }
   }
 
+  /** The pages behind `after`. If the last one has a `next`, or there is none, a node could not list `entries`. */
+  async *entryPages(
+    after: string | undefined,
+    prefix?: string,
+  ): AsyncGenerator<{ writes: Write[]; next: string | null }> {
+    let page = await this.entries(after, prefix);
+    while (page !== undefined) {
+      const { entries = [], next } = page;
+      // The next page is requested while the caller works on this one. If it fails, the error is thrown below.
+      const upcoming = next === null ? undefined : this.entries(next, prefix);
+      upcoming?.catch(() => {});
+      yield { writes: entries.flatMap((entry) => writesOf(entry, entry, this.type)), next };
+      page = await upcoming;
+    }
+  }
+
   /**
    * The content behind the `after` of a page's end, or all of it. It comes in the order of storage keys only until a
    * node cannot list `entries`. From then on, large values and keys that are not text may come out of order.
@@ -195,20 +211,14 @@ export class BucketReader {
 
     let after = position.page;
     let share = 0;
-    let page = await this.entries(after, prefix);
-    while (page !== undefined) {
-      const { entries = [], next } = page;
-      // The next page is requested while the caller works on this one. If it fails, the error is thrown below.
-      const upcoming = next === null ? undefined : this.entries(next, prefix);
-      upcoming?.catch(() => {});
-      for (const entry of entries) for (const write of writesOf(entry, entry, this.type)) yield write;
+    for await (const { writes, next } of this.entryPages(after, prefix)) {
+      for (const write of writes) yield write;
       if (next === null) return;
 
-      const last = entries.at(-1)?.key;
-      if (last !== undefined) share = shareBefore(last);
+      const last = writes.at(-1)?.key;
+      if (last) share = shareBefore(last);
       after = next;
       yield { after, share };
-      page = await upcoming;
     }
     yield* listAndRead(this, positionBehindEntries(this.bucket, after), prefix);
   }

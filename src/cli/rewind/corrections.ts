@@ -14,14 +14,20 @@ const EMPTY_SET = '{"add":[]}';
 
 /** The writes in the order in which they must be made. There are none if the contents are equal. */
 export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
-  const wanted = unexpired(past);
-  if (hasAll(present, wanted) && hasAll(wanted, present)) return [];
+  if (isCorrect(present, past)) return [];
 
+  const wanted = unexpired(past);
   const [to] = wanted;
   if (to === undefined) return ["delete"];
   if (!("op" in to)) return wanted;
   const edits = type === "counter" ? counterEdits : type === "set" ? setEdits : mapEdits;
   return edits(to.op, (present[0] as OpBody | undefined)?.op).map((op) => ({ op }));
+}
+
+/** Whether a record needs no correction. */
+export function isCorrect(present: readonly Content[], past: readonly Content[]): boolean {
+  const wanted = unexpired(past);
+  return hasAll(present, wanted) && hasAll(wanted, present);
 }
 
 /** Contents are read at different moments, so those that have expired by now do not count. */

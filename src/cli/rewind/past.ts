@@ -5,11 +5,14 @@
  *     --as-of U --revert T1/T2   This undoes the former, which began after U. It takes the same records the other way,
  *                                but only those that were still damaged at U, because the rewind has written no others.
  */
-import { setTimeout as sleep } from "node:timers/promises";
+
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { clusterIdOf } from "../../core/cluster-log/founding.js";
 import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
+import { tokenIn } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
+import { changedTokens } from "../../server/archive/changed-tokens.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { failure, usage } from "../exit.js";
 import { type BackupSource, backupSource, NoSuchBucket } from "../export/from-backup.js";
@@ -17,27 +20,41 @@ import { say, shown } from "../output/terminal.js";
 import { cutNamed, instantText, lastArrivedCutMs } from "../stores/as-of.js";
 import { areEqual } from "./corrections.js";
 import type { PastOptions, RewindOptions } from "./options.js";
-import { backedUpRecords, type OrderedRecords, type PastRecord, sideBySide } from "./walk.js";
+import { type OnSpared, type PastRecord, sideBySide, type Walk, walkOf } from "./walk.js";
 
 /** A node counts from the second cut after its backup, and its file takes a moment more. */
 export const ARCHIVE_WAIT_MS: number = 3 * ARCHIVE_STEP_MS;
 export const POLL_MS = 500;
+/** The options that decide which files give a time. */
+const FILE_OPTIONS = ["fromBackup", "archive", "source", "at", "force"] as const;
 
 export class Past {
   /** The time whose contents are written. */
   readonly source: BackupSource;
   /** The definition of the table at that time, unless an ordinary bucket is read. */
   readonly table: Definition | undefined;
+  private changed: Promise<ReadonlySet<bigint> | undefined> | undefined;
 
-  /** The caller closes the result. `isQuiet` leaves out which time is read. */
-  static async open(name: string, options: RewindOptions, isQuiet = false): Promise<Past> {
+  /**
+   * The caller closes the result. If this is the past of an undo, `undone` is that of its rewind. It lends the times that
+   * it has folded already, and must stay open for longer.
+   */
+  static async open(name: string, options: RewindOptions, undone?: Past): Promise<Past> {
+    const isQuiet = undone !== undefined;
     const untilMs = untilOf(options);
     const reverted = options.revert?.split("/");
     if (reverted !== undefined && reverted.length !== 2)
       throw usage("--revert: expected FROM/UNTIL, as an undo has it");
 
     const sources: BackupSource[] = [];
+    const lent = undone?.readsSameFiles(name, options) ? undone.sources : [];
+    const close = () => {
+      for (const source of sources) if (!lent.includes(source)) source.close();
+    };
     const open = async (asOf: string | undefined) => {
+      const folded = lent.find((source) => source.asOf === asOf);
+      if (folded !== undefined) return void sources.push(folded);
+
       const { fromBackup, archive, at, force = false, config } = options;
       const own = { asOf, archive: asOf && archive, source: options.source, isQuiet: isQuiet || sources.length > 0 };
       sources.push(
@@ -49,9 +66,12 @@ export class Past {
       if (typeof untilMs === "number") await awaitCut(untilMs, name, options);
       if (untilMs !== undefined) await open(untilMs === "latest" ? untilMs : instantText(untilMs));
       for (const time of reverted ?? []) await open(time);
-      return new Past(sources, options);
+      const past = new Past(sources, options, close);
+      // A rewind and its undo are about the same mistake.
+      if (lent.length > 0) past.changed = undone?.changed;
+      return past;
     } catch (error) {
-      for (const source of sources) source.close();
+      close();
       throw error;
     }
   }
@@ -59,6 +79,7 @@ export class Past {
   private constructor(
     private readonly sources: readonly BackupSource[],
     private readonly options: RewindOptions,
+    readonly close: () => void,
   ) {
     const [source, until = source] = sources as [BackupSource, BackupSource?];
     this.source = source;
@@ -104,25 +125,50 @@ export class Past {
   }
 
   /** All records of the time whose contents are written, addressed to `bucket`. */
-  records(bucket: string): OrderedRecords {
-    return backedUpRecords(this.source, bucket, this.options.prefix);
+  records(bucket: string): Walk {
+    return walkOf(this.source.pages({ prefix: this.options.prefix }), bucket);
   }
 
-  /** The records that a limited rewind is about. `onSpared` hears of all others. */
-  async *mistakes(bucket: string, onSpared: (record: PastRecord) => void = () => {}): AsyncGenerator<PastRecord> {
-    const others = this.sources
-      .slice(1)
-      .map((each) => noneIfMissing(backedUpRecords(each, bucket, this.options.prefix)));
-    for await (const { address, contents } of sideBySide([this.records(bucket), ...others])) {
+  /**
+   * The records that a limited rewind is about. Only the keys that the archive shows as changed are visited, unless
+   * `onSpared` is to hear of all other records.
+   */
+  async *mistakes(bucket: string, onSpared?: OnSpared): AsyncGenerator<PastRecord> {
+    const { sources, options } = this;
+    this.changed ??= this.findChanged();
+    const changed = await this.changed;
+    const end = sources.length - 1;
+    const walks = sources.map((source, index) => {
+      const tokens = onSpared === undefined || index === end ? changed : undefined;
+      const walk = walkOf(source.pages({ prefix: options.prefix, tokens }), bucket);
+      return index === 0 ? walk : noneIfMissing(walk);
+    });
+
+    yield* sideBySide(walks, (address, contents, storageKey) => {
+      // A key that the archive does not name is at the end of the mistake as it was at its start.
+      const isUnchanged = changed !== undefined && !changed.has(tokenIn(storageKey));
+      if (isUnchanged) contents[end] = contents[end - 1] ?? [];
       const [past = [], damaged = [], pastAgain] = contents;
-      const isMistake = !areEqual(past, damaged) && (pastAgain === undefined || areEqual(past, pastAgain));
-      if (isMistake) yield { address, past, damaged };
-      else onSpared({ address, past, damaged });
-    }
+      const isMistake =
+        !isUnchanged && !areEqual(past, damaged) && (pastAgain === undefined || areEqual(past, pastAgain));
+      const record = { address, past, damaged };
+      return isMistake ? record : void onSpared?.(record);
+    });
   }
 
-  close(): void {
-    for (const source of this.sources) source.close();
+  /** The tokens of the keys that may differ between the two ends of the mistake. Undefined stands for all. */
+  private async findChanged(): Promise<ReadonlySet<bigint> | undefined> {
+    if (this.options.force) return undefined;
+    const [start, end] = this.sources.slice(-2) as [BackupSource, BackupSource];
+    const changed = await changedTokens(start, end, nextTurn);
+    return typeof changed === "string" ? undefined : changed;
+  }
+
+  /** Whether an undo with these options would fold the ends of the mistake just as this rewind has. */
+  private readsSameFiles(name: string, undo: RewindOptions): boolean {
+    return (
+      this.isLimited && name === this.source.name && FILE_OPTIONS.every((each) => undo[each] === this.options[each])
+    );
   }
 }
 
@@ -144,7 +190,7 @@ async function awaitCut(cutMs: number, bucket: string, options: RewindOptions): 
 }
 
 /** The mistake may have been the drop of the bucket. */
-async function* noneIfMissing(records: OrderedRecords): OrderedRecords {
+async function* noneIfMissing(records: Walk): Walk {
   try {
     yield* records;
   } catch (error) {

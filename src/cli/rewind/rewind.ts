@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { confirm } from "../bucket/clear.js";
 import { askJson, openCluster } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals } from "../exit.js";
-import { type Address, shareBefore } from "../export/from-cluster.js";
+import { shareBefore } from "../export/from-cluster.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
 import { differencesOf, differencesText } from "./differences.js";
@@ -18,7 +18,7 @@ import { checkOptions, type RewindOptions, rewindCommand } from "./options.js";
 import { Past } from "./past.js";
 import { bucketTarget, type Target, tableTarget } from "./target.js";
 import { Undo } from "./undo.js";
-import { bytesOfRecord, inBatches, listedRecords, type PastRecord, union } from "./walk.js";
+import { addressText, bytesOfRecord, differing, inBatches, liveWalk, type OnSpared, type PastRecord } from "./walk.js";
 
 const BATCH_READS = 1000;
 /** The writes of an agreed bucket take long, and all those of a batch must meet one deadline. */
@@ -110,14 +110,18 @@ class Rewind {
       if (live === undefined && damaged.length > 0)
         throw failure(`${name} was dropped after the end of the mistake: name a later end, or leave out --until`);
     };
-    const records = this.walk(live, (spared) => {
-      requireNothing(spared);
-      this.counts.equal++;
-    });
+    const batches = (onPassed: OnSpared) => {
+      const count = (spared: PastRecord) => {
+        requireNothing(spared);
+        this.counts.equal++;
+        onPassed(spared);
+      };
+      return inBatches(this.past.isLimited ? this.past.mistakes(name, count) : this.walk(live, count), BATCH_READS);
+    };
 
     const kept: PastRecord[] = [];
     let bytes = 0;
-    await withProgress("compared", inBatches(records, BATCH_READS), async (batch, line) => {
+    await withProgress("compared", batches, async (batch, line) => {
       const comparisons: AsyncIterable<Comparison> | Comparison[] =
         live?.compare(batch) ?? batch.map((each) => ({ ...each, present: [], corrections: each.past }));
       for await (const comparison of comparisons) {
@@ -203,7 +207,8 @@ class Rewind {
   }
 
   private correct(live: LiveBucket, differences: PastRecord[] | undefined): Promise<void> {
-    return withProgress("rewound", inBatches(differences ?? this.walk(live), BATCH_WRITES), async (batch, line) => {
+    const batches = (onPassed: OnSpared) => inBatches(differences ?? this.walk(live, onPassed), BATCH_WRITES);
+    return withProgress("rewound", batches, async (batch, line) => {
       for (const { record, reason, wasWritten } of await live.correct(batch)) {
         if (reason === undefined) this.leave(record, line, wasWritten);
         else this.fail(record, reason, line);
@@ -213,7 +218,8 @@ class Rewind {
 
   /** A writer may have changed or added any record since the comparison, and only another one can tell. */
   private lookForWriters(live: LiveBucket): Promise<void> {
-    return withProgress("checked", inBatches(this.walk(live), BATCH_READS), async (batch, line) => {
+    const batches = (onPassed: OnSpared) => inBatches(this.walk(live, onPassed), BATCH_READS);
+    return withProgress("checked", batches, async (batch, line) => {
       for await (const record of live.compare(batch))
         if (record.corrections.length > 0) this.fail(record, WRITTEN_MEANWHILE, line);
     });
@@ -259,17 +265,19 @@ class Rewind {
     throw new CommandFailure(EXIT.failure, `${name} is rewound except for ${counted(exceptions, "record")}`, report);
   }
 
-  private walk(live: LiveBucket | undefined, onSpared?: (record: PastRecord) => void): AsyncIterable<PastRecord> {
-    const { past, target, options } = this;
-    if (past.isLimited) return past.mistakes(target.name, onSpared);
-    const records = past.records(target.name);
-    return live === undefined ? records : union(records, listedRecords(live.reader, options.prefix), target.name);
+  /** The records that may need a correction. With `--until` the others are skipped, and `onSpared` hears of none. */
+  private walk(live: LiveBucket | undefined, onSpared: OnSpared): AsyncIterable<PastRecord> {
+    const { past, options } = this;
+    const { name } = this.target;
+    if (past.isLimited) return past.mistakes(name);
+    return differing(past.records(name), live && liveWalk(live.reader, name, options.prefix), onSpared);
   }
 }
 
+/** `batches` calls its argument for each record that it leaves out, so that the line moves while nothing differs. */
 async function withProgress(
   verb: string,
-  batches: AsyncIterable<PastRecord[]>,
+  batches: (onPassed: OnSpared) => AsyncIterable<PastRecord[]>,
   work: (batch: PastRecord[], line: ProgressLine) => Promise<void>,
 ): Promise<void> {
   let records = 0;
@@ -278,17 +286,16 @@ async function withProgress(
     share: lastKey === undefined ? 0 : shareBefore(lastKey),
     text: `${counted(records, "record")} ${verb}`,
   }));
+  const onPassed = ({ address }: PastRecord) => {
+    records++;
+    lastKey = address.key ?? lastKey;
+  };
   try {
-    for await (const batch of batches) {
+    for await (const batch of batches(onPassed)) {
       await work(batch, line);
-      records += batch.length;
-      lastKey = batch.at(-1)?.address.key ?? lastKey;
+      batch.forEach(onPassed);
     }
   } finally {
     line.end();
   }
-}
-
-function addressText({ key, key64, sort }: Address): string {
-  return `${shown(key ?? `base64url:${key64}`)}${sort === undefined ? "" : ` ${shown(sort)}`}`;
 }

@@ -3,13 +3,14 @@
  */
 import type { BucketReport, BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import { pagesFrom } from "../../client/buckets/pages.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { checkBucket } from "../arguments.js";
 import { createBucket } from "../bucket/create.js";
 import { setBucket } from "../bucket/set.js";
 import { askJson, type Cluster } from "../connection/cluster.js";
-import { failure } from "../exit.js";
+import { CommandFailure, failure } from "../exit.js";
 import type { BackupSource } from "../export/from-backup.js";
 import { type BucketCommand, bucketCommands, sayMergeFunction } from "../export/settings-commands.js";
 import { createIndex } from "../indexes/indexes.js";
@@ -18,7 +19,6 @@ import { commandLine, say } from "../output/terminal.js";
 import { LiveBucket } from "./live-bucket.js";
 import { createTable, LiveTable } from "./live-table.js";
 import type { RewindOptions } from "./options.js";
-import { listedRecords } from "./walk.js";
 
 export interface Target {
   /** The name of the bucket or table, as commands take it. */
@@ -139,11 +139,13 @@ function sayChanges(name: string, changes: readonly ChangedSetting[]): void {
 
 /** The list of buckets may be incomplete, so only a listing of keys can tell. */
 async function hasNoKeys({ reader }: LiveBucket): Promise<boolean> {
-  const first = listedRecords(reader).next();
-  return first.then(
-    ({ done = false }) => done,
-    (error) => error.data?.code === "bucket-dropped" || Promise.reject(error),
-  );
+  try {
+    for await (const { keys, keys64 = [] } of pagesFrom(undefined, (after) => reader.keys(after)))
+      if (keys.length + keys64.length > 0) return false;
+  } catch (error) {
+    if (!(error instanceof CommandFailure) || (error.data as { code?: string })?.code !== "bucket-dropped") throw error;
+  }
+  return true;
 }
 
 async function runCommands(commands: readonly BucketCommand[]): Promise<void> {

@@ -100,7 +100,7 @@ export class Undo {
 
   private async rehearse(undo: RewindOptions): Promise<void> {
     const { target } = this;
-    const past = await Past.open(target, undo, true);
+    const past = await Past.open(target, undo, this.past);
     try {
       const other = past.otherCluster(this.status);
       if (other !== undefined) throw failure(other);
@@ -108,7 +108,7 @@ export class Undo {
         throw failure(`that archive lacks the present files of ${this.status.self}, so it may be of another cluster`);
       if (past.table === undefined && this.past.table !== undefined)
         throw failure(`${target} is the name of a bucket too: name the table's own bucket with --into`);
-      for await (const _record of past.isLimited ? past.mistakes(target) : past.records(target));
+      for await (const _ of past.isLimited ? past.mistakes(target) : past.source.pages({ prefix: undo.prefix }));
     } finally {
       past.close();
     }

@@ -1,15 +1,21 @@
 /**
  * Walks through backups and the listing of a live bucket side by side. All are in the order of storage keys, so the
  * walk needs only a page of each in memory.
+ *
+ * A record out of order would seem to be missing from its walk, and might be deleted. So each page is checked before it is
+ * used. A rewind walks through its whole backup before its first write, and reads each live record again to correct it.
  */
 
 import { pagesFrom } from "../../client/buckets/pages.js";
 import { encodeStorageKey, orderedToken } from "../../core/replica/storage-keys.js";
-import { compareBytes, utf8 } from "../../util/bytes.js";
+import { compareBytes, equalBytes, NO_BYTES, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
+import { failure } from "../exit.js";
 import type { Write } from "../export/exported.js";
 import type { Address, BucketReader } from "../export/from-cluster.js";
-import type { ExportSource } from "../export/source.js";
+import { type ExportPosition, keysFrom, positionBehindEntries } from "../export/position.js";
+import { shown } from "../output/terminal.js";
+import { isCorrect } from "./corrections.js";
 
 /** A key or cell, with what the backup has there: nothing, a value, or several siblings. */
 export interface PastRecord {
@@ -19,72 +25,144 @@ export interface PastRecord {
   readonly damaged?: Write["content"][] | undefined;
 }
 
-export type OrderedRecords = AsyncGenerator<PastRecord & { readonly storageKey: Uint8Array }>;
+interface WalkedRecord {
+  readonly address: Address;
+  /** It has no bucket and no placement, which may differ between the walks. */
+  readonly storageKey: Uint8Array;
+  /** These are empty if the node has listed only the address. */
+  readonly contents: Write["content"][];
+}
+
+/** Records come page by page, because to await each one would cost more than to compare it. */
+export type Walk = AsyncGenerator<readonly WalkedRecord[]>;
+
+/** Hears of the records that are known to need no correction. */
+export type OnSpared = (record: PastRecord) => void;
 
 const BATCH_BYTES = 1024 * 1024;
 /** About the memory of a record besides its texts and values. */
 const RECORD_BYTES = 500;
 
-/** The records of a backup, addressed to `bucket`. */
-export async function* backedUpRecords(source: ExportSource, bucket: string, prefix = ""): OrderedRecords {
-  const start = Buffer.from(prefix);
-  let record: ReturnType<typeof emptyRecord> | undefined;
-  for await (const item of source.read(undefined)) {
-    if ("share" in item) continue;
-    const { key, key64, sort, content } = item;
-    const address = { bucket, ...(key64 === undefined ? { key } : { key64 }), ...(sort && { sort }) };
-    if (!start.equals(keyOf(address).subarray(0, start.length))) continue;
-
-    const next = emptyRecord(address);
-    if (record === undefined || compareBytes(record.storageKey, next.storageKey) !== 0) {
-      if (record !== undefined) yield record;
-      record = next;
-    }
-    record.past.push(content);
-  }
-  if (record !== undefined) yield record;
+/** The records on these pages, addressed to `bucket`. */
+export async function* walkOf(pages: AsyncIterable<{ readonly writes: readonly Write[] }>, bucket: string): Walk {
+  for await (const { writes } of pages) yield recordsOf(writes, bucket);
 }
 
-export async function* listedRecords(reader: BucketReader, prefix?: string): OrderedRecords {
-  for await (const { keys, keys64 = [] } of pagesFrom(undefined, (after) => reader.keys(after, prefix))) {
-    for await (const addresses of reader.addresses(keys, keys64, undefined)) {
+/** The records of the live bucket. They have their contents until the walk meets a node that lists only keys. */
+export async function* liveWalk(reader: BucketReader, bucket: string, prefix?: string): Walk {
+  let after: string | undefined;
+  for await (const { writes, next } of reader.entryPages(undefined, prefix)) {
+    yield recordsOf(writes, bucket);
+    if (next === null) return;
+    after = next;
+  }
+  yield* listedRecords(reader, bucket, positionBehindEntries(reader.bucket, after), prefix);
+}
+
+async function* listedRecords(
+  reader: BucketReader,
+  bucket: string,
+  { page, cell }: ExportPosition,
+  prefix?: string,
+): Walk {
+  for await (const { keys, keys64 = [] } of pagesFrom(page, (after) => reader.keys(after, prefix))) {
+    for await (const addresses of reader.addresses(keysFrom(keys, cell), keys64, cell)) {
+      if (!Array.isArray(addresses)) continue;
+      const records = addresses.map((address) => recordAt({ ...address, bucket }, []));
       // A page has its binary keys in a list of their own.
-      if (Array.isArray(addresses))
-        yield* addresses.map(emptyRecord).sort((a, b) => compareBytes(a.storageKey, b.storageKey));
+      yield records.sort((a, b) => compareBytes(a.storageKey, b.storageKey));
     }
   }
 }
 
-/** Each address that any of the walks has, once, with its content in each of them. */
+/** The siblings of a key are writes that follow each other. */
+function recordsOf(writes: readonly Write[], bucket: string): WalkedRecord[] {
+  const records: WalkedRecord[] = [];
+  let last: Write | undefined;
+  for (const write of writes) {
+    const { key, key64, sort, content } = write;
+    const address = key64 !== undefined ? { bucket, key64 } : sort ? { bucket, key, sort } : { bucket, key };
+    if (key === last?.key && key64 === last.key64 && sort === last.sort) records.at(-1)?.contents.push(content);
+    else records.push(recordAt(address, [content]));
+    last = write;
+  }
+  return records;
+}
+
+/** A position in a walk. */
+class Cursor {
+  private page: readonly WalkedRecord[] = [];
+  private index = 0;
+  private isAtEnd = false;
+  private lastKey: Uint8Array = NO_BYTES;
+
+  constructor(private readonly walk: Walk) {}
+
+  get head(): WalkedRecord | undefined {
+    return this.page[this.index];
+  }
+
+  get needsPage(): boolean {
+    return this.index === this.page.length && !this.isAtEnd;
+  }
+
+  async turnPage(): Promise<void> {
+    const next = await this.walk.next();
+    this.isAtEnd = next.done === true;
+    this.page = next.done ? [] : next.value;
+    this.index = 0;
+    for (const { address, storageKey } of this.page) {
+      if (compareBytes(this.lastKey, storageKey) >= 0) {
+        const cause = `${addressText(address)} comes out of order, so the rewind cannot tell which keys to delete`;
+        throw failure(`${cause}: run it again, through another node or with another backup`);
+      }
+      this.lastKey = storageKey;
+    }
+  }
+
+  /** Passes the record with this storage key, and returns its contents. They are empty if the walk lacks it. */
+  take(storageKey: Uint8Array): PastRecord["past"] {
+    const { head } = this;
+    if (head === undefined || !equalBytes(head.storageKey, storageKey)) return [];
+    this.index++;
+    return head.contents;
+  }
+}
+
+/** Shows `choose` each address that any of the walks has, with its contents in each of them, and yields its results. */
 export async function* sideBySide(
-  walks: readonly OrderedRecords[],
-): AsyncGenerator<{ readonly address: Address; readonly contents: PastRecord["past"][] }> {
-  const heads: (ReturnType<typeof emptyRecord> | undefined)[] = [];
-  for (const walk of walks) heads.push((await walk.next()).value);
+  walks: readonly Walk[],
+  choose: (address: Address, contents: PastRecord["past"][], storageKey: Uint8Array) => PastRecord | undefined,
+): AsyncGenerator<PastRecord> {
+  const cursors = walks.map((walk) => new Cursor(walk));
   for (;;) {
-    const first = heads.reduce((a, b) =>
-      a === undefined || (b && compareBytes(b.storageKey, a.storageKey) < 0) ? b : a,
-    );
+    let first: WalkedRecord | undefined;
+    for (const cursor of cursors) {
+      while (cursor.needsPage) await cursor.turnPage();
+      const { head } = cursor;
+      if (first === undefined || (head && compareBytes(head.storageKey, first.storageKey) < 0)) first = head;
+    }
     if (first === undefined) return;
 
-    const contents: PastRecord["past"][] = [];
-    for (const [index, head] of heads.entries()) {
-      const isHere = head !== undefined && compareBytes(head.storageKey, first.storageKey) === 0;
-      contents.push(isHere ? head.past : []);
-      if (isHere) heads[index] = (await walks[index]?.next())?.value;
-    }
-    yield { address: first.address, contents };
+    const { address, storageKey } = first;
+    const contents = cursors.map((cursor) => cursor.take(storageKey));
+    const chosen = choose(address, contents, storageKey);
+    if (chosen !== undefined)
+      yield { address, past: chosen.past.map(detached), damaged: chosen.damaged?.map(detached) };
   }
 }
 
-/** The records of a backup, and those that only the live bucket has. */
-export async function* union(
-  backedUp: OrderedRecords,
-  listed: OrderedRecords,
-  bucket: string,
-): AsyncGenerator<PastRecord> {
-  for await (const { address, contents } of sideBySide([backedUp, listed]))
-    yield { address: { ...address, bucket }, past: contents[0] ?? [] };
+/** A value is a view of the page on which it was read. The few that are kept must not keep their pages in memory. */
+function detached(content: Write["content"]): Write["content"] {
+  return "op" in content ? content : { ...content, value: Buffer.from(new Uint8Array(content.value).buffer) };
+}
+
+/** The records that may differ between a backup and the live bucket, if that exists. */
+export function differing(backedUp: Walk, live: Walk | undefined, onSpared: OnSpared): AsyncGenerator<PastRecord> {
+  return sideBySide(live === undefined ? [backedUp] : [backedUp, live], (address, [past = [], present = []]) => {
+    const record = { address, past };
+    return present.length > 0 && isCorrect(present, past) ? void onSpared(record) : record;
+  });
 }
 
 export async function* inBatches(
@@ -108,11 +186,15 @@ export function bytesOfRecord({ address, past, damaged = [] }: PastRecord): numb
   return [key, key64, sort, ...values].reduce((bytes, { length }) => bytes + length, RECORD_BYTES);
 }
 
-function emptyRecord(address: Address): PastRecord & { readonly storageKey: Uint8Array } {
+export function addressText({ key, key64, sort }: Address): string {
+  return `${shown(key ?? `base64url:${key64}`)}${sort === undefined ? "" : ` ${shown(sort)}`}`;
+}
+
+function recordAt(address: Address, contents: WalkedRecord["contents"]): WalkedRecord {
   const key = keyOf(address);
-  const sort = utf8(address.sort ?? "");
+  const sort = address.sort === undefined ? NO_BYTES : utf8(address.sort);
   const storageKey = encodeStorageKey({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "", key, sort });
-  return { address, past: [], storageKey };
+  return { address, storageKey, contents };
 }
 
 function keyOf({ key, key64 = "" }: Address): Uint8Array {

@@ -116,7 +116,7 @@ function replaysAt(reach: Reach, atMs: number, named: Series | undefined, bucket
 export class PointInTime {
   /** Why the backups may have half a transaction, or undefined if they cannot. */
   transactionRisk: string | undefined;
-  private readonly folded = new Map<string, Folded>();
+  readonly folded: Map<string, Folded> = new Map();
   private readonly failures = new Map<string, string>();
   private readonly damaged = new Set<ArchiveFile>();
   private readonly temporary = mkdtempSync(join(tmpdir(), "murmur-as-of-"));

@@ -29,6 +29,10 @@ interface FoldOptions {
 export interface Folded {
   readonly backup: Backup;
   readonly skewMs: number | null;
+  readonly nodeFolder: string;
+  readonly lastFile: ArchiveFile | undefined;
+  /** The backup has at most so many records. */
+  readonly recordsMax: number;
 }
 
 export type FoldFailure = { readonly reason: string } | { readonly reason: string; readonly damaged: ArchiveFile };
@@ -45,6 +49,7 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
   const skipped = new Set(bucket === undefined ? [] : bucketsUnrelatedTo(bucket, replay, baseFiles));
   let settings = backup.file;
   let skewMs: number | null = null;
+  let recordsMax = base.rows;
 
   const to = connect(increment);
   try {
@@ -62,7 +67,9 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
         return { reason: `${pathOf(nodeFolder, file)} cannot be read (${messageOf(error)})`, damaged: file };
       }
       for (const { key, value } of content.records) {
-        if (key[0] !== SPACE.records || !skipped.has(bucketIn(key))) writer.put(key, value);
+        if (key[0] === SPACE.records && skipped.has(bucketIn(key))) continue;
+        writer.put(key, value);
+        recordsMax++;
       }
       settings = content.header.settings ?? settings;
       skewMs = content.header.skewMs;
@@ -81,7 +88,8 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
     // The nodes' cuts are not quite simultaneous, so a higher bound that a peer remembers would prove nothing.
     const incarnation = isCopy ? { isCopy, boundUs: 0 } : undefined;
     const nodes = { [node]: { ...base, files: allFiles, incarnation } };
-    return { backup: { ...backup, time: timeOfMs(atMs), nodes, file: settings }, skewMs };
+    const atCut = { ...backup, time: timeOfMs(atMs), nodes, file: settings };
+    return { backup: atCut, skewMs, nodeFolder, lastFile: files.at(-1), recordsMax };
   });
 }
 

@@ -67,12 +67,12 @@ export class MergedRecords {
     this.timeMs = Math.max(0, ...coverage.members.map(({ timeMs }) => timeMs));
   }
 
-  /** The records with `from` <= storage key < `to`, which lie in one partition. */
-  *between(from: Uint8Array, to: Uint8Array): Generator<MergedRecord> {
+  /** The records with `from` <= storage key < `to`, which lie in one partition. Keys without `prefix` are not decoded. */
+  *between(from: Uint8Array, to: Uint8Array, prefix?: Uint8Array): Generator<MergedRecord> {
     const { storedName, lattice } = this.bucket;
     // A mark comes before the cells of its key, so a run that begins among these has to look back.
     let mark = lattice.hasMarks && isStorageKey(from) ? this.find(withSortKey(from, NO_BYTES), lattice) : undefined;
-    for (const merged of this.merge({ bucket: storedName, from, to }, lattice)) {
+    for (const merged of this.merge({ bucket: storedName, from, to, prefix }, lattice)) {
       const { storageKey, state } = merged;
       if (state instanceof ClearMark) mark = merged;
       else if (isPageKey(storageKey) || this.isCleared(merged, mark)) continue;

@@ -17,13 +17,14 @@ import {
   ALL_RECORDS,
   bucketIn,
   isSoundRecord,
+  keyIn,
   positionAfter,
   readOwnRecord,
   SPACE,
   stateOfRecord,
 } from "../../../core/replica/storage-keys.js";
 import { type StoredBucket, storedBuckets } from "../../../core/replica/stored-buckets.js";
-import { hasBit, NO_BYTES } from "../../../util/bytes.js";
+import { equalBytes, hasBit, NO_BYTES } from "../../../util/bytes.js";
 import { OpenChain, withBackup } from "../backup-entries.js";
 import {
   type BackedUpFile,
@@ -40,6 +41,8 @@ export interface Span {
   readonly bucket: string;
   readonly from: Uint8Array;
   readonly to: Uint8Array;
+  /** If this is set, only the keys that begin with these bytes count. */
+  readonly prefix?: Uint8Array | undefined;
 }
 
 /** One encoded state of a record. */
@@ -61,6 +64,10 @@ const AGREEMENTS: Place = {
   storageKeyOf: storageKeyOfAgreement,
   stateOf: (key, record) => acceptedStateIn(stateOfRecord(key, record)),
 };
+
+export function hasKeyPrefix(storageKey: Uint8Array, prefix: Uint8Array | undefined): boolean {
+  return prefix === undefined || equalBytes(keyIn(storageKey).subarray(0, prefix.length), prefix);
+}
 
 export class OpenPart {
   readonly part: Part;
@@ -151,7 +158,9 @@ export class OpenPart {
         if (bucket !== span.bucket && this.names.has(bucket)) continue;
         try {
           const state = stateOf(key, value);
-          if (state !== undefined && bucket === span.bucket) yield { storageKey, state };
+          // The prefix is tested after the checksum, or a damaged key would look like a deleted one.
+          if (state !== undefined && bucket === span.bucket && hasKeyPrefix(storageKey, span.prefix))
+            yield { storageKey, state };
         } catch (error) {
           noteDamage(error);
         }
