@@ -80,5 +80,9 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "whether files, dead records, memory and p99 level off in 30 minutes of mixed load with restarts",
       load: () => import("./soak/soak.js"),
     },
+    chores: {
+      purpose: "the p99 beside an import, a repair and other work, also in the last release; takes --keys",
+      load: () => import("./chores/chores.js"),
+    },
   }),
 );

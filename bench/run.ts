@@ -72,7 +72,8 @@ function callOf(args: readonly string[]) {
   const { keys, bytes, nodes, ...onlyOfSize } = SIZE_FLAGS;
   const owners: [readonly string[], object][] = [
     [COMPARISONS, CHOICE_FLAGS],
-    [["size", "rewind"], { keys, bytes, nodes }],
+    [["size", "rewind", "chores"], { keys }],
+    [["size", "rewind"], { bytes, nodes }],
     [["size"], onlyOfSize],
     [["soak"], SOAK_FLAGS],
   ];

@@ -1,4 +1,6 @@
 /** The tables of docs/speed.md and of the README, made from the results. */
+import { USUAL } from "../chores/cases.js";
+import { BUSY_CORES, IMPORT } from "../chores/work.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { counted } from "../../src/cli/output/terminal.js";
 import { THIS_BUILD } from "../release/builds.js";
@@ -66,6 +68,7 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
     headline: ({ peers }) => headlinePeers(peers),
   },
   "mild-faults": sectionOf("mild-faults", tailTable),
+  chores: { ...sectionOf("chores", choresTable), headline: ({ chores }) => headlineChores(chores) },
   sessions: sectionOf("sessions", sessionsTable),
   release: sectionOf("release", releaseTable),
   size: sectionOf("size", (size) => `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${footprintTable(size)}`),
@@ -242,6 +245,31 @@ export function headlineTail({ rows, measured }: Saved): string {
   );
 }
 
+/** Each chore has a line for each build. */
+export function choresTable({ rows }: Saved): string {
+  const withRange = (cell: Cell) =>
+    typeof cell === "object" ? `${roughly(cell)} (${roughly(cell.least)} to ${roughly(cell.most)})` : cell;
+  const cells = rows.map(({ row, build, ...figures }) => [
+    build === THIS_BUILD.name ? (USUAL.chores.find(({ name }) => name === row)?.text ?? row) : "",
+    build,
+    ...["gets", "puts"].flatMap((kind) => [withRange(figures[`${kind} p99 ms`]), figures[`${kind}, of busy cores`]]),
+    figures.failed,
+    figures.seconds,
+  ]);
+  const tails = ["p99 of gets, ms", "ratio", "p99 of puts, ms", "ratio"];
+  return tableOf(["beside", "build", ...tails, "failed requests", "seconds"], cells);
+}
+
+export function headlineChores(chores: Saved): string {
+  const [besideImport, control] = [IMPORT, BUSY_CORES].map(({ name }) =>
+    roughly(rowOf(chores, { row: name, build: THIS_BUILD.name })["gets p99 ms"]),
+  );
+  return (
+    `[During an import](docs/speed.md#beside-other-work), the p99 of an application's gets is **${besideImport} ms**; ` +
+    `beside programs that merely keep all cores busy, it is ${control} ms.\n`
+  );
+}
+
 function stallTable(peers: Saved): string {
   const stores = [THIS_BUILD.name, CASSANDRA, `${CASSANDRA}, tuned`].filter((store) => counts(peers, "stall", store));
   const rows = stores.map((store) => {
@@ -294,7 +322,7 @@ function noteOnPage(bench: string, note: string): string {
   // Two benches may refuse equally many rounds, and then both notes must stay.
   const text = note.replace(/^Refused/, `Refused in \`${bench}\``);
   // Beside the last release, both stores are MurmurDB.
-  return bench === "release" ? text : text.replaceAll(THIS_BUILD.name, OURS);
+  return bench === "release" || bench === "chores" ? text : text.replaceAll(THIS_BUILD.name, OURS);
 }
 
 /** The first row, in any table of the result, that has these cells. */

@@ -15,7 +15,7 @@ export const ROUNDS = 3;
 const NO_STORE = "none";
 
 /** The benches that take these options. */
-export const COMPARISONS: readonly string[] = ["release", "peers", "size", "agreed", "transactions"];
+export const COMPARISONS: readonly string[] = ["release", "peers", "size", "agreed", "transactions", "chores"];
 
 /** For `parseArgs`. */
 export const CHOICE_FLAGS = {

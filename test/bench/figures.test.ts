@@ -1,3 +1,7 @@
+import { CASES } from "../../bench/chores/cases.js";
+import type { Sample } from "../../bench/chores/round.js";
+import { failuresOf, rowOf } from "../../bench/chores/table.js";
+import { Tally } from "../../src/testing/load/tally.js";
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +10,9 @@ import { test } from "node:test";
 import { isCurrent, resultsIn } from "../../bench/figures/results.js";
 import {
   archiveTable,
+  choresTable,
   comparison,
+  headlineChores,
   headlinePeers,
   headlineTail,
   ratesOf,
@@ -128,6 +134,35 @@ test("the table of the archive has each figure beside its reference, with the sp
     "| p99 while a node backs itself up, ms | 20 | no backup | 10 | 2 | 1 | 3 |",
     "| a rewind of 1 of 100 keys, s | 60 | the import that damaged them | 2 | 30 | 20 | 40 |",
     "| the same with `--until`, s | 20 | the import that damaged them | 2 | 10 | 5 | 15 |",
+  ]);
+});
+
+test("a chore's p99 is compared with the control of its own round and build, and failures add up", () => {
+  const sampleOf = (row: string, build: string, p99Ms: number): Sample => {
+    const tally = new Tally(1);
+    for (const ms of [...Array(98).fill(1), p99Ms, 5000]) {
+      tally.record(0, ms, undefined);
+      tally.record(undefined, 2 * ms, undefined);
+    }
+    if (p99Ms > 100) tally.record(0, 1, "overloaded");
+    return { row, build, seconds: 9, application: tally.report(0, { sent: 0, withoutBudget: 0, withoutSpare: 0 }, 0) };
+  };
+  const samples = [
+    ...[5, 10, 20].map((ms) => sampleOf("busy-cores", "this build", ms)),
+    ...[20, 40, 10].map((ms) => sampleOf("import", "this build", ms)),
+    ...[5, 5, 5].map((ms) => sampleOf("busy-cores", "0.7.0", ms)),
+    ...[40, 160, 160].map((ms) => sampleOf("import", "0.7.0", ms)),
+  ];
+  const cases = CASES.filter(({ name }) => samples.some(({ row }) => row === name));
+  const rows = cases.flatMap((each) => ["this build", "0.7.0"].map((build) => rowOf(samples, each, build)));
+  assert.deepEqual(choresTable({ ...result, rows }).trim().split("\n").slice(4), [
+    "| an import | this build | 20 (10 to 40) | 4 | 40 (20 to 80) | 4 | 0 | 9 |",
+    "|  | 0.7.0 | 160 (40 to 160) | 32 | 320 (80 to 320) | 32 | 2 | 9 |",
+  ]);
+  assert.match(headlineChores({ ...result, rows }), /gets is \*\*20 ms\*\*; .* it is 10 ms/);
+  assert.deepEqual(failuresOf({ ...sampleOf("import", "0.7.0", 160), failure: "exit code 1" }), [
+    "FAILED in a round of import, 0.7.0: 1 of the application's requests, overloaded.",
+    "FAILED in a round of import, 0.7.0: the chore, exit code 1",
   ]);
 });
 
