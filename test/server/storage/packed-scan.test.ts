@@ -1,0 +1,87 @@
+/** Scans whose rows share one buffer give what a scan row by row gives, also in a damaged store. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { StorageDamage, type StoreEntry } from "../../../src/core/ports.js";
+import { connectReader, writeStore } from "../../../src/server/storage/open.js";
+import { Table } from "../../../src/server/storage/table.js";
+import { below, SeededRandom } from "../../../src/util/seeded-random.js";
+import { SEED } from "../../seed.js";
+
+const folder = mkdtempSync(join(tmpdir(), "murmur-packed-scan-"));
+after(() => rmSync(folder, { recursive: true }));
+
+const ROWS = 200;
+const SIZES = [0, 1, 256, 257, 2, 3, 5, 8, 13, 21, 34, 511, 1, 1, 1, 1];
+const FLIPS = 150;
+
+/** Keys and values have zeros and bytes that are no UTF-8, because SQLite joins them as text. */
+const keyOf = (index: number) => Buffer.of(1, 0, index, 0xff, 0);
+const ENTRIES = Array.from({ length: ROWS }, (_, index) => ({
+  key: keyOf(index),
+  value: Buffer.alloc(SIZES[index % SIZES.length] as number, Buffer.of(0, index)),
+}));
+
+function storeOf(name: string, format: number): string {
+  const file = join(folder, `${name}-${format}.db`);
+  writeStore(
+    file,
+    "DELETE",
+    (to) => {
+      const table = new Table(to);
+      for (const { key, value } of ENTRIES) table.put(key, value);
+    },
+    format,
+  );
+  return file;
+}
+
+function outcomeOf(table: Table, rowsMax: number, bytesMax = Number.POSITIVE_INFINITY): StoreEntry[] | string {
+  try {
+    return table.scan(keyOf(0), keyOf(ROWS), rowsMax, bytesMax);
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return error.message;
+  }
+}
+
+for (const format of [1, 3]) {
+  test(`format ${format}: short rows share a buffer, and the limits of a scan hold`, (t) => {
+    const connection = connectReader(storeOf("sound", format));
+    t.after(() => connection.close());
+    const table = new Table(connection);
+    const buffersOf = (rowsMax: number) => {
+      const rows = outcomeOf(table, rowsMax) as StoreEntry[];
+      assert.deepEqual(rows, ENTRIES.slice(0, rowsMax));
+      return new Set(rows.map(({ key }) => key.buffer)).size;
+    };
+    assert.equal(buffersOf(1024), ROWS, "the first scan learns that the values are short");
+    assert.deepEqual([1024, 16].map(buffersOf), [1, 1]);
+    assert.equal(buffersOf(Number.MAX_SAFE_INTEGER), ROWS, "no view keeps an unbounded page alive");
+    assert.deepEqual(table.scan(keyOf(ROWS), keyOf(ROWS + 1), 100, 1e6), []);
+    assert.deepEqual(table.scan(keyOf(0), keyOf(ROWS), 1024, 1e6, "descending"), ENTRIES.toReversed());
+    assert.deepEqual(outcomeOf(table, 100, 257), ENTRIES.slice(0, 3));
+  });
+
+  test(`format ${format}: a flipped bit has the same effect on both kinds of scans`, () => {
+    const file = storeOf("flipped", format);
+    const sound = readFileSync(file);
+    const random = new SeededRandom(SEED);
+    const kinds = new Set<string>();
+    for (let flip = 0; flip < FLIPS; flip++) {
+      // The bit lies in a row's header or key, behind the rows from which the table learns.
+      const at = sound.indexOf(keyOf(20 + below(random, ROWS - 20))) - 4 + below(random, 9);
+      writeFileSync(file, sound.with(at, (sound[at] as number) ^ (1 << below(random, 8))));
+      const connection = connectReader(file);
+      const table = new Table(connection);
+      const rowByRow = outcomeOf(table, ROWS);
+      outcomeOf(table, 16);
+      assert.deepEqual(outcomeOf(table, ROWS), rowByRow, `byte ${at}`);
+      connection.close();
+      kinds.add(typeof rowByRow);
+    }
+    assert.deepEqual([...kinds].sort(), ["object", "string"]);
+  });
+}
