@@ -4,13 +4,13 @@ import { ChosenStores, chosenRows, commandOf, ROUNDS } from "../shared/choice.js
 import { type BenchOptions, numberText, type Result } from "../shared/report.js";
 import { tableOf } from "../shared/round-tables.js";
 import { CASES, USUAL } from "./cases.js";
-import { PER_SECOND, type Plan, runRound, type Sample, VALUE_BYTES } from "./round.js";
+import { type Plan, runRound, type Sample, VALUE_BYTES } from "./round.js";
 import { failuresOf, getsP99, putsP99, rowOf } from "./table.js";
 
 const PLANS = {
-  full: { keys: 100_000, lastingMs: 10_000, warmUpMs: 8000 },
-  quick: { keys: 5000, lastingMs: 2000, warmUpMs: 1000 },
-  tiny: { keys: 100, lastingMs: 200, warmUpMs: 0 },
+  full: { keys: 100_000, lastingMs: 10_000, warmUpMs: 8000, perSecond: 200 },
+  quick: { keys: 5000, lastingMs: 2000, warmUpMs: 1000, perSecond: 200 },
+  tiny: { keys: 100, lastingMs: 200, warmUpMs: 0, perSecond: 20 },
 } as const;
 
 export async function run(options: BenchOptions): Promise<Result> {
@@ -55,8 +55,8 @@ export async function run(options: BenchOptions): Promise<Result> {
 }
 
 function planOf({ quick, tiny, choice, size }: BenchOptions): Plan {
-  const { keys, lastingMs, warmUpMs } = PLANS[tiny ? "tiny" : quick ? "quick" : "full"];
-  return { keys: size?.keys ?? keys, lastingMs: choice?.seconds ? choice.seconds * 1000 : lastingMs, warmUpMs };
+  const { keys, lastingMs, ...others } = PLANS[tiny ? "tiny" : quick ? "quick" : "full"];
+  return { keys: size?.keys ?? keys, lastingMs: choice?.seconds ? choice.seconds * 1000 : lastingMs, ...others };
 }
 
 /** Each figure is printed at once, so that an interruption loses little. */
@@ -66,9 +66,9 @@ function progressOf(sample: Sample): string {
   return `${sample.row}, ${sample.build}: ${numberText(sample.seconds)} s${tail}`;
 }
 
-function methodOf({ keys, warmUpMs }: Plan, rounds: number): string[] {
+function methodOf({ keys, perSecond, warmUpMs }: Plan, rounds: number): string[] {
   return [
-    `Three nodes with fsync. The application sends ${PER_SECOND} requests a second at QUORUM, half of them puts, after ${warmUpMs / 1000} s of warm-up. A latency counts from when its request was due.`,
+    `Three nodes with fsync. The application sends ${perSecond} requests a second at QUORUM, half of them puts, after ${warmUpMs / 1000} s of warm-up. A latency counts from when its request was due.`,
     `The chores work on ${numberText(keys)} keys of ${VALUE_BYTES} bytes in another bucket. The batches and the puts in flight write half as many values, with \`priority: 'background'\` if the build has it.`,
     `Rounds: ${rounds}, each on a new cluster. Failures are summed over them. The p99 beside a chore rests on about one request for each of its seconds.`,
   ];

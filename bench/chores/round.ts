@@ -16,11 +16,13 @@ import { ProgramFolder } from "../shared/programs.js";
 import { timeoutFromTest } from "../shared/test-limits.js";
 import { anyValue } from "../size/values.js";
 import type { Case } from "./cases.js";
-import { type ChoreDeps, FAULTY_NODE, IMPORT, ORDERS_FILE, untilHintsAreDelivered } from "./work.js";
+import { type ChoreDeps, FAULTY_NODE, IMPORT, NODES_WORK_MS_MAX, ORDERS_FILE, untilHintsAreDelivered } from "./work.js";
 
 export interface Plan {
   readonly keys: number;
   readonly lastingMs: number;
+  /** The rate of the application's requests. */
+  readonly perSecond: number;
   /** With 0, the chores also follow each other without a pause. */
   readonly warmUpMs: number;
 }
@@ -37,7 +39,6 @@ export interface Sample extends Outcome {
   readonly build: string;
 }
 
-export const PER_SECOND = 200;
 export const VALUE_BYTES = 100;
 const APPLICATION_KEYS = 2000;
 /** These two are the defaults of a client and of a cluster file. */
@@ -63,7 +64,7 @@ export function runRound(
 
     const isBrief = plan.warmUpMs === 0;
     const consistency = { read: "QUORUM", write: "QUORUM" } as const;
-    const options = { partitions: isBrief ? undefined : PARTITIONS, consistency, ...setup.cluster };
+    const options = { partitions: isBrief ? undefined : PARTITIONS, consistency, deadlineMs: NODES_WORK_MS_MAX, ...setup.cluster };
     const cluster = await benchCluster(keep, options, build);
     const deps: ChoreDeps = { build, cluster, folder, keys, valueBytes, lastingMs: plan.lastingMs };
     const chores = cases.map(({ chore }) => chore);
@@ -77,8 +78,10 @@ export function runRound(
     for (const each of cases) {
       if (!isBrief) await rest(pidsOf(cluster), BETWEEN_TURNS);
       const work = () => timeChore(each, deps);
-      const outcome = await (load === undefined ? work() : besideApplication(load, cluster, isBrief, work));
+      const outcome = await (load === undefined ? work() : besideApplication(load, cluster, plan, work));
       onSample({ row: each.name, build: build.name, ...outcome });
+      // A chore that has failed may have left a node down.
+      if (outcome.failure !== undefined) await cluster.start();
       if (setup.pausesReplica && each !== cases.at(-1)) {
         await cluster.heal();
         await untilHintsAreDelivered(cluster);
@@ -121,11 +124,11 @@ async function timeChore({ chore, setup }: Case, deps: ChoreDeps): Promise<Outco
 async function besideApplication(
   load: loads.LoadProcess,
   cluster: TestCluster,
-  isBrief: boolean,
+  { warmUpMs, perSecond }: Plan,
   work: () => Promise<Outcome>,
 ): Promise<Outcome> {
-  const uncounted = isBrief ? [] : [{ side: 0, round: undefined }];
-  const plan = { ...requestsOf(cluster, CHORE_MS_MAX, PER_SECOND), slots: [...uncounted, { side: 0, round: 0 }] };
+  const uncounted = warmUpMs === 0 ? [] : [{ side: 0, round: undefined }];
+  const plan = { ...requestsOf(cluster, CHORE_MS_MAX, perSecond), slots: [...uncounted, { side: 0, round: 0 }] };
   let onBegun = () => {};
   const begun = new Promise<void>((resolve) => {
     onBegun = resolve;

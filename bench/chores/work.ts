@@ -42,7 +42,8 @@ const BATCH_BYTES_MAX = 2_000_000;
 /** The client of this release has no option `priority`. */
 const RELEASE_WITHOUT_PRIORITY = "0.7.0";
 const LOOK_EVERY_MS = 250;
-const NODES_WORK_MS_MAX = 600_000;
+/** The longest wait for a node's start, its hints or its job. */
+export const NODES_WORK_MS_MAX = 600_000;
 
 /** The control: latency above that of this row comes from queues in the nodes, and not from the shared cores. */
 export const BUSY_CORES: Chore = { name: "busy-cores", text: "other programs on all cores", run: occupyCores };
