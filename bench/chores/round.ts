@@ -1,7 +1,7 @@
 /** One round of one build: a new cluster does the chores of a setup, one after the other, beside an application. */
 import { createWriteStream } from "node:fs";
-import { pipeline } from "node:stream/promises";
 import { join } from "node:path";
+import { pipeline } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type LoadPlan, SLOT_MS } from "../../src/testing/load/plan.js";
 import type * as loads from "../../src/testing/load/process.js";
@@ -64,7 +64,12 @@ export function runRound(
 
     const isBrief = plan.warmUpMs === 0;
     const consistency = { read: "QUORUM", write: "QUORUM" } as const;
-    const options = { partitions: isBrief ? undefined : PARTITIONS, consistency, deadlineMs: NODES_WORK_MS_MAX, ...setup.cluster };
+    const options = {
+      partitions: isBrief ? undefined : PARTITIONS,
+      consistency,
+      deadlineMs: NODES_WORK_MS_MAX,
+      ...setup.cluster,
+    };
     const cluster = await benchCluster(keep, options, build);
     const deps: ChoreDeps = { build, cluster, folder, keys, valueBytes, lastingMs: plan.lastingMs };
     const chores = cases.map(({ chore }) => chore);

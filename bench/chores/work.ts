@@ -57,7 +57,12 @@ export const IMPORT: Chore = {
 /** The chores that a client does. */
 export const BULK_CHORES: readonly Chore[] = [
   IMPORT,
-  { name: "export", text: "an export", needsImport: true, run: (deps) => murmur(deps, "export orders --output out.ndjson") },
+  {
+    name: "export",
+    text: "an export",
+    needsImport: true,
+    run: (deps) => murmur(deps, "export orders --output out.ndjson"),
+  },
   { name: "batches", text: "4 batches of 500 puts in flight", run: (deps) => writeInBulk(deps, 4, 500) },
   { name: "flood", text: "500 puts in flight", run: (deps) => writeInBulk(deps, 500, 1) },
 ];

@@ -1,8 +1,9 @@
 /** The tables of docs/speed.md and of the README, made from the results. */
-import { USUAL } from "../chores/cases.js";
-import { BUSY_CORES, IMPORT } from "../chores/work.js";
+
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { counted } from "../../src/cli/output/terminal.js";
+import { USUAL } from "../chores/cases.js";
+import { BUSY_CORES, IMPORT } from "../chores/work.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";

@@ -1,12 +1,11 @@
-import { CASES } from "../../bench/chores/cases.js";
-import type { Sample } from "../../bench/chores/round.js";
-import { failuresOf, rowOf } from "../../bench/chores/table.js";
-import { Tally } from "../../src/testing/load/tally.js";
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { CASES } from "../../bench/chores/cases.js";
+import type { Sample } from "../../bench/chores/round.js";
+import { failuresOf, rowOf } from "../../bench/chores/table.js";
 import { isCurrent, resultsIn } from "../../bench/figures/results.js";
 import {
   archiveTable,
@@ -23,6 +22,7 @@ import { collectRuns, REASONS, refusalsText } from "../../bench/shared/refusals.
 import { UNKNOWN_BUILD } from "../../bench/shared/report.js";
 import { spreadOf } from "../../bench/shared/spread.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
+import { Tally } from "../../src/testing/load/tally.js";
 
 const measured = { date: "", node: "v20", cores: 2, machine: "a", build: "abc", loadAverage: 0, quick: false };
 const result = { name: "peers", title: "", command: "", columns: [], rows: [{}], notes: [], measured };
@@ -155,10 +155,16 @@ test("a chore's p99 is compared with the control of its own round and build, and
   ];
   const cases = CASES.filter(({ name }) => samples.some(({ row }) => row === name));
   const rows = cases.flatMap((each) => ["this build", "0.7.0"].map((build) => rowOf(samples, each, build)));
-  assert.deepEqual(choresTable({ ...result, rows }).trim().split("\n").slice(4), [
-    "| an import | this build | 20 (10 to 40) | 4 | 40 (20 to 80) | 4 | 0 | 9 |",
-    "|  | 0.7.0 | 160 (40 to 160) | 32 | 320 (80 to 320) | 32 | 2 | 9 |",
-  ]);
+  assert.deepEqual(
+    choresTable({ ...result, rows })
+      .trim()
+      .split("\n")
+      .slice(4),
+    [
+      "| an import | this build | 20 (10 to 40) | 4 | 40 (20 to 80) | 4 | 0 | 9 |",
+      "|  | 0.7.0 | 160 (40 to 160) | 32 | 320 (80 to 320) | 32 | 2 | 9 |",
+    ],
+  );
   assert.match(headlineChores({ ...result, rows }), /gets is \*\*20 ms\*\*; .* it is 10 ms/);
   assert.deepEqual(failuresOf({ ...sampleOf("import", "0.7.0", 160), failure: "exit code 1" }), [
     "FAILED in a round of import, 0.7.0: 1 of the application's requests, overloaded.",

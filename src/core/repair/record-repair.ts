@@ -3,7 +3,7 @@
  * replaces damaged records with it.
  */
 
-import { bytesToMapKey } from "../../util/bytes.js";
+import { bytesToMapKey, copyOf } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
@@ -124,7 +124,8 @@ export class RecordRepair {
     const failure = this.failed.get(mapKey);
     if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
     if (!this.waiting.has(mapKey)) {
-      this.waiting.set(mapKey, { storageKey, actor: failure?.actor ?? hybridClock.actor });
+      // The key is copied, because it may be a view of a whole scan.
+      this.waiting.set(mapKey, { storageKey: copyOf(storageKey), actor: failure?.actor ?? hybridClock.actor });
       this.damageLog.add(storageKey);
     }
     this.next();

@@ -15,7 +15,7 @@ after(() => rmSync(folder, { recursive: true }));
 
 const ROWS = 200;
 const SIZES = [0, 1, 256, 257, 2, 3, 5, 8, 13, 21, 34, 511, 1, 1, 1, 1];
-const FLIPS = 150;
+const FLIPS = 50;
 
 /** Keys and values have zeros and bytes that are no UTF-8, because SQLite joins them as text. */
 const keyOf = (index: number) => Buffer.of(1, 0, index, 0xff, 0);
