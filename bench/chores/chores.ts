@@ -15,7 +15,9 @@ const PLANS = {
 
 export async function run(options: BenchOptions): Promise<Result> {
   const { quick, tiny, choice, size, onProgress = () => {} } = options;
-  const cases = chosenRows(CASES, { rows: choice?.rows ?? USUAL.chores.map(({ name }) => name) });
+  // In tests, `kill` stands for `restart`, which starts three nodes in the same way.
+  const usual = USUAL.chores.map(({ name }) => name).filter((name) => !tiny || name !== "restart");
+  const cases = chosenRows(CASES, { rows: choice?.rows ?? usual });
   const setups = [...new Set(cases.map(({ setup }) => setup))];
   const chosen = new ChosenStores(["release"], tiny ? [] : ["release"], choice);
   const release = await chosen.start("release", async () => lastRelease());
