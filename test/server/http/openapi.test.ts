@@ -78,6 +78,7 @@ test("every legal query parameter is accepted by the description, and by the nod
       const { sort, ...others } = values;
       // The bounds of a query of an index are JSON.
       for (const bound of operation === "find" ? ["from", "to"] : []) others[bound] &&= JSON.stringify(others[bound]);
+      if (operation === "list" && others.merge !== undefined) others.entries = "true";
       const isRow = sort !== undefined || operation.startsWith("range");
       const bucket = isRow ? "row" : operation === "post" ? "visits" : "stamped";
       const query = Object.entries(bucket === "stamped" ? others : values).filter(
