@@ -115,6 +115,8 @@ const SLOW_PAGE_MS = 50;
 const SPARSE_WAVE_FACTOR = 16;
 /** A response is encoded in one turn. So a page of a background request ends at this size while the node is busy. */
 const YIELDING_PAGE_ENTRIES = 2 * SLICE_RECORDS;
+/** While memory is tight, a page with so many bytes of values begins no further wave, since other reads wait for them. */
+const TIGHT_PAGE_BYTES = 16 * 1024;
 
 /** A record that a scan has found. */
 interface Found {
@@ -402,7 +404,8 @@ class ListPath {
   }
 
   private hasWorkedEnough(): boolean {
-    if (this.valueBytes >= this.deps.limits.scanBytesMax) return true;
+    const valueBytesMax = this.request.allowance?.isTight ? TIGHT_PAGE_BYTES : this.deps.limits.scanBytesMax;
+    if (this.valueBytes >= valueBytesMax) return true;
     if (this.entries.length >= YIELDING_PAGE_ENTRIES && this.slicing?.mustYield()) return true;
     return this.hasAdvanced && (this.time.isMostlyOver || this.recordsSeen >= this.deps.limits.listRowsMax);
   }

@@ -180,7 +180,9 @@ for (const release of RELEASES) {
         for (const program of programs) await program.check();
         await single.round();
         await assertOldOnesNamed(node, nodes, release);
-        if (node.id === "n1") await assertEqualWalks(node, nodes[2] as TestNode, (working[1] as Program).rounds);
+        // The first release has no export.
+        if (node.id === "n1" && release.hasAgreement)
+          await assertEqualWalks(node, nodes[2] as TestNode, (working[1] as Program).rounds);
         if (node.id === "n1" && !release.hasTtlNone)
           await assertLastingValues(cluster.file, node, nodes[2] as TestNode);
         if (release.hasTransactions) await assertTransactions(nodes, `after ${node.id}`);

@@ -275,6 +275,9 @@ test("the values of all waves count toward the budget, and a page without room e
   const pages = [...pagesOf(cluster, "n2", { allowance })].map(({ entries = [] }) => entries);
   assert.ok(pages.every(({ length }) => length <= 30));
   assert.equal(pages.flat().length, 100);
+
+  const [first] = pagesOf(cluster, "n2", { allowance: { ...allowance, isTight: true, take: () => undefined } });
+  assert.ok(first?.entries !== undefined && first.entries.length <= 30, "other reads wait for this memory");
 });
 
 test("the work of a page follows its limit", SLOW, () => {

@@ -75,7 +75,11 @@ function listEntries(
 ): Problem | undefined {
   const { bucket, level } = asked;
   const settings = edge.bucket(bucket);
-  const listAndMerge = (request: ListRequest, done: (page: EntryPage | Failed) => void, background?: BackgroundRequest) => {
+  const listAndMerge = (
+    request: ListRequest,
+    done: (page: EntryPage | Failed) => void,
+    background?: BackgroundRequest,
+  ) => {
     // The merges leave a part of the time for the response.
     const deadlineMs = performance.now() + request.timeoutMs / 2;
     const onListed = exchange.guarded((page: ListOutcome) => {
