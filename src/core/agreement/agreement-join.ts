@@ -22,6 +22,7 @@
  */
 
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import type { StepSize } from "../jobs/step-size.js";
 import { type Ability, type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncDeps } from "../repair/blocks.js";
@@ -49,6 +50,7 @@ export interface JoinDeps
     SyncDeps,
     "clock" | "limits" | "log" | "rpc" | "ring" | "storage" | "readiness" | "entryAges" | "isAlive" | "incarnationsWith"
   > {
+  readonly jobs: SyncDeps["jobs"];
   readonly acceptor: Acceptor;
   readonly acceptorStatus: AcceptorStatus;
   readonly antiEntropy: Pick<AntiEntropy, "run">;
@@ -161,20 +163,27 @@ export class AgreementJoin {
     if (floorUs > entryAges.nowUs() + limits.clockSkewMsMax * 1000)
       return reply({ kind: "refused", reason: "not-ready" });
     acceptor.raiseFloor(floorUs, (error) => {
-      const page = error === undefined ? this.recordsFor(from, position) : undefined;
+      const page = error === undefined ? this.recordsFor(from, position, this.pageSize(floorUs)) : undefined;
       if (page === undefined) reply({ kind: "refused", reason: "not-ready" });
       else reply({ kind: "agreement-records-reply", ...page });
     });
   }
 
+  /** A rebalancing raises no floor, and can wait. An acceptor that has lost its records cannot vote until it has all. */
+  private pageSize(floorUs: number): StepSize {
+    const { limits, jobs } = this.deps;
+    const usual = { rowsMax: limits.scanRowsMax, bytesMax: limits.syncBatchBytesMax };
+    return floorUs === 0 ? jobs.throttle.stepSize("light", usual) : usual;
+  }
+
   /** One page of the agreements whose cells `node` owns, or undefined if the disk cannot read them. */
-  private recordsFor(node: NodeId, position: Uint8Array): Omit<RecordsReply, "kind"> | undefined {
-    const { storage, limits, ring, acceptorStatus } = this.deps;
+  private recordsFor(node: NodeId, position: Uint8Array, size: StepSize): Omit<RecordsReply, "kind"> | undefined {
+    const { storage, ring, acceptorStatus } = this.deps;
     const from = position.length === 0 ? ALL_AGREEMENTS.from : position;
     const records: AgreementRecord[] = [];
     let { isAdmitted } = acceptorStatus;
     try {
-      const stored = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.syncBatchBytesMax);
+      const stored = storage.scan(from, ALL_AGREEMENTS.to, size.rowsMax, size.bytesMax);
       for (const { key } of stored) {
         const storageKey = storageKeyOfAgreement(key);
         const record =

@@ -437,7 +437,7 @@ export const CORE_LIMITS = {
   ),
   upkeepIdlePercent: limit(50, 1, 100, "the share of the event loop's time for background work while no client waits"),
   upkeepBusyPercent: limit(
-    20,
+    25,
     1,
     100,
     "the share of the event loop's time for background work while clients' requests are running",

@@ -38,7 +38,7 @@ import {
 import { tuplesOf } from "./tuples.js";
 import type { ValueCounts } from "./value-counts.js";
 
-export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" | "onDisorder"> {
+export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" | "jobs" | "onDisorder"> {
   readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRecords">;
   readonly directory: BucketWalkDeps["directory"];
   readonly agreementDirectory: Pick<AgreementDirectory, "storageKeysOf">;
@@ -49,6 +49,8 @@ export interface SliceDeps extends Pick<SyncDeps, "storage" | "limits" | "ring" 
 const SLICE_RECORDS_MAX = 256;
 /** A record with an array has many entries, so a slice also ends when it has worked out this number of them. */
 const SLICE_ENTRIES_MAX = 2048;
+/** A slice that a busy node has shortened has only so many entries for each record of its size. */
+const BUSY_ENTRIES_PER_RECORD = 4;
 /** The sizes of agreements that are read one by one are not known before, so a slice takes few of them. */
 const SLICE_AGREEMENTS_MAX = 8;
 
@@ -74,6 +76,7 @@ export class IndexSlice {
   /** How many records the slice has compared. */
   records = 0;
   private entries = 0;
+  private readonly entriesMax: number;
   private readonly scan: Exclude<Read, Uint8Array>;
   /** Only a slice of the records has it. */
   private readonly walk: BucketWalk | undefined;
@@ -89,10 +92,12 @@ export class IndexSlice {
     from: Uint8Array,
     readonly counts: ValueCounts,
   ) {
-    const { limits, ring, indexEntries } = deps;
+    const { limits, ring, indexEntries, jobs } = deps;
     const placement = ring.placementOf(index.bucket);
     const firstPosition = positionAt(placement, 0n, index.bucket);
-    const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_RECORDS_MAX), bytesMax: limits.scrubBytesMax };
+    const usual = { rowsMax: Math.min(limits.scanRowsMax, SLICE_RECORDS_MAX), bytesMax: limits.scrubBytesMax };
+    const size = jobs.throttle.stepSize("heavy", usual);
+    this.entriesMax = size.rowsMax < usual.rowsMax ? BUSY_ENTRIES_PER_RECORD * size.rowsMax : SLICE_ENTRIES_MAX;
     if (from[0] === SPACE.indexes) {
       // Any key of the index is read, because a damaged one may lie behind all places.
       this.scan = { from, to: keyAt(index.number + 1), ...size };
@@ -104,7 +109,7 @@ export class IndexSlice {
       this.agreements = storageKeys?.slice(0, SLICE_AGREEMENTS_MAX).map(agreementKeyOf);
     } else {
       this.scan = { from, to: recordBounds(placement, 0n, TOKEN_MAX).to, ...size };
-      this.walk = new BucketWalk(deps, index.bucket, placement, from, size);
+      this.walk = new BucketWalk(deps, index.bucket, placement, from, () => size);
     }
   }
 
@@ -161,7 +166,7 @@ export class IndexSlice {
   }
 
   private get isFull(): boolean {
-    return this.entries >= SLICE_ENTRIES_MAX;
+    return this.entries >= this.entriesMax;
   }
 
   private entriesOf(storageKey: Uint8Array, values: readonly Value[]): StoreEntry[] {

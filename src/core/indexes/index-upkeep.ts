@@ -7,6 +7,7 @@ import { wordAt } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { busy, done, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
+import { type StepSize, scanSize } from "../jobs/step-size.js";
 import type { Read, Write } from "../ports.js";
 import type { ScrubOrder } from "../repair/scrub.js";
 import { ALL_INDEXES, type KeptIndex, keyAt } from "./index-entries.js";
@@ -102,8 +103,7 @@ export class IndexUpkeep implements Job {
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.deps.limits;
-    return this.lastDeleted === undefined ? [] : [{ from: this.lastDeleted, to: ALL_INDEXES.to, rowsMax, bytesMax }];
+    return this.lastDeleted === undefined ? [] : [{ from: this.lastDeleted, to: ALL_INDEXES.to, ...this.stepSize }];
   }
 
   /** Deletes a slice of the entries that belong to no index in effect. */
@@ -115,15 +115,19 @@ export class IndexUpkeep implements Job {
     else step.commit(deletes, () => busy());
   }
 
+  private get stepSize(): StepSize {
+    return this.deps.jobs.throttle.stepSize("medium", scanSize(this.deps.limits));
+  }
+
   private leftOver(): Write[] {
-    const { storage, limits } = this.deps;
+    const { storage } = this.deps;
     for (let from: Uint8Array = ALL_INDEXES.from; ; ) {
       const [first] = storage.scan(from, ALL_INDEXES.to, 1);
       if (first === undefined) return [];
       const number = wordAt(first.key, 1);
       const to = number === 2 ** 32 - 1 ? ALL_INDEXES.to : keyAt(number + 1);
       if (this.walks.has(number)) from = to;
-      else return storage.scan(first.key, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
+      else return storage.scan(first.key, to, this.stepSize.rowsMax).map(({ key }) => ({ key, value: undefined }));
     }
   }
 

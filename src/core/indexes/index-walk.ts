@@ -33,7 +33,7 @@ import { type KeptIndex, keyAt } from "./index-entries.js";
 import { IndexSlice, isPassed, type SliceDeps, shareBefore, startOf } from "./index-slice.js";
 import { type CountChange, countsAfter, type ValueCounts } from "./value-counts.js";
 
-export interface WalkDeps extends SliceDeps, Pick<SyncDeps, "clock" | "meter" | "log" | "jobs"> {
+export interface WalkDeps extends SliceDeps, Pick<SyncDeps, "clock" | "meter" | "log"> {
   readonly hybridClock: Pick<HybridClock, "actor">;
 }
 

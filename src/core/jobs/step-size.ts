@@ -26,9 +26,14 @@ const BUSY_SIZES: Readonly<Record<RecordCost, StepSize>> = {
   heavy: { rowsMax: 64, bytesMax: 256 * KIB },
 };
 
-export function busyStepSize(cost: RecordCost, usual: StepSize): StepSize {
+/**
+ * `overload` is the event loop's standing lag, as a multiple of `upkeepLagMs`. Each step waits for that lag, so short
+ * steps would bring a job almost to a halt. Above 1 they grow with it, and remain a fraction of what requests wait anyway.
+ */
+export function busyStepSize(cost: RecordCost, usual: StepSize, overload: number): StepSize {
   const { rowsMax, bytesMax } = BUSY_SIZES[cost];
-  return { rowsMax: Math.min(rowsMax, usual.rowsMax), bytesMax: Math.min(bytesMax, usual.bytesMax) };
+  const factor = Math.max(1, Math.floor(overload));
+  return { rowsMax: Math.min(factor * rowsMax, usual.rowsMax), bytesMax: Math.min(factor * bytesMax, usual.bytesMax) };
 }
 
 /** The usual size of a step that scans the store. */

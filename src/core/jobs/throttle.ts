@@ -63,7 +63,10 @@ export class Throttle {
   private timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
   private lastTurnEndMs = Number.NEGATIVE_INFINITY;
   private lagMs = 0;
+  /** How late the last three turns were. The least of them is the standing lag, which no single stall raises. */
+  private lastLateMs: readonly number[] = [0, 0, 0];
   private isWorking = false;
+  private isStopped = false;
 
   constructor(private readonly deps: ThrottleDeps) {}
 
@@ -82,7 +85,8 @@ export class Throttle {
 
   /** The size of a step that begins now, if it has the size `usual` on an idle node. */
   stepSize(cost: RecordCost, usual: StepSize): StepSize {
-    return this.isBusy ? busyStepSize(cost, usual) : usual;
+    if (!this.isBusy) return usual;
+    return busyStepSize(cost, usual, Math.min(...this.lastLateMs) / this.deps.limits.upkeepLagMs);
   }
 
   /**
@@ -100,6 +104,7 @@ export class Throttle {
 
   /** Drops all waiting steps. */
   stop(): void {
+    this.isStopped = true;
     this.timer?.cancel();
     this.waiting.yielding.clear();
     this.waiting.steady.clear();
@@ -109,7 +114,7 @@ export class Throttle {
   private extendPause(workedMs: number): void {
     const { limits } = this.deps;
     const { pauseUntilMs } = this;
-    if (workedMs <= 0) return;
+    if (workedMs <= 0 || this.isStopped) return;
     const addedMs = workedMs + pauseMs({ workedMs, lagMs: 0, isBusy: true }, limits);
     const latestMs = this.lastTurnEndMs + limits.upkeepRestMsMax;
     pauseUntilMs.steady = Math.min(pauseUntilMs.steady + addedMs, latestMs);
@@ -141,6 +146,7 @@ export class Throttle {
     };
     this.timer = undefined;
     this.lagMs = Math.max(startedMs - dueMs, this.lagMs * LAG_KEPT);
+    this.lastLateMs = [...this.lastLateMs.slice(1), startedMs - dueMs];
     this.isWorking = true;
     // A step that is requested during this turn belongs to the next one.
     const steady = [...waiting.steady];

@@ -6,6 +6,7 @@
  */
 
 import { each } from "../../util/each.js";
+import { hintBatchSize } from "../jobs/step-size.js";
 import type { NodeId } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import type { SentHint } from "../replica/hint-index.js";
@@ -43,8 +44,9 @@ export function rerouteHints(
     if (isOver()) return onDone(false);
     const stranded: Stranded[] = [];
     const isLeaving = isOutside(ring);
+    const { rowsMax, bytesMax } = throttle.stepSize("heavy", hintBatchSize(limits));
     let isAtEnd = false;
-    for (let seen = 0, bytes = 0; !isAtEnd && seen < limits.hintBatchRows && bytes < limits.hintBatchBytes; seen++) {
+    for (let seen = 0, bytes = 0; !isAtEnd && seen < rowsMax && bytes < bytesMax; seen++) {
       const { done, value } = walk.next();
       isAtEnd = done === true;
       if (done || (ownsAt(ring, value.storageKey, value.target) && (!isLeaving || isAlive(value.target)))) continue;

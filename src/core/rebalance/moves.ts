@@ -9,6 +9,7 @@
 
 import { jitter } from "../../util/seeded-random.js";
 import type { Actor } from "../crdt/stamp.js";
+import { scanSize } from "../jobs/step-size.js";
 import type { Cancel } from "../ports.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import { ALL_AGREEMENTS, agreementKeysFrom } from "../replica/acceptor.js";
@@ -223,7 +224,8 @@ export class Moves {
   private scanPromises(from: Uint8Array, onDone: () => void): void {
     const { storage, limits, acceptor, throttle } = this.deps;
     if (this.arePromisesScanned || !this.isRunning) return onDone();
-    const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
+    const { rowsMax, bytesMax } = throttle.stepSize("medium", scanSize(limits));
+    const keys = agreementKeysFrom(storage, from, rowsMax, bytesMax);
     acceptor.noteStoredPromises(keys);
     const last = keys.at(-1);
     if (last !== undefined) return void throttle.soon(() => this.scanPromises(positionAfter(last), onDone));

@@ -5,6 +5,7 @@
 import { each } from "../../util/each.js";
 import { busy, done, idle, type Job, type JobStep, type Outcome } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
+import { scanSize } from "../jobs/step-size.js";
 import type { Read, StoreEntry } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import { agreementKeyOf, agreementKeysFrom } from "../replica/acceptor.js";
@@ -83,7 +84,7 @@ export class PartitionDrop implements Job {
   }
 
   private get sliceSize(): SliceSize {
-    return { rowsMax: this.deps.limits.scanRowsMax, bytesMax: this.deps.limits.scanBytesMax };
+    return this.deps.throttle.stepSize("heavy", scanSize(this.deps.limits));
   }
 
   /** Marks the order's next partition as no longer ready on this node. The next steps delete it. */

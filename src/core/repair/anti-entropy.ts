@@ -126,6 +126,7 @@ export class AntiEntropy {
     this.cancelTick?.();
     this.waiting.clear();
     this.orders.length = 0;
+    for (const session of this.running.values()) session.abandon();
   }
 
   /** Syncs with this peer as soon as the running session is over. */

@@ -12,6 +12,7 @@ import type { Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { JobRunner } from "../jobs/runner.js";
+import { type StepSize, scanSize } from "../jobs/step-size.js";
 import type { Throttle } from "../jobs/throttle.js";
 import type { Clock, Log, Meter, NodeId, Storage, StoreEntry } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
@@ -202,6 +203,8 @@ export class Blocks {
   constructor(
     private readonly deps: SyncDeps,
     compared: PartitionSet,
+    /** The result of `responseDueMs`, if a peer waits for what is read. */
+    private readonly dueMs = Number.POSITIVE_INFINITY,
   ) {
     this.shared = compared.byPlacement;
   }
@@ -248,14 +251,14 @@ export class Blocks {
 
   /** Cuts the segments of a span in throttled turns, at least once, until none has more than `rowsMax` records. */
   private findSegments(span: Span, rowsMax: number, untilMs: number, onFound: (found: SegmentsFound) => void): void {
-    const { clock, limits, merkle, storage, throttle } = this.deps;
+    const { clock, merkle, storage, throttle } = this.deps;
     const { segments } = merkle;
     const shared = this.shared[placementIn(span.from)] as ReadonlySet<number>;
-    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
     const look = (mayRead: boolean): void => {
       if (!segments.hasSums(span)) return onFound("unknown");
       const cut = segments.nextCut(span, rowsMax);
       if (cut === undefined) return onFound(segments.segmentsIn(span, (partition) => shared.has(partition)));
+      const size = this.stepSize;
       if (!mayRead) return void whenCached(storage, { ...cut, ...size }, () => throttle.soon(() => look(true)));
       if (!segments.cut(cut, size)) onFound("unknown");
       else if (clock.nowMs() > untilMs) onFound("late");
@@ -295,13 +298,24 @@ export class Blocks {
     this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onListed({ records, next, isDamaged }) }, from);
   }
 
+  /**
+   * A late response goes on in steps of the usual size. With short steps and long pauses, an overloaded node might miss
+   * the peer's deadline at the same block in every session.
+   */
+  private get stepSize(): StepSize {
+    const { clock, limits, throttle } = this.deps;
+    const usual = scanSize(limits);
+    return clock.nowMs() > this.dueMs ? usual : throttle.stepSize("light", usual);
+  }
+
   /** Reads the slices of a walk from a position on. `isCached` says that the next slice has been read ahead. */
   private walk(walk: Walk, from: Uint8Array, isCached = false): void {
-    const { limits, throttle, storage, onDisorder } = this.deps;
+    const { throttle, storage, onDisorder } = this.deps;
     const { allowance } = this;
     if (allowance.records <= 0 || allowance.bytes <= 0) {
       throttle.soon(() => {
-        Object.assign(allowance, { records: limits.scanRowsMax, bytes: limits.scanBytesMax });
+        const { rowsMax, bytesMax } = this.stepSize;
+        Object.assign(allowance, { records: rowsMax, bytes: bytesMax });
         this.walk(walk, from);
       });
       return;

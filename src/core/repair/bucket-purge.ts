@@ -12,7 +12,7 @@ import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTI
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, StoreEntry } from "../ports.js";
 import { storageKeyOfAgreement } from "../replica/acceptor.js";
-import { BucketWalk, type BucketWalkDeps, findRecord } from "../replica/bucket-walk.js";
+import { type BucketWalk, type BucketWalkDeps, findRecord, walkInSteps } from "../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../replica/damage.js";
 import { stateInRecord } from "../replica/derived.js";
 import { bucketIn, isSoundRecord, isStorageKey, placementIn, SPACE } from "../replica/storage-keys.js";
@@ -103,6 +103,11 @@ export class BucketPurge implements Job {
     const { walk } = this;
     if (walk === undefined) return this.beginWalk(step);
     if (walk.isOver) return this.endWalk(step, walk);
+    // No client adds to a dropped bucket, so this steady job can afford to pause for its commits too.
+    this.deps.jobs.throttle.timed(() => this.removeNext(step, walk));
+  }
+
+  private removeNext(step: JobStep, walk: BucketWalk): void {
     const read = walk.next();
     step.count(read.length);
 
@@ -163,7 +168,7 @@ export class BucketPurge implements Job {
     const [bucket, [placement]] = first;
     // A scan does not show the writes from before the drop until they are durable.
     step.commit([], () => {
-      this.walk = new BucketWalk(this.deps, bucket, placement as number);
+      this.walk = walkInSteps(this.deps, bucket, placement as number, "heavy");
       this.isWhole = this.isOutOfService(bucket);
       return busy();
     });

@@ -72,7 +72,7 @@ export class CrowdedBlock {
     if (span === undefined) return this.host.onCompared();
     this.deps.meter.count("murmur_sync_spans_total", { step: span.step });
     if (span.step !== "fetch") return this.ask(span);
-    transfer.fetch(span.from, span.to, scope, () => this.ask({ ...span, step: "split", wasFetched: true }));
+    transfer.fetch([span], scope, () => this.ask({ ...span, step: "split", wasFetched: true }));
   }
 
   private ask(span: PendingSpan): void {

@@ -42,8 +42,8 @@ export class BlockResponses {
     private readonly request: SyncBlocks,
     private readonly reply: (reply: SyncBlocksReply | Refused) => void,
   ) {
-    this.blocks = new Blocks(deps, partitionsIn(deps.ring, peer, request.scope));
     this.untilMs = responseDueMs(deps);
+    this.blocks = new Blocks(deps, partitionsIn(deps.ring, peer, request.scope), this.untilMs);
   }
 
   start(): void {

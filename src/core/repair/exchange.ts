@@ -17,7 +17,6 @@
  * starts again. It passes over what is equal by then.
  */
 
-import { equalBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
 import { bucketIn, partitionIn, placementIn, TOKEN_BITS } from "../replica/storage-keys.js";
@@ -47,6 +46,8 @@ import {
   WHOLE_RING,
 } from "./blocks.js";
 import { CrowdedBlock, type Treatment } from "./crowded-block.js";
+import { type CountedBlock, spansOf } from "./fetch-spans.js";
+import { isSlowLink, WINDOW_PAGES_MAX } from "./fetch-window.js";
 import { isWorthGuessing, RecentSync } from "./recent-sync.js";
 import { scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";
@@ -107,6 +108,8 @@ export interface SessionHost {
   onEnd(end: SessionEnd, report: SessionReport): void;
 }
 
+type Counted = Pick<BlockSum, "count">;
+
 interface PendingBlock {
   readonly placement: number;
   readonly block: SummedBlock;
@@ -119,7 +122,7 @@ interface PendingBlock {
   readonly wasGuessed?: boolean;
 }
 
-/** Neighbouring blocks are fetched together until they have so many pages. Partitions get ready only between fetches. */
+/** A fetch takes blocks until each span in flight has so many pages. Partitions get ready only between fetches. */
 const FETCH_PAGES = 32;
 
 export class SyncSession {
@@ -138,6 +141,10 @@ export class SyncSession {
   private differing = 0;
   private peerReadyPartitions: readonly Uint8Array[] = [];
   private isPeerEmpty = false;
+  /** The shortest time in which the peer has replied. */
+  private roundTripMs = Number.POSITIVE_INFINITY;
+  /** Several requests may be in flight, and the first one that fails ends the session. */
+  private hasEnded = false;
   /** The incarnations of both stores. If one changes during the session, its comparisons do not count. */
   private readonly incarnations: string;
 
@@ -155,6 +162,8 @@ export class SyncSession {
       peer: order.peer,
       move: order.move,
       isExtra: () => host.isExtra(),
+      hasEnded: () => this.hasEnded,
+      roundTripMs: () => this.roundTripMs,
       call: (request, onReply) => this.call(request, onReply),
       onNotSynced: (storageKey) => this.notSynced.add(nameOf(placementIn(storageKey), this.partitionOf(storageKey))),
     });
@@ -185,6 +194,11 @@ export class SyncSession {
     // The timeout is short, because the reply takes no time: a peer that is down must not delay the syncs with others.
     const timeoutMs = Math.min(limits.peerSilenceMsMax, limits.syncDeadlineMs);
     this.call({ kind: "sync-shared", digest, disk, scope: this.scope }, onCompared, timeoutMs);
+  }
+
+  /** Gives the session up without a report, because the node stops. Records that wait to be merged are dropped. */
+  abandon(): void {
+    this.hasEnded = true;
   }
 
   report(): SessionReport {
@@ -235,26 +249,31 @@ export class SyncSession {
     }).next();
   }
 
-  /** Fetches the topmost blocks of the stack, as far as they are neighbours, and then compares them. */
+  /** Fetches the topmost of the blocks that wait for it, and then compares them. They stay on the stack meanwhile. */
   private fetch(): void {
-    const { placement, block: first } = this.stack.at(-1) as PendingBlock;
-    const { from } = boundsOf(placement, first);
-    const fetched: TokenBlock[] = [];
-    let to = from;
+    const { syncBatchRowsMax: pageRecords } = this.deps.limits;
+    const { placement } = this.stack.at(-1) as PendingBlock;
+    const spanCount = isSlowLink(this.roundTripMs) ? WINDOW_PAGES_MAX : 1;
+    const recordsMax = spanCount * FETCH_PAGES * pageRecords;
+
+    const blocksByIndex = new Map<number, CountedBlock>();
     let records = 0;
-    while (this.isFetchNext && records < FETCH_PAGES * this.deps.limits.syncBatchRowsMax) {
-      const top = this.stack.at(-1) as Required<PendingBlock>;
-      const bounds = boundsOf(top.placement, top.block);
-      if (!equalBytes(bounds.from, to)) break;
-      this.stack.pop();
-      fetched.push(top.block);
-      to = bounds.to;
-      records += top.recordsToFetch;
+    for (
+      let index = this.stack.length - 1;
+      this.stack[index]?.placement === placement && records < recordsMax;
+      index--
+    ) {
+      const { block, recordsToFetch } = this.stack[index] as PendingBlock;
+      if (recordsToFetch === undefined) continue;
+      blocksByIndex.set(index, { from: block.from, bits: block.bits, records: recordsToFetch });
+      records += recordsToFetch;
     }
-    this.transfer.fetch(from, to, this.scope, () => {
-      for (const block of fetched.reverse()) {
-        const sum = this.blocks.sumOf(placement, block) as BlockSum;
-        this.stack.push({ placement, block: { ...block, ...sum }, wasFetched: true });
+
+    const spans = spansOf(placement, [...blocksByIndex.values()], Math.max(pageRecords, records / spanCount));
+    this.transfer.fetch(spans, this.scope, () => {
+      for (const [index, { from, bits }] of blocksByIndex) {
+        const sum = this.blocks.sumOf(placement, { from, bits }) as BlockSum;
+        this.stack[index] = { placement, block: { from, bits, ...sum }, wasFetched: true };
       }
       this.compare();
     });
@@ -362,6 +381,7 @@ export class SyncSession {
     if (theirs.length !== parts.length) return this.end("broken");
     const known = parts.flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     const mayFetch = known.length === parts.length && !wasFetched && this.mayFetch(parts[0] as TokenBlock);
+    const fetchesAll = mayFetch && this.fetchesAllParts(known, theirs);
     const differing = (ours: readonly BlockSum[]) =>
       onDone(
         parts.flatMap((part, index): PendingBlock[] => {
@@ -370,8 +390,8 @@ export class SyncSession {
           if (isSame(sum, peerSum)) return [];
           const pending = { placement, block: { ...part, ...sum }, wasFetched };
           const treatment = mayFetch ? this.treatmentOf(sum, peerSum) : "compare";
+          if (treatment === "fetch" || fetchesAll) return [{ ...pending, recordsToFetch: peerSum.count }];
           if (treatment === "compare") return [pending];
-          if (treatment === "fetch") return [{ ...pending, recordsToFetch: peerSum.count }];
           this.markNotSynced(placement, part);
           return [];
         }),
@@ -402,14 +422,27 @@ export class SyncSession {
    * A fetch also brings the records that this node has. If these are more than a page, as after a broken fetch, the
    * block is split first, and only the parts that are still missing are fetched.
    */
-  private treatmentOf(ours: BlockSum, theirs: BlockSum): Treatment {
+  private treatmentOf(ours: Counted, theirs: Counted): Treatment {
     if (this.lacksMost(ours, theirs)) return ours.count <= this.deps.limits.syncBatchRowsMax ? "fetch" : "compare";
     // The peer fetches such a block in a session of its own, which is far quicker than to push it.
     const mayLeave = this.order.isRoutine === true && this.deps.readiness.rebuilding === 0;
     return mayLeave && this.lacksMost(theirs, ours) ? "leave" : "compare";
   }
 
-  private lacksMost(few: BlockSum, many: BlockSum): boolean {
+  /**
+   * The parts of a small store's block are each too small for a fetch. Comparing them takes one round trip after the
+   * other, so on a slow link they are judged together.
+   */
+  private fetchesAllParts(ours: readonly BlockSum[], theirs: readonly BlockSum[]): boolean {
+    if (!isSlowLink(this.roundTripMs)) return false;
+    const differs = (_: BlockSum, index: number) => !isSame(ours[index] as BlockSum, theirs[index] as BlockSum);
+    const totalOf = (sums: readonly BlockSum[]) => ({
+      count: sums.filter(differs).reduce((total, { count }) => total + count, 0),
+    });
+    return this.treatmentOf(totalOf(ours), totalOf(theirs)) === "fetch";
+  }
+
+  private lacksMost(few: Counted, many: Counted): boolean {
     return many.count >= this.deps.limits.syncFetchRowsMin && 2 * few.count < many.count;
   }
 
@@ -489,6 +522,7 @@ export class SyncSession {
   }
 
   private end(end: SessionEnd): void {
+    this.hasEnded = true;
     this.host.onEnd(end, this.report());
   }
 
@@ -513,7 +547,12 @@ export class SyncSession {
     onReply: (reply: ReplyTo[Kind]) => void,
     timeoutMs = this.deps.limits.syncDeadlineMs,
   ): void {
-    this.deps.rpc.call<Kind>(this.order.peer, request, timeoutMs, (reply) => {
+    if (this.hasEnded) return;
+    const { clock, rpc } = this.deps;
+    const sentMs = clock.nowMs();
+    rpc.call<Kind>(this.order.peer, request, timeoutMs, (reply) => {
+      if (this.hasEnded) return;
+      this.roundTripMs = Math.min(this.roundTripMs, clock.nowMs() - sentMs);
       if (reply === undefined) this.end("broken");
       else if (this.deps.ring.topologyVersion !== this.topologyVersion) this.end("busy");
       else if (reply.kind === "refused") this.end(reply.reason === "busy" ? "busy" : "broken");

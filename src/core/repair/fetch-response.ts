@@ -7,6 +7,7 @@
 
 import { compareBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
+import { syncBatchSize } from "../jobs/step-size.js";
 import { whenCached } from "../replica/read-ahead.js";
 import { ownsAt } from "../replica/readiness.js";
 import { readSlice } from "../replica/slice.js";
@@ -24,7 +25,7 @@ export function serveFetch(
   const isAmongRecords =
     compareBytes(ALL_RECORDS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_RECORDS.to) <= 0;
   if (!isAmongRecords) return reply({ kind: "refused", reason: "malformed" });
-  const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
+  const size = throttle.stepSize("light", syncBatchSize(limits));
   const respond = () => {
     const slice = readSlice(storage, from, to, size);
     const covered = new CoveredCells(deps);

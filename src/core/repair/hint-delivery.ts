@@ -5,6 +5,7 @@
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { hintBatchSize } from "../jobs/step-size.js";
 import type { Throttle } from "../jobs/throttle.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
@@ -118,9 +119,11 @@ export class HintDelivery {
   }
 
   private send(target: NodeId): void {
-    const { hints, rpc, limits, isAlive } = this.deps;
+    const { hints, rpc, limits, isAlive, throttle } = this.deps;
     hints.expire(target);
-    const sent = isAlive(target) ? hints.oldest(target, this.skipped.get(target) ?? 0) : [];
+    // The target merges a message in one turn, so this size bounds its step too.
+    const size = throttle.stepSize("heavy", hintBatchSize(limits));
+    const sent = isAlive(target) ? hints.oldest(target, this.skipped.get(target) ?? 0, size) : [];
     if (sent.length === 0) {
       this.underWay.delete(target);
       this.skipped.delete(target);
@@ -135,7 +138,7 @@ export class HintDelivery {
     const entries = sent.map(({ entry }) => entry);
     rpc.call(target, { kind: "merge", cause: "hint", entries }, limits.syncDeadlineMs, (reply) => {
       const results = reply?.kind === "merge-reply" && reply.results.length === sent.length ? reply.results : [];
-      this.onResponded(target, sent, results);
+      throttle.timed(() => this.onResponded(target, sent, results));
     });
   }
 

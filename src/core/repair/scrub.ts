@@ -208,7 +208,8 @@ export class Scrub implements Job {
   }
 
   private get sliceSize(): SliceSize {
-    return { rowsMax: this.deps.limits.scanRowsMax, bytesMax: this.deps.limits.scrubBytesMax };
+    const { jobs, limits } = this.deps;
+    return jobs.throttle.stepSize("medium", { rowsMax: limits.scanRowsMax, bytesMax: limits.scrubBytesMax });
   }
 
   shareDone(): number {

@@ -24,14 +24,15 @@ export function serveSpan(
   if (!isBoundedSpan(request.from, request.to) || placementIn(request.from) >= deps.ring.placements) {
     return reply({ kind: "refused", reason: "malformed" });
   }
-  const blocks = new Blocks(deps, partitionsIn(deps.ring, from, request.scope));
+  const dueMs = responseDueMs(deps);
+  const blocks = new Blocks(deps, partitionsIn(deps.ring, from, request.scope), dueMs);
   const respond = (given: SpanReply["response"]) => reply({ kind: "sync-span-reply", response: given });
   const list = () =>
     blocks.list(request, ({ records, next, isDamaged }) =>
       respond(isDamaged ? { kind: "damaged" } : { kind: "records", records, next }),
     );
   if (request.wantsRecords) return list();
-  blocks.smallSegmentsOf(request, responseDueMs(deps), (segments) => {
+  blocks.smallSegmentsOf(request, dueMs, (segments) => {
     if (segments === "late") return respond({ kind: "reading" });
     // Without sums, one page is listed. The peer then asks for the sums of the rest again.
     if (segments === "unknown") return list();

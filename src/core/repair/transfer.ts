@@ -6,12 +6,14 @@
  * message at a time.
  *
  * A range of which this node lacks most is fetched: page by page in the order of the records, without a list of them
- * first.
+ * first. On a slow link, pages of several spans are in flight together (fetch-window.ts).
  */
 
 import { assert } from "../../util/assert.js";
 import { compareBytes, equalBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
+import { type StepSize, syncBatchSize } from "../jobs/step-size.js";
+import type { Priority } from "../jobs/throttle.js";
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
 import { markKeyOf } from "../replica/marks.js";
@@ -23,37 +25,53 @@ import {
   type ReplyTo,
   type Request,
   type RequestOf,
+  type Span,
   type SyncScope,
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
 import { CoveredCells } from "./covered-cells.js";
 import type { Move } from "./exchange.js";
+import { nextWindow } from "./fetch-window.js";
+import { MergeQueue } from "./merge-queue.js";
 
 /** What a transfer needs from its `SyncSession` (exchange.ts). */
 export interface TransferHost {
   readonly peer: NodeId;
   readonly move: Move | undefined;
   isExtra(): boolean;
+  hasEnded(): boolean;
+  /** See `PageSample`. */
+  roundTripMs(): number;
   /** Sends a request to the peer. If the peer does not reply, the session ends, and `onReply` is not called. */
   call<Kind extends Request["kind"]>(request: RequestOf<Kind>, onReply: (reply: ReplyTo[Kind]) => void): void;
   /** A record did not arrive, so its partition is not in sync yet. */
   onNotSynced(storageKey: Uint8Array): void;
 }
 
-/** Fetched pages that may wait for the disk: one is synced while the next ones come. */
-const PAGES_PENDING_MAX = 3;
+/** A fetch may hold so many pages beyond its window: these are stored while the next ones come. */
+const SPARE_PAGES = 2;
 
 export class Transfer {
   private readonly toPull: Uint8Array[] = [];
   private readonly toPush: Uint8Array[] = [];
+  private readonly merges: MergeQueue;
+  private isFetching = false;
+  /** The pages of a fetch that may be in flight. */
+  private windowPages = 1;
   /** Records moved so far. */
   readonly moved = { pulled: 0, pushed: 0 };
 
   constructor(
     private readonly deps: SyncDeps,
     private readonly host: TransferHost,
-  ) {}
+  ) {
+    this.merges = new MergeQueue(deps, {
+      priority: () => this.mergePriority,
+      hasEnded: () => host.hasEnded(),
+      onMerging: (entries) => this.onPulled(entries),
+    });
+  }
 
   /** The number of records to be moved. */
   get waiting(): number {
@@ -84,31 +102,53 @@ export class Transfer {
   }
 
   /**
-   * Merges the peer's records from `from` up to `to`, then calls `onFetched`. Nothing is promised of the result: the
-   * caller compares the range afterwards.
+   * Merges the peer's records in these spans, then calls `onFetched`. Nothing is promised of the result: the caller
+   * compares the spans afterwards.
    */
-  fetch(from: Uint8Array, to: Uint8Array, scope: SyncScope | undefined, onFetched: () => void): void {
-    let position: Uint8Array | undefined = from;
-    let isAsking = false;
-    let pending = 0;
+  fetch(spans: readonly Span[], scope: SyncScope | undefined, onFetched: () => void): void {
+    const waiting = [...spans];
+    let inFlight = 0;
+    let unstored = 0;
+    const hasRoom = () => inFlight < this.windowPages && inFlight + unstored < this.windowPages + SPARE_PAGES;
     const goOn = () => {
-      if (isAsking || pending >= PAGES_PENDING_MAX) return;
-      if (position === undefined) return pending === 0 ? onFetched() : undefined;
-      isAsking = true;
-      this.fetchPage({ kind: "sync-fetch", from: position, to, scope }, (entries, next) => {
-        pending++;
-        this.deps.replica.merge("sync", entries, () => {
-          pending--;
-          goOn();
-        });
-        position = next;
+      this.isFetching = waiting.length + inFlight + unstored > 0;
+      if (!this.isFetching) return onFetched();
+      while (waiting.length > 0 && hasRoom()) ask(waiting.shift() as Span);
+    };
+    const onStored = () => {
+      unstored--;
+      goOn();
+    };
+    const ask = ({ from, to }: Span) => {
+      inFlight++;
+      this.fetchPage({ kind: "sync-fetch", from, to, scope }, (entries, next) => {
+        unstored++;
+        this.merges.add(entries, () => {}, onStored);
         this.pushMissedMarks(entries, () => {
-          isAsking = false;
+          // A span is finished before another begins, so that a broken fetch leaves few of them half done.
+          if (next !== undefined) waiting.unshift({ from: next, to });
+          inFlight--;
           goOn();
         });
       });
     };
     goOn();
+  }
+
+  /**
+   * The peer reads each page of a fetch in a throttled turn, which sets the pace of an idle or a rebuilding node too. The
+   * pages of further peers would multiply that pace, so they always wait for this node's own throttle.
+   */
+  private get mergePriority(): Priority | undefined {
+    const { throttle, readiness } = this.deps;
+    if (this.isFetching && this.host.isExtra()) return "yielding";
+    if (!throttle.isBusy) return undefined;
+    return readiness.rebuilding > 0 ? "urgent" : "yielding";
+  }
+
+  /** The peer merges a message in one turn, so this size bounds its step too. */
+  private get pushSize(): StepSize {
+    return this.deps.throttle.stepSize("medium", syncBatchSize(this.deps.limits));
   }
 
   /**
@@ -128,36 +168,35 @@ export class Transfer {
     else this.run(onPushed);
   }
 
-  /**
-   * Asks for one page of a fetch. The peer reads each page in a throttled turn, which sets the pace here too. The pages
-   * of further peers would multiply that pace, so they wait for this node's own throttle.
-   */
   private fetchPage(
     request: RequestOf<"sync-fetch">,
     onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
   ): void {
-    const requestedUs = this.deps.entryAges.nowUs();
+    const { clock, entryAges, limits } = this.deps;
+    const requestedUs = entryAges.nowUs();
+    const requestedMs = clock.nowMs();
     const isAsked = (storageKey: Uint8Array) =>
       compareBytes(request.from, storageKey) <= 0 && compareBytes(storageKey, request.to) < 0;
     this.host.call(request, (page) => {
+      const pageMs = clock.nowMs() - requestedMs;
+      const sample = { roundTripMs: this.host.roundTripMs(), pageMs, pageBytes: bytesOf(page.records) };
+      this.windowPages = nextWindow(this.windowPages, sample, limits);
+
       const responses = page.records.filter(({ storageKey }) => isStorageKey(storageKey) && isAsked(storageKey));
       const entries = this.entriesOf(
         responses.map(({ storageKey }) => storageKey),
         responses,
         requestedUs,
       );
-      this.onPulled(entries);
       const { next } = page;
       const goesOn = next !== undefined && isAsked(next) && !equalBytes(next, request.from);
-      const store = () => onPage(entries, goesOn ? next : undefined);
-      if (this.host.isExtra()) this.deps.throttle.soon(store);
-      else store();
+      onPage(entries, goesOn ? next : undefined);
     });
   }
 
   private onPulled(entries: readonly Entry[]): void {
     this.count("pulled", entries.length);
-    this.host.move?.onPulled(entries.reduce((sum, { storageKey, state }) => sum + storageKey.length + state.length, 0));
+    this.host.move?.onPulled(bytesOf(entries));
   }
 
   private pullSome(onMoved: () => void): void {
@@ -171,11 +210,8 @@ export class Transfer {
         if (status === "damaged") this.host.onNotSynced(storageKeys[index] as Uint8Array);
       }
       const entries = this.entriesOf(storageKeys, responses, requestedUs);
-      this.onPulled(entries);
-      this.deps.replica.merge("sync", entries, (results) => {
-        this.onMerged(entries, results);
-        this.deps.throttle.soon(() => this.run(onMoved));
-      });
+      const onDone = (): void => void this.deps.throttle.soon(() => this.run(onMoved));
+      this.merges.add(entries, (merged, results) => this.onMerged(merged, results), onDone);
     });
   }
 
@@ -191,10 +227,11 @@ export class Transfer {
   }
 
   private pushSome(onMoved: () => void): void {
-    const storageKeys = this.toPush.slice(0, this.deps.limits.syncBatchRowsMax);
+    const { rowsMax, bytesMax } = this.pushSize;
+    const storageKeys = this.toPush.slice(0, rowsMax);
     // Before the records are read, so that no entry seems younger than it is.
     const nowUs = this.deps.entryAges.nowUs();
-    const responses = this.deps.replica.read(storageKeys);
+    const responses = this.deps.replica.read(storageKeys, false, bytesMax);
     assert(responses.length > 0, "a read of rows answers at least the first");
     this.toPush.splice(0, responses.length);
     const entries = this.entriesOf(storageKeys, responses, nowUs);
@@ -214,9 +251,10 @@ export class Transfer {
    * forgotten since. Otherwise they carry their own age, and the peer refuses those that may have been deleted.
    */
   private handOverSome(onMoved: () => void): void {
-    const { replica, entryAges, latticeOf, ring, limits, throttle } = this.deps;
+    const { replica, entryAges, latticeOf, ring, throttle } = this.deps;
+    const { rowsMax, bytesMax } = this.pushSize;
     const nowUs = entryAges.nowUs();
-    const responses = replica.read(this.toPush.slice(0, limits.syncBatchRowsMax), true);
+    const responses = replica.read(this.toPush.slice(0, rowsMax), true, bytesMax);
     const storageKeys = this.toPush.splice(0, responses.length);
     const isAwaited = ring.topology.leaving.includes(ring.self);
     const entries = responses.flatMap(({ state, isReady }, index): Entry[] => {
@@ -281,4 +319,8 @@ export class Transfer {
     this.moved[direction] += records;
     this.deps.meter.count("murmur_sync_rows_total", { direction }, records);
   }
+}
+
+function bytesOf(records: readonly Pick<Entry, "storageKey" | "state">[]): number {
+  return records.reduce((sum, { storageKey, state }) => sum + storageKey.length + state.length, 0);
 }

@@ -4,6 +4,8 @@
  */
 
 import type { Limits } from "../config/limits.js";
+import type { JobRunner } from "../jobs/runner.js";
+import type { RecordCost } from "../jobs/step-size.js";
 import type { Read, Storage, StoreEntry } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
@@ -22,8 +24,16 @@ export interface BucketWalkDeps {
 /** An entry costs its reader more than a scan does, so a slice has this share of a scan's records. */
 const SHARE_OF_SCAN = 1 / 4;
 
-function usualSize({ scanRowsMax, scanBytesMax }: Limits): SliceSize {
-  return { rowsMax: Math.ceil(scanRowsMax * SHARE_OF_SCAN), bytesMax: scanBytesMax };
+/** A walk from the beginning of a bucket, whose slices are the steps of a job. */
+export function walkInSteps(
+  deps: BucketWalkDeps & { readonly jobs: JobRunner },
+  bucket: string,
+  placement: number,
+  cost: RecordCost,
+): BucketWalk {
+  const { limits, jobs } = deps;
+  const usual = { rowsMax: Math.ceil(limits.scanRowsMax * SHARE_OF_SCAN), bytesMax: limits.scanBytesMax };
+  return new BucketWalk(deps, bucket, placement, undefined, () => jobs.throttle.stepSize(cost, usual));
 }
 
 export class BucketWalk {
@@ -37,8 +47,9 @@ export class BucketWalk {
     private readonly deps: BucketWalkDeps,
     readonly bucket: string,
     readonly placement: number,
-    position?: Uint8Array,
-    private readonly size: SliceSize = usualSize(deps.limits),
+    position: Uint8Array | undefined,
+    /** The size may change at any time, so each slice asks for it only once. */
+    private readonly sliceSize: () => SliceSize,
   ) {
     const { from, to } = recordBounds(placement, 0n, TOKEN_MAX);
     this.position = position ?? agreementKeyOf(from);
@@ -55,7 +66,8 @@ export class BucketWalk {
   }
 
   nextReads(): Read[] {
-    return this.nextSpans().map((span) => ({ ...span, ...this.size }));
+    const size = this.sliceSize();
+    return this.nextSpans(size.rowsMax).map((span) => ({ ...span, ...size }));
   }
 
   /** The next records of the bucket. There may be none although the walk is not over. */
@@ -64,12 +76,12 @@ export class BucketWalk {
     return read.filter(({ key }) => bucketIn(key) === this.bucket);
   }
 
-  private nextSpans(): Span[] {
+  private nextSpans(rowsMax: number): Span[] {
     const { position, end } = this;
     if (position === undefined) return [];
     if (position[0] === SPACE.agreements) return [{ from: position, to: agreementKeyOf(end) }];
     // The first span may be the empty rest of the last slice's.
-    const spansMax = this.size.rowsMax + 1;
+    const spansMax = rowsMax + 1;
     const spans: Span[] = [];
     for (const span of this.deps.directory.spans(this.bucket, position, end, spansMax)) {
       if (spans.push(span) === spansMax) break;
@@ -78,8 +90,8 @@ export class BucketWalk {
   }
 
   private nextAgreements(): StoreEntry[] {
-    const [{ from, to }] = this.nextSpans() as [Span];
-    const { rowsMax, bytesMax } = this.size;
+    const { rowsMax, bytesMax } = this.sliceSize();
+    const [{ from, to }] = this.nextSpans(rowsMax) as [Span];
     const records = unlessDamaged(() => this.deps.storage.scan(from, to, rowsMax, bytesMax), undefined);
     const last = records?.at(-1);
     this.hasGaps ||= records === undefined;
@@ -89,8 +101,8 @@ export class BucketWalk {
 
   /** The next records that the walk reads, once it is past the agreements. Some may be of other buckets. */
   nextRecords(): StoreEntry[] {
-    const spans = this.nextSpans();
-    const left = { ...this.size };
+    const left = { ...this.sliceSize() };
+    const spans = this.nextSpans(left.rowsMax);
     const isLast = spans.length <= left.rowsMax;
     const read: StoreEntry[] = [];
     for (const { from, to } of spans) {
@@ -113,7 +125,7 @@ const SEARCH_SLICE: SliceSize = { rowsMax: 16, bytesMax: 256 * 1024 };
 
 /** Looks for a sound record of a bucket. Where the key directory is complete, the first slice tells. */
 export function findRecord(deps: BucketWalkDeps, bucket: string, placement: number): StoreEntry | "none" | "unknown" {
-  const walk = new BucketWalk(deps, bucket, placement, positionAt(placement, 0n, bucket), SEARCH_SLICE);
+  const walk = new BucketWalk(deps, bucket, placement, positionAt(placement, 0n, bucket), () => SEARCH_SLICE);
   let hasSkipped = false;
   for (let slice = 0; slice < SEARCH_SLICES_MAX && !walk.isOver; slice++) {
     const records = walk.next();

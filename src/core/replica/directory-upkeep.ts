@@ -10,6 +10,7 @@ import { equalBytes, wordAt } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
+import { type StepSize, scanSize } from "../jobs/step-size.js";
 import { type Read, StorageDamage, type StoreEntry, type World, type Write } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
 import { unlessDamaged } from "./damage.js";
@@ -145,7 +146,7 @@ export class DirectoryUpkeep implements Job {
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.deps.limits;
+    const { rowsMax, bytesMax } = this.stepSize;
     const [dropped] = this.undropped;
     const { build } = this.coverage;
     if (dropped !== undefined) return [{ ...entriesOfBucket(dropped), rowsMax, bytesMax }];
@@ -180,6 +181,10 @@ export class DirectoryUpkeep implements Job {
     return !this.isDamaged && this.coverage.origin === this.origin;
   }
 
+  private get stepSize(): StepSize {
+    return this.deps.jobs.throttle.stepSize("light", scanSize(this.deps.limits));
+  }
+
   private get sampleSize(): number {
     return Math.min(SAMPLE_ENTRIES_MAX, this.deps.limits.scanRowsMax);
   }
@@ -195,8 +200,9 @@ export class DirectoryUpkeep implements Job {
   }
 
   private clearNext(step: JobStep, from: Uint8Array): void {
-    const deletes = this.deletesIn({ from, to: ALL_ENTRIES.to });
-    const last = deletes[this.deps.limits.scanRowsMax - 1];
+    const { rowsMax } = this.stepSize;
+    const deletes = this.deletesIn({ from, to: ALL_ENTRIES.to }, rowsMax);
+    const last = deletes[rowsMax - 1];
     step.count(deletes.length);
     this.advance(step, deletes, { buckets: "all", position: last ? positionAfter(last.key) : ALL_RECORDS.from });
   }
@@ -204,11 +210,12 @@ export class DirectoryUpkeep implements Job {
   /** A record that cannot be read blocks the build, because its bucket is unknown. */
   private buildNext(step: JobStep, { buckets, position }: Build): void {
     const { storage } = this.deps.world;
-    const { scanRowsMax, scanBytesMax, healRetryMs } = this.deps.limits;
-    const records = storage.scan(position, ALL_RECORDS.to, scanRowsMax, scanBytesMax);
+    const { healRetryMs } = this.deps.limits;
+    const { rowsMax, bytesMax } = this.stepSize;
+    const records = storage.scan(position, ALL_RECORDS.to, rowsMax, bytesMax);
     // A damaged key could lead the walk past other records, or end a scan before them.
     const last = records.findLast(({ key, value }) => isSoundRecord(key, value));
-    if (last === undefined && storage.scan(position, ALL_RECORDS.to, 1, scanBytesMax, "descending").length > 0) {
+    if (last === undefined && storage.scan(position, ALL_RECORDS.to, 1, bytesMax, "descending").length > 0) {
       return step.end(blocked(UNTIL_REPAIRED, healRetryMs));
     }
     const lacking = this.withoutEntries(records, (bucket) => isBeingBuilt(this.coverage, bucket));
@@ -299,19 +306,20 @@ export class DirectoryUpkeep implements Job {
   }
 
   private dropEntries(step: JobStep, bucket: string): void {
-    const deletes = this.deletesIn(entriesOfBucket(bucket));
+    const { rowsMax } = this.stepSize;
+    const deletes = this.deletesIn(entriesOfBucket(bucket), rowsMax);
     step.count(deletes.length);
     step.commit(deletes, () => {
-      if (deletes.length < this.deps.limits.scanRowsMax) this.undropped.shift();
+      if (deletes.length < rowsMax) this.undropped.shift();
       return busy();
     });
   }
 
   /** The deletes of the first entries of a span. Entries that cannot be read stay, until a build writes over them. */
-  private deletesIn({ from, to }: Span): Write[] {
-    const { world, limits, onDisorder } = this.deps;
+  private deletesIn({ from, to }: Span, rowsMax: number): Write[] {
+    const { world, onDisorder } = this.deps;
     try {
-      return world.storage.scan(from, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
+      return world.storage.scan(from, to, rowsMax).map(({ key }) => ({ key, value: undefined }));
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       if (error.isDisorder) onDisorder();

@@ -13,6 +13,7 @@ import { bytesToMapKey, equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { isMarkState } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { hintBatchSize, type StepSize } from "../jobs/step-size.js";
 import { type NodeId, StorageDamage } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
 import type { EntryAges } from "./entry-age.js";
@@ -124,12 +125,11 @@ export class HintStore {
   }
 
   /** The oldest durable hints for a replica, as many as fit into one message, without the first `passed`. */
-  oldest(target: NodeId, passed = 0): SentHint[] {
-    const { hintBatchRows, hintBatchBytes } = this.deps.limits;
+  oldest(target: NodeId, passed = 0, size: StepSize = hintBatchSize(this.deps.limits)): SentHint[] {
     const sent: SentHint[] = [];
     let bytes = 0;
-    for (const hint of this.indexOf(target).first(hintBatchRows, passed)) {
-      if (sent.length > 0 && bytes + hint.bytes > hintBatchBytes) break;
+    for (const hint of this.indexOf(target).first(size.rowsMax, passed)) {
+      if (sent.length > 0 && bytes + hint.bytes > size.bytesMax) break;
       const each = this.read(target, hint);
       if (each === undefined) continue;
       sent.push(each);

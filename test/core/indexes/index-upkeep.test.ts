@@ -1,7 +1,9 @@
 /** The building, checking and dropping of secondary indexes at each node. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ALL_INDEXES, expiryOfEntry } from "../../../src/core/indexes/index-entries.js";
+import { LATELY_MS } from "../../../src/core/jobs/client-activity.js";
 import type { Write } from "../../../src/core/ports.js";
 import { entriesOfBucket } from "../../../src/core/replica/directory-records.js";
 import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
@@ -170,6 +172,8 @@ test("the building reads the acceptor's records only for an agreed bucket", (t) 
   for (const isAgreed of [false, true]) {
     const cluster = new IndexedCluster({ nodes: 1, newCluster: true }, { isAgreed });
     for (let n = 0; n < 260; n++) cluster.put(`k${n}`, { n });
+    // The scans of the building are told by their size, which is that of an idle node.
+    cluster.run(LATELY_MS);
     const scan = t.mock.method(cluster.storage("n1"), "scan");
     cluster.build();
     const scans = scan.mock.calls.map(({ arguments: [from, , rowsMax] }) => ({ space: from[0], rowsMax }));

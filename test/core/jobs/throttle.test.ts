@@ -117,3 +117,15 @@ test("a busy node pauses for a step's commit too, and for timed work between ste
     assert.deepEqual(seenMs, [nextStepMs], `busy ${isBusy}, ${priority}, ${commitMs} ms and ${betweenMs} ms`);
   }
 });
+
+test("a busy node's steps grow with a standing lag up to their usual size, but not after a single stall", () => {
+  const clock = new WorkClock();
+  const throttle = new Throttle({ clock, limits: LIMITS, isBusy: () => true });
+  const sizes: number[] = [];
+  for (const lateMs of [0, 500, 0, 35, 35, 35, 500, 500, 500, 15]) {
+    throttle.soon(() => sizes.push(throttle.stepSize("heavy", { rowsMax: 1024, bytesMax: 1 }).rowsMax));
+    clock.workedMs += lateMs;
+    clock.sim.runUntil(clock.sim.nowMs() + 1000);
+  }
+  assert.deepEqual(sizes, [64, 64, 64, 64, 64, 192, 192, 192, 1024, 64]);
+});

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Priority } from "../../../src/core/jobs/throttle.js";
 import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
@@ -49,7 +50,9 @@ test("while the node's throttle gives no turn, it takes the rows of only one pee
   const { cluster, records } = wiped(3);
   const held: (() => void)[] = [];
   const { throttle } = (cluster.member("n2") as unknown as { deps: NodeDeps }).deps.background.jobs;
-  const mocked = context.mock.method(throttle, "soon", (step: () => void) => {
+  const soon = throttle.soon.bind(throttle);
+  const mocked = context.mock.method(throttle, "soon", (step: () => void, priority?: Priority) => {
+    if (priority === "urgent") return soon(step, priority);
     held.push(step);
     return () => {};
   });

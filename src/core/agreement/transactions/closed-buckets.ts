@@ -16,7 +16,7 @@ import type { Read, StoreEntry } from "../../ports.js";
 import type { SyncDeps } from "../../repair/blocks.js";
 import { isPossibleStorageKey } from "../../repair/scrub.js";
 import { storageKeyOfAgreement } from "../../replica/acceptor.js";
-import { BucketWalk, type BucketWalkDeps } from "../../replica/bucket-walk.js";
+import { type BucketWalk, type BucketWalkDeps, walkInSteps } from "../../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../../replica/derived.js";
 import { isPageKey } from "../../replica/page-records.js";
@@ -114,7 +114,7 @@ export class ClosedBuckets implements Job, Deriver {
       const placement = ring.topology.drops?.closed.get(bucket)?.placement as number;
       // A scan does not show what was accepted before the drop until that is durable.
       return step.commit([], () => {
-        closing.walk = new BucketWalk(this.deps, bucket, placement);
+        closing.walk = walkInSteps(this.deps, bucket, placement, "medium");
         return busy();
       });
     }

@@ -6,6 +6,7 @@
 import { compareBytes } from "../../../util/bytes.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_WRITABLE } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
+import { type StepSize, scanSize } from "../../jobs/step-size.js";
 import type { Read, Storage, StoreEntry, Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { readSlice, shareOfWalk } from "../../replica/slice.js";
@@ -41,9 +42,9 @@ export class ScheduleWalk implements Job {
   }
 
   nextReads(): Read[] {
-    const { schedule, limits } = this.deps;
+    const { schedule } = this.deps;
     const bounds = [...schedule.abandonedBounds(), { from: schedule.progress.walkedTo, to: ALL_RECORDS.to }];
-    return bounds.map((each) => ({ ...each, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax }));
+    return bounds.map((each) => ({ ...each, ...this.stepSize }));
   }
 
   step(step: JobStep): void {
@@ -52,9 +53,8 @@ export class ScheduleWalk implements Job {
     const deletes = this.abandoned().map(({ key }) => ({ key, value: undefined }));
     if (deletes.length > 0) return step.commit(deletes, () => busy());
     if (this.isComplete) return step.commit([progress.record()], () => done());
-    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
     // Records that cannot be read are skipped. They get their entries when they are repaired.
-    const { entries: stored, next } = readSlice(storage, progress.walkedTo, ALL_RECORDS.to, size);
+    const { entries: stored, next } = readSlice(storage, progress.walkedTo, ALL_RECORDS.to, this.stepSize);
     const entries = stored.flatMap((record) => this.entryOf(record) ?? []);
     if (!entries.every(() => storage.claimRoom(ENTRY_BYTES)))
       return step.end(blocked(UNTIL_WRITABLE, limits.healRetryMs));
@@ -65,18 +65,21 @@ export class ScheduleWalk implements Job {
     });
   }
 
+  private get stepSize(): StepSize {
+    return this.deps.jobs.throttle.stepSize("light", scanSize(this.deps.limits));
+  }
+
   private get isComplete(): boolean {
     return this.deps.schedule.isWalked;
   }
 
   /** Records that cannot be read stay until the store is rebuilt, which begins another generation. */
   private abandoned(): StoreEntry[] {
-    const { storage, schedule, limits } = this.deps;
+    const { storage, schedule } = this.deps;
+    const { rowsMax, bytesMax } = this.stepSize;
     return schedule
       .abandonedBounds()
-      .flatMap(({ from, to }) =>
-        unlessDamaged(() => storage.scan(from, to, limits.scanRowsMax, limits.scanBytesMax), []),
-      );
+      .flatMap(({ from, to }) => unlessDamaged(() => storage.scan(from, to, rowsMax, bytesMax), []));
   }
 
   private entryOf({ key: storageKey, value: record }: StoreEntry): Write | undefined {

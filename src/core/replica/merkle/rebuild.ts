@@ -10,6 +10,7 @@ import { compareBytes } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import { busy, done, type Job, type JobStep } from "../../jobs/job.js";
 import type { JobRun, JobRunner } from "../../jobs/runner.js";
+import { scanSize } from "../../jobs/step-size.js";
 import type { Read, StoreEntry, World } from "../../ports.js";
 import { readSlice, SCAN_COST_RECORDS, type Slice, type SliceSize } from "../slice.js";
 import { placementIn } from "../storage-keys.js";
@@ -54,7 +55,7 @@ export class TreeRebuild implements Job {
   constructor(
     private readonly world: World,
     private readonly limits: Limits,
-    jobs: JobRunner,
+    private readonly jobs: JobRunner,
     private readonly leaves: Leaves,
     /** Called for leaves that are computed again, because their stored records may be wrong. */
     private readonly onAgain: (stretch: Stretch) => void,
@@ -157,13 +158,13 @@ export class TreeRebuild implements Job {
 
   nextReads(): Read[] {
     const { present } = this;
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
+    const { rowsMax, bytesMax } = this.stepSize;
     return present === undefined ? [] : [{ from: present.cursor, to: present.to, rowsMax, bytesMax }];
   }
 
   step(step: JobStep): void {
     // Bytes are limited too, because a few large records could block clients for long.
-    let { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
+    let { rowsMax, bytesMax } = this.stepSize;
     while (rowsMax > 0 && bytesMax > 0 && !this.isIdle) {
       const records = this.addSlice({ rowsMax, bytesMax });
       step.count(records.length);
@@ -176,6 +177,11 @@ export class TreeRebuild implements Job {
     this.finishedLeaves = 0;
     step.end(done());
     onIdle?.();
+  }
+
+  private get stepSize(): SliceSize {
+    const usual = scanSize(this.limits);
+    return this.priority === "urgent" ? usual : this.jobs.throttle.stepSize("light", usual);
   }
 
   /** Reads one slice; returns its records. */
