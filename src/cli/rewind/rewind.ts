@@ -18,7 +18,7 @@ import { checkOptions, type RewindOptions, rewindCommand } from "./options.js";
 import { Past } from "./past.js";
 import { bucketTarget, type Target, tableTarget } from "./target.js";
 import { Undo } from "./undo.js";
-import { addressText, bytesOfRecord, differing, inBatches, liveWalk, type OnSpared, ownCopyOf, type PastRecord } from "./walk.js";
+import { addressText, bytesOfRecord, differing, inBatches, liveWalk, type OnSpared, type PastRecord } from "./walk.js";
 
 const BATCH_READS = 1000;
 /** The writes of an agreed bucket take long, and all those of a batch must meet one deadline. */
@@ -129,8 +129,7 @@ class Rewind {
         if (!this.note(comparison, line)) continue;
         const { address, past, damaged } = comparison;
         bytes += bytesOfRecord(comparison);
-        if (bytes <= KEPT_BYTES_MAX)
-          kept.push({ address, past: past.map(ownCopyOf), damaged: damaged?.map(ownCopyOf) });
+        if (bytes <= KEPT_BYTES_MAX) kept.push({ address, past, damaged });
       }
     });
     return bytes <= KEPT_BYTES_MAX ? kept : undefined;

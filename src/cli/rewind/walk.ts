@@ -180,11 +180,6 @@ export async function* inBatches(
   yield batch;
 }
 
-/** A value that is kept needs memory of its own. As a view, it would keep a whole page of its backup alive. */
-export function ownCopyOf(content: Write["content"]): Write["content"] {
-  return "op" in content ? content : { ...content, value: Buffer.from(new Uint8Array(content.value).buffer) };
-}
-
 export function bytesOfRecord({ address, past, damaged = [] }: PastRecord): number {
   const { key = "", key64 = "", sort = "" } = address;
   const values = [...past, ...damaged].map((content) => ("op" in content ? content.op : content.value));
