@@ -165,7 +165,10 @@ export class NodeView {
       limits: live.config.limits,
       replica: new Replica({ ...buckets, ownership: ring, notes } as never, undefined as never),
       hasClusterState: () => knowledge.state !== undefined,
-      jobs: { add: () => ({ start() {}, wake() {} }) },
+      jobs: {
+        add: () => ({ start() {}, wake() {} }),
+        throttle: { timed: (work: () => void) => work(), stepSize: (_: string, usual: unknown) => usual },
+      },
       directory: { spans: (_: string, from: Uint8Array, to: Uint8Array) => [{ from, to }] },
       merkle: {
         commit: (key: Uint8Array, _: unknown, __: unknown, onDone: () => void) => remove(key, "deleted", onDone),
