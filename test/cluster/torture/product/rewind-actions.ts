@@ -28,6 +28,8 @@ interface Said {
 
 /** The workloads get this long to change what a new backup has, and the last node to write the file of a cut. */
 const DAMAGE_MS = 1000;
+/** A node counts a ttl from the arrival of a write that is over a second late, so a longer hold would move expiries. */
+const HELD_MS_MAX = 400;
 const SHARES = { dropped: 0.4, until: 0.5, undoWithUndo: 0.5, raced: 0.4 };
 /** In these kinds a write must stay although it comes between the read and the correction of its record. */
 const SPARING_KINDS: readonly BucketKind[] = ["register", "row", "agreed", "agreed row"];
@@ -139,7 +141,7 @@ async function rewindLimited(operator: Operator, words: string[], mistake: Mista
   await bucket.model.write(effectsOf(entriesOf(raced), nowMs()), async () => {});
   await exportOf(operator, bucket);
 
-  // The client repeats a held correction, so a write may have come after the command's last read, and be unlisted.
+  // The hold is short, so one of those writes may have come after the command's last read, and be unlisted.
   const unlisted = left.find((record) => !said?.left.some(({ key, sort }) => slotOf(key, sort) === record));
   if (unlisted !== undefined) throw new Violation(`until: in ${bucket.name}, ${unlisted} is not listed as left`);
   site.tally.count("past: records that --until has corrected", corrected.length);
@@ -164,7 +166,7 @@ async function writeBeside(operator: Operator, { wanted, damaged }: Mistake, cor
   return written;
 }
 
-/** Holds the first corrections of a command until `meanwhile` has ended. By chance, writers would seldom meet them. */
+/** Holds the first corrections of a command while `meanwhile` writes. By chance, writers would seldom meet them. */
 async function withHeldCorrections<Result>(
   { site, random }: Operator,
   run: (doors: Doors) => Promise<Result>,
@@ -174,8 +176,9 @@ async function withHeldCorrections<Result>(
   const gate = await site.gateBefore(id, "body", BATCH_OF_WRITES);
   const running = run(site.doors(`held rewind at ${id}`, { url: gate.url }));
   const isCaught = await Promise.race([gate.caught.then(() => true), running.then(() => false)]);
-  if (isCaught) await meanwhile();
-  await gate.release();
+  const writing = isCaught ? meanwhile() : undefined;
+  await Promise.race([writing, sleep(HELD_MS_MAX)]);
+  await Promise.all([writing, gate.release()]);
   return running;
 }
 
