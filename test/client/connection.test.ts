@@ -1,6 +1,9 @@
 /** The client's connections to a real HTTP server: they begin with HTTP, and change to frames. */
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { after, before, type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../../src/client/connection/messages.js";
@@ -47,6 +50,30 @@ test("a connection that had requests over HTTP before stays open with frames", a
   assert.equal(unexpected, 0);
   pool.destroy();
 });
+
+/** Sends a burst through a new pool, and returns how many of its requests have gone over HTTP. */
+async function httpRequestsOfBurst(context: TestContext, port: number): Promise<number> {
+  const pool = new Pool(`http://127.0.0.1:${port}`, { ...CLIENT_LIMITS, framesAfter: 16 }, assert.fail, () => []);
+  context.after(() => pool.destroy());
+  const outcomes = await Promise.all(Array.from({ length: 64 }, () => ask(pool, {})));
+  assert.deepEqual(new Set(outcomes.map(({ kind }) => kind)), new Set(["response"]));
+  return outcomes.filter((outcome) => outcome.kind === "response" && "connection" in outcome.headers).length;
+}
+
+test("the burst of a new client waits for frames, and opens no connection for each request", async (context) => {
+  assert.equal(await httpRequestsOfBurst(context, edge.server.port), 16);
+});
+
+for (const isSilent of [false, true]) {
+  test(`a burst goes over HTTP if a proxy ${isSilent ? "ignores" : "refuses"} the upgrade`, async (context) => {
+    const proxy = createServer(({ headers }, response) => {
+      if (!isSilent || headers.upgrade === undefined) response.end();
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    context.after(() => proxy.close().closeAllConnections());
+    assert.equal(await httpRequestsOfBurst(context, (proxy.address() as AddressInfo).port), 64);
+  });
+}
 
 test("a connection with frames gets no request after a pause of the process", async (context) => {
   const pool = await framedPool();
