@@ -104,8 +104,7 @@ function writeInBulk(deps: ChoreDeps, callsInFlight: number, putsPerCallMax: num
 
 async function buildAndDropIndex(deps: ChoreDeps): Promise<void> {
   await murmur(deps, "index create orders byTown town");
-  await murmur(deps, "index drop orders byTown");
-  await untilJobIsDone(deps.cluster, "index-drop");
+  await murmurWithJob(deps, "index drop orders byTown", "index-drop");
 }
 
 async function restartAll({ cluster }: ChoreDeps): Promise<void> {
@@ -129,9 +128,8 @@ async function replaceDisk({ cluster }: ChoreDeps): Promise<void> {
   await startNode(cluster, FAULTY_NODE);
 }
 
-async function dropBucket(deps: ChoreDeps): Promise<void> {
-  await murmur(deps, "bucket drop orders --yes");
-  await untilJobIsDone(deps.cluster, "bucket-purge");
+function dropBucket(deps: ChoreDeps): Promise<void> {
+  return murmurWithJob(deps, "bucket drop orders --yes", "bucket-purge");
 }
 
 function murmur(deps: ChoreDeps, command: string): Promise<void> {
@@ -149,11 +147,13 @@ export function untilHintsAreDelivered(cluster: TestCluster): Promise<void> {
   return untilAllReport<HintsReport>(cluster, "/v1/hints", ({ targets }) => targets.every(({ hints }) => hints === 0));
 }
 
-/** Each chore runs once on a cluster, so a pass that has met records is that of the chore. */
-function untilJobIsDone(cluster: TestCluster, job: JobName): Promise<void> {
-  return untilAllReport<{ jobs: JobStatus[] }>(cluster, "/v1/jobs", ({ jobs }) =>
-    jobs.some(({ name, state, lastPass }) => name === job && state === "idle" && (lastPass?.records ?? 0) > 0),
-  );
+/** Runs a command that leaves its work to a job, and waits until each node has ended a pass of that job since. */
+async function murmurWithJob(deps: ChoreDeps, command: string, job: JobName): Promise<void> {
+  const startedMs = performance.now();
+  await murmur(deps, command);
+  const isDone = ({ name, state, lastPass }: JobStatus) =>
+    name === job && state === "idle" && lastPass !== undefined && lastPass.endedAgoMs < performance.now() - startedMs;
+  await untilAllReport<{ jobs: JobStatus[] }>(deps.cluster, "/v1/jobs", ({ jobs }) => jobs.some(isDone));
 }
 
 /** Asks one node at a time, and seldom, so that the questions add no latency. */
