@@ -64,13 +64,15 @@ export class LiveBucket {
    * An application too may have removed just what a correction removes first. So a record counts as half corrected only
    * if a correction `mayHaveBegun`.
    */
-  async *compare(records: readonly PastRecord[], mayHaveBegun = this.options.resume): AsyncGenerator<Comparison> {
-    const { type } = this.reader;
+  async *compare(
+    records: readonly PastRecord[],
+    mayHaveBegun = this.options.resume,
+    reader: BucketReader = this.reader,
+  ): AsyncGenerator<Comparison> {
+    const { type } = reader;
     const doStampsDecide = type === "register" && this.settings.writes !== "agreed";
     const byAddress = new Map(records.map((record) => [{ ...record.address, bucket: this.name }, record] as const));
-    for await (const { address: read, writes, context, readAt: toldAt } of this.promptReader.readEach([
-      ...byAddress.keys(),
-    ])) {
+    for await (const { address: read, writes, context, readAt: toldAt } of reader.readEach([...byAddress.keys()])) {
       const { address, past, damaged } = byAddress.get(read) as PastRecord;
       const present = writes.map(({ content }) => content);
       const corrections = correctionsOf(type, present, past);
@@ -94,7 +96,7 @@ export class LiveBucket {
     const refusals = new Map<Address, string | undefined>();
     for (let attempt = 0, left = records; left.length > 0; attempt++) {
       const differing: Comparison[] = [];
-      for await (const each of this.compare(left, attempt > 0 || this.options.resume)) {
+      for await (const each of this.compare(left, attempt > 0 || this.options.resume, this.promptReader)) {
         const { address, corrections, isChangedSince } = each;
         if (corrections.length === 0) continue;
         const wasWritten = attempt > 0 && refusals.get(address) === undefined;
@@ -131,7 +133,8 @@ export class LiveBucket {
     const stillDue = async (items: readonly Item[]) => {
       const due = new Set<Address>();
       const again = items.map((item) => byItem.get(item) as Comparison);
-      for await (const { address, isChangedSince } of this.compare(again, true)) if (!isChangedSince) due.add(address);
+      for await (const { address, isChangedSince } of this.compare(again, true, this.promptReader))
+        if (!isChangedSince) due.add(address);
       return items.filter((_, index) => due.has(again[index]?.address as Address));
     };
     return this.sender.store([...byItem.keys()], records[0]?.damaged && stillDue);

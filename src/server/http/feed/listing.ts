@@ -18,7 +18,7 @@ import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken } from "../../../util/page-token.js";
-import type { Edge } from "../../edge/edge.js";
+import type { Exchange } from "../../edge/exchange.js";
 import { readPageToken } from "../routes/list.js";
 
 /** How far a listing has come. */
@@ -48,39 +48,49 @@ export type Listed = { readonly ok: true; readonly changes: FeedChange[]; readon
 
 /** Reads one page. It ends before the first key that cannot be read, and fails only if that is its first one. */
 export async function readListingPage(
-  edge: Edge,
+  exchange: Exchange,
   bucket: string,
   { key, prefix, keysMax, timeoutMs, hedge }: KeyQuery,
   after: ListPosition | undefined,
 ): Promise<Listed | Failed> {
+  const { edge } = exchange;
   const reading = { bucket, level: "QUORUM", hedge, timeoutMs } as const;
   if (key !== undefined) {
     const request = { ...reading, key, readRepair: true };
-    return edge.bucket(bucket).cells === undefined ? readKey(edge, request) : readRow(edge, request, keysMax, after);
+    return edge.bucket(bucket).cells === undefined
+      ? readKey(exchange, request)
+      : readRow(exchange, request, keysMax, after);
   }
 
   const page = { after, prefix, keysMax: Math.min(keysMax, edge.limits.listKeysMax), wantsValues: true };
-  const listed = await new Promise<ListOutcome>((done) => edge.reads.list({ ...reading, ...page }, done));
+  const listed = await new Promise<ListOutcome>((done) =>
+    edge.reads.list({ ...reading, ...page }, done, exchange.yielding()),
+  );
   return listed.ok ? pageOf(listed.entries ?? [], listed.next) : listed;
 }
 
-async function readKey(edge: Edge, request: ReadRequest): Promise<Listed | Failed> {
-  const outcome = await new Promise<ReadOutcome>((done) => edge.reads.read(request, done));
+async function readKey(exchange: Exchange, request: ReadRequest): Promise<Listed | Failed> {
+  const outcome = await new Promise<ReadOutcome>((done) =>
+    exchange.edge.reads.read(request, done, exchange.yielding()),
+  );
   if (!outcome.ok) return outcome;
   const { view } = outcome;
   return pageOf(hasValue(view) ? [{ key: request.key, sort: undefined, view }] : [], undefined);
 }
 
 async function readRow(
-  edge: Edge,
+  exchange: Exchange,
   request: ReadRequest,
   itemsMax: number,
   after: ListPosition | undefined,
 ): Promise<Listed | Failed> {
+  const { edge } = exchange;
   const { key } = request;
   const from = after !== undefined && after.sort.length > 0 && equalBytes(after.key, key) ? after.sort : undefined;
   const page = { from, to: undefined, cellsMax: Math.min(itemsMax, edge.limits.rangeItemsMax) };
-  const range = await new Promise<RangeOutcome>((done) => edge.reads.range({ ...request, ...page }, done));
+  const range = await new Promise<RangeOutcome>((done) =>
+    edge.reads.range({ ...request, ...page }, done, exchange.yielding()),
+  );
   if (!range.ok) return range;
 
   const entries = range.cells.map(({ sort, view }) => ({ key, sort, view }));

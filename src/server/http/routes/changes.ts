@@ -16,7 +16,9 @@ import type { ChangesOutcome, ChangesPage, ChangesRefusal, ChangesRequest } from
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
+import type { Exchange } from "../../edge/exchange.js";
 import { problemOf } from "../../edge/failure-problems.js";
+import { startAfterWait } from "../../edge/waiting-room.js";
 import { changesJson } from "../feed/change-json.js";
 import { type Listing, listingCursor, listingIn, readListingPage } from "../feed/listing.js";
 import { responseText } from "../json-values.js";
@@ -27,6 +29,7 @@ import { fail, sendProblem, sendText } from "../server/responses.js";
 import { DATA_PROBLEMS, type DataRoute, jsonResponse } from "./data-route.js";
 
 interface ChangesCall {
+  readonly exchange: Exchange;
   readonly edge: HttpEdge;
   readonly request: HttpRequest;
   readonly response: HttpResponse;
@@ -41,10 +44,10 @@ export const GET_CHANGES: DataRoute<string> = {
   query: "changes",
   responses: { 200: jsonResponse("One page.", CHANGE_PAGE) },
   problems: [...DATA_PROBLEMS, "no-feed", "cursor-expired"],
-  begin({ edge, request, response, address: bucket, queryText }) {
+  begin({ exchange, edge, request, response, address: bucket, queryText }) {
     const query = queryOf(edge, bucket, queryText);
     if (query instanceof Problem) return query;
-    respond({ edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
+    respond({ exchange, edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
     return undefined;
   },
 };
@@ -119,11 +122,13 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
 }
 
 async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageResponse | Problem> {
-  const { edge, bucket, query } = call;
+  const { exchange, edge, bucket, query } = call;
   const startedMs = performance.now();
-  const listed = await edge.withRoom(() => readListingPage(edge, bucket, query, listing.after));
+  const listed =
+    exchange.reserve() ??
+    (await readListingPage(exchange, bucket, query, listing.after).finally(() => exchange.release()));
   if (listed instanceof Problem) return listed;
-  edge.time("list", bucket, startedMs);
+  edge.time("list", bucket, startAfterWait(startedMs, exchange.background));
   if (!listed.ok) return problemIn(bucket, listed);
   const next = listed.next ? listingCursor(bucket, { ...listing, after: listed.next }) : listing.feedCursor;
   const changes = await changesJson(edge, bucket, listed.changes, query.merge);
