@@ -46,7 +46,7 @@ const PROTOCOLS = ["server/http/", "server/redis/", "server/dynamodb/"];
 const ON_TOP_OF_HTTP: [from: RegExp, to: RegExp][] = [
   [
     /^server\/dynamodb\/(endpoint|service|call)\.ts$/,
-    /^server\/http\/server\/(body|http-call|http-edge|http-exchange|responses)\.js$/,
+    /^server\/http\/server\/(body|http-call|http-edge|http-exchange|priority-headers|responses)\.js$/,
   ],
   [/^server\/http\/server\//, /^server\/dynamodb\/(endpoint|wire)\.js$/],
 ];

@@ -2,7 +2,7 @@
  * The throttle: background work gives way to clients.
  *
  * Jobs (runner.ts), sync and hint delivery request each of their turns here. Together they get a limited share of the
- * event loop's time: a rest follows each turn. The share is smaller while clients' requests are running. A rest has an
+ * event loop's time: a rest follows each turn. The share is smaller while the node is busy. A rest has an
  * upper bound, and a turn serves both queues, so no work starves.
  *
  * A request waits for the step that is running, whatever the share. So a busy node also makes its steps short
@@ -27,7 +27,7 @@ export interface Load {
   readonly workedMs: number;
   /** How late timers come. */
   readonly lagMs: number;
-  /** Clients' requests are running here. */
+  /** Whether the node is busy. */
   readonly isBusy: boolean;
 }
 
@@ -45,7 +45,7 @@ export interface ThrottleDeps {
   readonly clock: Pick<Clock, "nowMs" | "after">;
   readonly storage?: Pick<Storage, "timeCommits">;
   readonly limits: ThrottleLimits;
-  /** Whether clients' requests are running here. */
+  /** Whether this node or a peer has lately coordinated normal requests (client-activity.ts). */
   readonly isBusy: () => boolean;
 }
 
