@@ -52,7 +52,6 @@ interface Page {
   readonly changes?: readonly Item[];
   readonly items?: readonly Item[];
   readonly cells?: readonly Item[];
-  readonly entries?: readonly Item[];
   readonly next: string | null;
   readonly hasMore?: boolean;
 }
@@ -87,8 +86,7 @@ test("pages that compete for a small budget lose no cell, also through a node th
     let position = first;
     await eventually(async () => {
       const page = await pageAt(position === null ? url : `${url}&${parameter}=${encodeURIComponent(position)}`);
-      for (const { sort } of page.changes ?? page.items ?? page.cells ?? page.entries ?? [])
-        if (sort !== undefined) found.add(sort);
+      for (const { sort } of page.changes ?? page.items ?? page.cells ?? []) if (sort !== undefined) found.add(sort);
       position = page.next;
       return position === null || page.hasMore === false;
     });
@@ -96,7 +94,6 @@ test("pages that compete for a small budget lose no cell, also through a node th
   };
   const readers = [...bases, ...bases, ...bases].flatMap((base) => [
     readAll(`${base}/partitions/k?limit=100`, "from", null),
-    readAll(`${base}/keys?entries=true`, "after", null),
     readAll(`${base}/indexes/byKind?equal=1`, "after", null),
     readAll(`${base}/changes?limit=100`, "after", cursor),
     readAll(`${base}/changes?limit=100`, "after", "start"),

@@ -307,8 +307,8 @@ class ListPath {
     for (const [index, { storageKey, outcome }] of found.entries()) {
       if (outcome?.ok !== false && this.add(storageKey, outcome?.view)) continue;
 
-      const previous = found[index - 1];
-      if (previous !== undefined) this.moveTo(positionAfter(previous.storageKey));
+      // The next page begins at this very record. So it waits for memory or fails, and does not end empty again.
+      if (index > 0 || this.hasAdvanced) this.moveTo(storageKey);
       if (outcome?.ok !== false) return this.respond();
       return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
     }

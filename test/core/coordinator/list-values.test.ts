@@ -280,6 +280,21 @@ test("the values of all waves count toward the budget, and a page without room e
   assert.ok(first?.entries !== undefined && first.entries.length <= 30, "other reads wait for this memory");
 });
 
+test("a value without room ends one page, and fails the next one, however many empty partitions precede it", () => {
+  const cluster = clusterOf({ nodes: 1, partitions: 256 });
+  putKeys(cluster, 1, putOf("x".repeat(LARGE_BYTES)));
+  const allowance: Allowance = {
+    isTight: true,
+    expectsLargeRecords: false,
+    wantsEstimate: () => false,
+    take: (bytes) => (bytes >= LARGE_BYTES ? { kind: "overloaded", detail: "no room" } : undefined),
+    drop() {},
+  };
+  const pages = pagesOf(cluster, "n1", { allowance });
+  assert.deepEqual(pages.next().value?.entries, []);
+  assert.throws(() => pages.next(), /no room/);
+});
+
 test("the work of a page follows its limit", SLOW, () => {
   const cluster = clusterOf({ nodes: 1, partitions: 32 });
   putKeys(cluster, 1000, putOf("x"));
