@@ -199,3 +199,9 @@ describe("refusals", () => {
     assert.equal(holdMsOf(key, { "transfer-encoding": "chunked" }, LIMITS), 0);
   });
 });
+
+test("a node that was busy without any pending request takes a burst", () => {
+  const admission = new Admission({ admissionWaitMs: 100 });
+  for (let beat = 0; beat < 100; beat++) admission.beat(BEAT_MS, 1);
+  for (let request = 0; request < 10 * PENDING_LEAST; request++) assert.ok(admission.enter("write"));
+});
