@@ -11,14 +11,23 @@
 
 import { BACKGROUND_WAIT_SHARE } from "../../util/priority.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
+import { LAG_KEPT } from "./throttle.js";
 
 /** The most weight of a slice. The read or write of a small value weighs 1. */
-export const SLICE_WEIGHT = 32;
+export const SLICE_WEIGHT = 16;
 /** The most records of a listing or a range in a slice. To scan a record costs less than to read it by its key. */
-export const SLICE_RECORDS = 96;
+export const SLICE_RECORDS = 64;
 const BYTES_PER_WEIGHT = 4096;
 /** After this time a slice is taken to wait for a hung replica or a far datacenter, and holds up no other. */
 export const SLICE_MS_MAX = 8;
+/**
+ * A slice can last longer only if its timer is late, because this node is short of CPU time. So it is while V8 compiles
+ * the code of a load that has just begun. The rests then grow by this multiple of the lag, up to their bound.
+ */
+const LAG_FACTOR = 2;
+const REST_MS_MAX = 80;
+/** Timers are late by this much on an idle node too. */
+const TIMER_SLACK_MS = 1;
 
 export function weightOf(valueBytes: number): number {
   return 1 + Math.floor(valueBytes / BYTES_PER_WEIGHT);
@@ -82,6 +91,7 @@ export class BackgroundQueue {
   private readonly waiting = new Map<BackgroundRequest, Waiting>();
   /** Cancels the timer of the present slice or rest. It is undefined while the queue is idle. */
   private cancelTimer: Cancel | undefined;
+  private lagMs = 0;
 
   constructor(private readonly deps: QueueDeps) {}
 
@@ -165,7 +175,7 @@ export class BackgroundQueue {
     let running = slice.length;
     const end = () => {
       running = 0;
-      this.rest(Math.min(SLICE_MS_MAX, clock.nowMs() - begunMs));
+      this.restAfter(clock.nowMs() - begunMs);
     };
     const onPieceEnded = () => {
       if (--running === 0) end();
@@ -198,9 +208,13 @@ export class BackgroundQueue {
     this.callers.set(caller, pieces);
   }
 
-  /** A request that runs out of time begins all at once. Slices without rests between them do less harm. */
-  private rest(restMs: number): void {
+  private restAfter(sliceMs: number): void {
     const { clock } = this.deps;
+    const lateMs = Math.min(REST_MS_MAX, sliceMs - SLICE_MS_MAX - TIMER_SLACK_MS);
+    this.lagMs = Math.max(lateMs, this.lagMs * LAG_KEPT);
+    const restMs = Math.min(REST_MS_MAX, sliceMs + LAG_FACTOR * this.lagMs);
+
+    // A request that runs out of time begins all at once. Slices without rests between them do less harm.
     const [longest] = this.waiting.values();
     const isBehind = longest !== undefined && clock.nowMs() > longest.halfwayMs;
     this.cancelTimer?.();

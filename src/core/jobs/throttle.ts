@@ -50,7 +50,7 @@ export interface ThrottleDeps {
 }
 
 /** The measured lag falls by this factor with each turn: one punctual timer does not mean that the lag is over. */
-const LAG_KEPT = 0.8;
+export const LAG_KEPT = 0.8;
 
 interface Waiting {
   readonly step: () => void;

@@ -79,3 +79,12 @@ test("nothing waits once the node is idle, or while memory is short", () => {
   assert.deepEqual(scene.times(), [0, 4, 4, 4]);
   assert.equal(scene.queue.slicingFor(new BackgroundRequest("a"), 10_000), undefined);
 });
+
+test("after a late timer the rests are longer, and then shrink again", (context) => {
+  const scene = new Scene();
+  const after = scene.clock.after.bind(scene.clock);
+  context.mock.method(scene.clock, "after", (ms: number, fn: () => void) => after(ms === SLICE_MS_MAX ? 19 : ms, fn));
+  scene.add("a", 1, { takesMs: 1000 });
+  scene.add("a", 3);
+  assert.deepEqual(scene.times().map(Math.round), [0, 58, 78, 95]);
+});
