@@ -27,7 +27,6 @@ import {
 } from "./coordinator.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 import { read } from "./read.js";
-import { afterWaiting } from "./repeated-write.js";
 import { write } from "./write.js";
 
 /** One write for one or more items of the batch. Several items are increments, and the write is their sum. */
@@ -228,8 +227,7 @@ class BatchRun {
   }
 
   private startWrite({ request: original, items }: BatchWrite, onEnded: () => void): void {
-    const timed = this.withTimeLeft(original);
-    const request = this.slicing ? afterWaiting(timed, this.deps.clock.nowMs() - this.startedMs) : timed;
+    const request = this.withTimeLeft(original);
     const onWritten = (outcome: WriteOutcome) => {
       onEnded();
       const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && items.length > 1;

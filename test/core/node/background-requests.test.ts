@@ -114,7 +114,7 @@ test("a listing and a range give in slices what they give at once", () => {
   }
 });
 
-test("a write that has waited and then loses a race is not refused as late", () => {
+test("a write that has waited for as long as it may does not count as late", () => {
   const cluster = started();
   const node = cluster.member("n1");
   makeBusy(cluster);
@@ -124,18 +124,17 @@ test("a write that has waited and then loses a race is not refused as late", () 
   const attempt = { begunUs: Math.floor(cluster.clock.wallMs() * 1000), repeatedMs: undefined };
   const background = new BackgroundRequest("a");
   const outcomes: WriteOutcome[] = [];
-  node.write(putOf("single", { attempt, level: "ALL" }), (outcome) => outcomes.push(outcome), background);
-  const writes = [putOf("item", { attempt, level: "ALL" })];
+  node.write(putOf("single", { attempt, timeoutMs: 3000 }), (outcome) => outcomes.push(outcome), background);
+  const writes = [putOf("item", { attempt, timeoutMs: 3000 })];
   node.batch({ reads: [], writes }, (outcome) => outcomes.push(...outcome.writes), background);
-  cluster.run(300);
+  cluster.run(290);
   assert.equal(outcomes.length, 0);
 
-  node.endWait(background);
-  cluster.run(0.01);
-  for (const key of ["single", "item"]) cluster.member("n2").write(putOf(key), () => {});
   cluster.runUntil(() => outcomes.length === 2);
   assert.deepEqual(
     outcomes.map(({ ok }) => ok),
     [true, true],
   );
+  assert.ok(background.waitedMs <= 300.001);
+  assert.equal(cluster.meter("n1").sum("murmur_writes_repeated_total"), 0);
 });

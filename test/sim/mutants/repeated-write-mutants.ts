@@ -47,13 +47,7 @@ export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
     name: "made-between-two-clocks",
     defect: "a write is not refused although the clocks of client and node disagree about its order",
     killedBy: [TESTS, "a second attempt that is a little late"],
-    edits: [{ file: REPEATED, find: "timeUs > begunUs + waitedMs * US_PER_MS + TOLERANCE_US", replace: "false" }],
-  },
-  {
-    name: "wait-passes-for-a-wrong-clock",
-    defect: "a background write that has waited is refused when it loses a race",
-    killedBy: ["core/node/background-requests.test", "a write that has waited and then loses a race"],
-    edits: [{ file: REPEATED, find: " + waitedMs * US_PER_MS", replace: "" }],
+    edits: [{ file: REPEATED, find: "timeUs > begunUs + TOLERANCE_US", replace: "false" }],
   },
   {
     name: "own-clock-jump-is-ignored",
