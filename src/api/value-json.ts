@@ -3,7 +3,7 @@
  */
 
 import type { BucketConfig } from "../core/config/cluster.js";
-import { dueAtMs } from "../core/crdt/agreed-expiry.js";
+import { dueAtMs } from "../core/crdt/agreement/agreed-expiry.js";
 import { type Context, type ContextKey, encodeContextToken, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { Content, View } from "../core/crdt/lattice.js";
 import { asBuffer } from "../util/bytes.js";

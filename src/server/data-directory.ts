@@ -8,9 +8,9 @@ import type { ClusterConfig } from "../core/config/cluster.js";
 import { rulesText } from "../core/membership/shared-settings.js";
 import { definitionsOf } from "../core/node/bucket-definitions.js";
 import { type Storage, StorageDamage, type Write } from "../core/ports.js";
-import { WHOLE_SHELF } from "../core/replica/shelf-records.js";
+import { WHOLE_SHELF } from "../core/replica/buckets/shelf-records.js";
+import { storedBuckets } from "../core/replica/buckets/stored-buckets.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/storage-keys.js";
-import { storedBuckets } from "../core/replica/stored-buckets.js";
 import {
   computeLayout,
   decodeLayout,

@@ -4,7 +4,7 @@
 
 import { readStateRecord } from "../core/cluster-log/records.js";
 import type { Storage } from "../core/ports.js";
-import { type StoredBucket, storedBuckets } from "../core/replica/stored-buckets.js";
+import { type StoredBucket, storedBuckets } from "../core/replica/buckets/stored-buckets.js";
 import { isDropped, publicNameOf } from "../core/ring/generations.js";
 
 /** Each has its public name as `bucket`. Without the cluster's state, nothing tells which numbered generation counts. */

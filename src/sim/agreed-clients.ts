@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from "../core/ports.js";
-import { isPageKey } from "../core/replica/page-records.js";
+import { isPageKey } from "../core/replica/agreement/page-records.js";
 import { ALL_RECORDS, bucketIn, keyIn, sortIn } from "../core/replica/storage-keys.js";
 import { publicNameOf } from "../core/ring/generations.js";
 import { pick } from "../util/seeded-random.js";

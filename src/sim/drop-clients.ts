@@ -5,7 +5,7 @@
 
 import type { ClusterState, Command } from "../core/cluster-log/state.js";
 import type { BucketConfig } from "../core/config/cluster.js";
-import type { ReadRequest, WriteOutcome } from "../core/coordinator/coordinator.js";
+import type { ReadRequest, WriteOutcome } from "../core/coordinator/requests.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";
 import { BackgroundRequest } from "../core/jobs/background-queue.js";

@@ -5,7 +5,7 @@
  * that operators see, so the store has no code for the simulator.
  */
 
-import type { Failure } from "../core/coordinator/coordinator.js";
+import type { Failure } from "../core/coordinator/requests.js";
 import type { Labels } from "../core/ports.js";
 import type { Layout } from "../core/ring/layout.js";
 import { AGREED_PROBES } from "./agreed-clients.js";

@@ -6,7 +6,7 @@
 import { SeenKeys } from "../client/sessions/seen-keys.js";
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
-import type { ReadOutcome, ReadRequest, WriteRequest } from "../core/coordinator/coordinator.js";
+import type { ReadOutcome, ReadRequest, WriteRequest } from "../core/coordinator/requests.js";
 import { seenIn } from "../core/coordinator/sessions.js";
 import { type Context, EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";

@@ -12,17 +12,17 @@ import {
   type Replication,
 } from "../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
-import type { BatchOutcome, BatchRequest } from "../core/coordinator/batch.js";
-import type { ClearRequest } from "../core/coordinator/clear.js";
-import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/coordinator.js";
-import type { ListOutcome, ListRequest } from "../core/coordinator/list.js";
-import type { RangeOutcome, RangeRequest } from "../core/coordinator/range.js";
+import type { BatchOutcome, BatchRequest } from "../core/coordinator/batching/batch.js";
+import type { ListOutcome, ListRequest } from "../core/coordinator/listing/list.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/requests.js";
+import type { ClearRequest } from "../core/coordinator/rows/clear.js";
+import type { RangeOutcome, RangeRequest } from "../core/coordinator/rows/range.js";
 import { ROW } from "../core/crdt/registry.js";
 import type { FindOutcome, FindRequest } from "../core/indexes/find.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import { Node } from "../core/node/node.js";
 import type { Log, NodeId } from "../core/ports.js";
-import type { CacheBounds } from "../core/replica/collection-cache.js";
+import type { CacheBounds } from "../core/replica/packed/collection-cache.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../core/ring/layout.js";
 import { layoutSpecOf } from "../core/ring/ring.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";

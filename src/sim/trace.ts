@@ -4,8 +4,8 @@
  * Two runs of a seed must have the same hash. So running each seed twice finds everything that depends on more than
  * the seed.
  */
-import type { Failed, ReadOutcome, WriteOutcome } from "../core/coordinator/coordinator.js";
-import type { RangeOutcome } from "../core/coordinator/range.js";
+import type { Failed, ReadOutcome, WriteOutcome } from "../core/coordinator/requests.js";
+import type { RangeOutcome } from "../core/coordinator/rows/range.js";
 import { lastStampOf } from "../core/crdt/causal-context.js";
 import { SIM_EPOCH_MS } from "./clock.js";
 

@@ -4,7 +4,7 @@
  */
 
 import type { Limits } from "../core/config/limits.js";
-import type { Failure, WriteRequest } from "../core/coordinator/coordinator.js";
+import type { Failure, WriteRequest } from "../core/coordinator/requests.js";
 import { changeIdOf } from "../core/coordinator/update.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, lastStampOf } from "../core/crdt/causal-context.js";
 import type { Op } from "../core/crdt/operation.js";

@@ -15,7 +15,7 @@ const SEED = 0x6e657874;
 const CHECKSUM_BYTES = 8;
 const LEAST_BYTES = 1 + CHECKSUM_BYTES + 8 + 2;
 
-/** The place in a listing at which a page ended: see `ListPosition` in core/coordinator/list.ts. */
+/** The place in a listing at which a page ended: see `ListPosition` in core/coordinator/listing/list.ts. */
 interface Position {
   readonly token: bigint;
   readonly key: Uint8Array;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import type { BucketsReport } from "../../src/api/reports/bucket-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
-import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
+import { VALUE_JSON } from "../../src/core/crdt/redis/redis-value.js";
 import { COMMAND_MS_MAX } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { type Ran, murmur as run } from "./harness.js";

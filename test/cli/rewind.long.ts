@@ -7,7 +7,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
-import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
+import { VALUE_JSON } from "../../src/core/crdt/redis/redis-value.js";
 import { ownKey } from "../../src/core/replica/storage-keys.js";
 import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";

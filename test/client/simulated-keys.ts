@@ -8,7 +8,7 @@ import { MurmurError, TimeoutError } from "../../src/client/errors.js";
 import type { ClientWorld } from "../../src/client/time/world.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "../../src/client/types/options.js";
 import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
-import type { Failure, WriteRequest } from "../../src/core/coordinator/coordinator.js";
+import type { Failure, WriteRequest } from "../../src/core/coordinator/requests.js";
 import { type Context, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../src/core/crdt/causal-context.js";
 import type { Stamp } from "../../src/core/crdt/stamp.js";
 import type { ClockError, NodeClock } from "../../src/sim/clock.js";

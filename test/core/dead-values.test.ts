@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
-import type { WriteRequest } from "../../src/core/coordinator/coordinator.js";
-import { DEAD_CELLS_WARNED, DeadCells } from "../../src/core/coordinator/dead-cells.js";
-import type { RangeRequest } from "../../src/core/coordinator/range.js";
+import type { WriteRequest } from "../../src/core/coordinator/requests.js";
+import { DEAD_CELLS_WARNED, DeadCells } from "../../src/core/coordinator/rows/dead-cells.js";
+import type { RangeRequest } from "../../src/core/coordinator/rows/range.js";
 import type { Put } from "../../src/core/crdt/operation.js";
 import { strippedState } from "../../src/core/crdt/stripped.js";
 import { latticesOf } from "../../src/core/node/buckets.js";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { altered, type FeatureChange } from "../../src/core/cluster-log/alter.js";
 import { type BucketConfig, DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
-import type { WriteRequest } from "../../src/core/coordinator/coordinator.js";
+import type { WriteRequest } from "../../src/core/coordinator/requests.js";
 import { type Context, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import type { FindOutcome, FindRequest, FoundItem } from "../../src/core/indexes/find.js";
 import { ALL_INDEXES, PLACE_OFFSET } from "../../src/core/indexes/index-entries.js";

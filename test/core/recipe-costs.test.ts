@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PROMISED_MS_MAX } from "../../src/core/agreement/agreed-cells.js";
 import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
-import type { WriteRequest } from "../../src/core/coordinator/coordinator.js";
+import type { WriteRequest } from "../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { SLOW } from "../slow.js";

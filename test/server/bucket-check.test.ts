@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { BucketConfig } from "../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { definitionsOf } from "../../src/core/node/bucket-definitions.js";
-import { storedBuckets } from "../../src/core/replica/stored-buckets.js";
+import { storedBuckets } from "../../src/core/replica/buckets/stored-buckets.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
 

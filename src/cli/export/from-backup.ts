@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { agreed } from "../../core/crdt/agreed.js";
+import { agreed } from "../../core/crdt/agreement/agreed.js";
 import {
   bucketIn,
   encodeStorageKey,

@@ -5,8 +5,8 @@
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { ShelfPage } from "../../api/reports/shelf-reports.js";
 import type { StoreEntry } from "../../core/ports.js";
-import { shelvedRecordIn } from "../../core/replica/shelf-records.js";
-import { latticeOfStoredType } from "../../core/replica/stored-buckets.js";
+import { shelvedRecordIn } from "../../core/replica/buckets/shelf-records.js";
+import { latticeOfStoredType } from "../../core/replica/buckets/stored-buckets.js";
 import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { askJson, type Cluster, type ClusterOptions } from "../connection/cluster.js";

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";
-import { addSize, type BucketSize } from "../../core/replica/size-sampler.js";
+import { addSize, type BucketSize } from "../../core/replica/diagnostics/size-sampler.js";
 import { isDropped, publicNameOf } from "../../core/ring/generations.js";
 import { withBackup } from "../../server/storage/backup-entries.js";
 import { bucketSizesIn } from "../../server/storage/bucket-sizes.js";

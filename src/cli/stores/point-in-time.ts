@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CUT_SKEW_MS_MAX, lastCutMs } from "../../core/config/archive.js";
-import { kindOfStoredType } from "../../core/replica/stored-buckets.js";
+import { kindOfStoredType } from "../../core/replica/buckets/stored-buckets.js";
 import type { ArchiveFile } from "../../server/archive/files.js";
 import { type Folded, type FoldFailure, fold } from "../../server/archive/fold.js";
 import { filesAcrossGaps, gapsIn } from "../../server/archive/gaps.js";

@@ -8,7 +8,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replica/token-table.js";
+import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replica/access-tokens/token-table.js";
 import { namesIn, readFile, runsIn } from "../../server/archive/files.js";
 import { clusterOf } from "../../server/data-directory.js";
 import { grantText, parseToken, type TokenRecord } from "../../server/edge/tokens.js";

@@ -2,7 +2,7 @@
  * What proposers and readers take from the reply of an acceptor.
  */
 
-import { agreed } from "../crdt/agreed.js";
+import { agreed } from "../crdt/agreement/agreed.js";
 import type { AgreementReply, AgreementResponse, AgreementStatus } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 

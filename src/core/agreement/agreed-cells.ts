@@ -8,9 +8,9 @@
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
-import type { CoordinatorDeps, ProposerChoice } from "../coordinator/coordinator.js";
-import { agreed } from "../crdt/agreed.js";
-import type { Slot } from "../crdt/slot.js";
+import type { CoordinatorDeps, ProposerChoice } from "../coordinator/requests.js";
+import { agreed } from "../crdt/agreement/agreed.js";
+import type { Slot } from "../crdt/agreement/slot.js";
 import type { Cancel } from "../ports.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";

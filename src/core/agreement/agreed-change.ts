@@ -7,8 +7,8 @@
  */
 
 import { withFields } from "../../util/with-fields.js";
-import { type Agreed, NO_VERSION } from "../crdt/agreed.js";
-import { NO_CHANGES } from "../crdt/known-changes.js";
+import { type Agreed, NO_VERSION } from "../crdt/agreement/agreed.js";
+import { NO_CHANGES } from "../crdt/agreement/known-changes.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import { findId, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";

@@ -6,8 +6,8 @@
 import { unreachable } from "../../util/assert.js";
 import { withFields } from "../../util/with-fields.js";
 import type { Limits } from "../config/limits.js";
-import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreed.js";
-import { type KnownChanges, NO_CHANGES } from "../crdt/known-changes.js";
+import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreement/agreed.js";
+import { type KnownChanges, NO_CHANGES } from "../crdt/agreement/known-changes.js";
 import type { ChangeId, Delete, Put } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Condition, ProposeReply } from "../rpc/agreement-messages.js";

@@ -1,5 +1,5 @@
 /**
- * How a store that may have forgotten promises takes part in agreements again (core/replica/acceptor.ts).
+ * How a store that may have forgotten promises takes part in agreements again (core/replica/agreement/acceptor.ts).
  *
  * It has lost its disk, or is an old copy of itself. The others still count on what it has promised and accepted. So
  * before it responds again:
@@ -26,8 +26,13 @@ import type { StepSize } from "../jobs/step-size.js";
 import { type Ability, type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncDeps } from "../repair/blocks.js";
-import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, storageKeyOfAgreement } from "../replica/acceptor.js";
-import type { AcceptorStatus } from "../replica/acceptor-status.js";
+import {
+  type Acceptor,
+  ALL_AGREEMENTS,
+  agreementKeysFrom,
+  storageKeyOfAgreement,
+} from "../replica/agreement/acceptor.js";
+import type { AcceptorStatus } from "../replica/agreement/acceptor-status.js";
 import { unlessUnusable } from "../replica/damage.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { placementsOf } from "../replica/merkle/leaves.js";

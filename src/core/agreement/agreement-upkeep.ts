@@ -1,5 +1,5 @@
 /**
- * Upkeep of agreements (core/replica/acceptor.ts): raises the floor of this store behind the clocks, and deletes the records
+ * Upkeep of agreements (core/replica/agreement/acceptor.ts): raises the floor of this store behind the clocks, and deletes the records
  * below it. If an accepted state is still not known to be decided then, its proposer went away half-way: this node settles
  * it.
  */
@@ -9,7 +9,7 @@ import { busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
-import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
+import { type Acceptor, ALL_AGREEMENTS } from "../replica/agreement/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { shareOfWalk } from "../replica/slice.js";

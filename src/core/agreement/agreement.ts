@@ -12,6 +12,8 @@
  */
 
 import { RequestTime } from "../../util/request-time.js";
+import { type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../coordinator/quorum.js";
+import { QuorumRequest, type ReplicaCalls } from "../coordinator/quorum-request.js";
 import {
   type Agreement,
   type CoordinatorDeps,
@@ -28,13 +30,11 @@ import {
   refusalToBegin,
   type WriteOutcome,
   type WriteRequest,
-} from "../coordinator/coordinator.js";
-import { type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../coordinator/quorum.js";
-import { QuorumRequest, type ReplicaCalls } from "../coordinator/quorum-request.js";
-import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreed.js";
-import { isDue } from "../crdt/agreed-expiry.js";
+} from "../coordinator/requests.js";
+import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreement/agreed.js";
+import { isDue } from "../crdt/agreement/agreed-expiry.js";
+import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.js";
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
-import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import { bucketIn } from "../replica/storage-keys.js";

@@ -2,7 +2,7 @@
  * What all proposers and transactions of a node share, beyond the parts of any coordinator.
  */
 
-import type { CoordinatorDeps } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../coordinator/requests.js";
 import type { DynamoCore } from "../dynamo-core.js";
 import { IdPages } from "./id-pages.js";
 import { ResponseTimes } from "./response-times.js";

@@ -6,8 +6,8 @@
  * value due only asks the proposer: a read at QUORUM, or the sweep (core/agreement/expiry-sweep.ts).
  */
 
-import type { Agreed } from "../crdt/agreed.js";
-import { isDue } from "../crdt/agreed-expiry.js";
+import type { Agreed } from "../crdt/agreement/agreed.js";
+import { isDue } from "../crdt/agreement/agreed-expiry.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import { type JudgingContext, written } from "./agreed-rules.js";

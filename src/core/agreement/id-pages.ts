@@ -1,6 +1,6 @@
 /**
  * Pages of ids, at the proposer. Each change of an agreed cell sends and stores its whole state. So a busy cell keeps
- * only its last ids there, and the older ones in pages (core/crdt/id-page.ts), which are written once.
+ * only its last ids there, and the older ones in pages (core/crdt/agreement/id-page.ts), which are written once.
  *
  * Three rules make sure that a repeated request still gets its first response:
  * - A page is cut from a decided state, so all that it says is true, whether or not a state ever names it.
@@ -11,9 +11,9 @@
 
 import { bytesToMapKey, copyOf } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
-import { type Agreed, agreed } from "../crdt/agreed.js";
+import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
 import type { NodeId } from "../ports.js";
-import { storageKeyOfPage } from "../replica/page-records.js";
+import { storageKeyOfPage } from "../replica/agreement/page-records.js";
 import { type Cut, cutOf, hasIdsForPage, withoutExpiredPages, withPage } from "./page-cut.js";
 import { PageIndex } from "./page-index.js";
 import { acceptorsOf, allOf, areMajorities, type ProposalDeps } from "./proposer.js";

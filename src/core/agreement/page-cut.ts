@@ -4,10 +4,10 @@
 
 import { equalBytes } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
-import type { Agreed } from "../crdt/agreed.js";
-import { namesIn, neededUntilMs, PAGE_NAME_BYTES, pageName } from "../crdt/id-page.js";
-import { type KnownChange, KnownChanges, NO_CHANGES } from "../crdt/known-changes.js";
-import { TRANSACTION_AGE_MS_MAX } from "../crdt/slot.js";
+import type { Agreed } from "../crdt/agreement/agreed.js";
+import { namesIn, neededUntilMs, PAGE_NAME_BYTES, pageName } from "../crdt/agreement/id-page.js";
+import { type KnownChange, KnownChanges, NO_CHANGES } from "../crdt/agreement/known-changes.js";
+import { TRANSACTION_AGE_MS_MAX } from "../crdt/agreement/slot.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { idNeededMs, UNTOUCHED } from "./agreed-rules.js";
 

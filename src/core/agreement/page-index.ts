@@ -3,9 +3,9 @@
  */
 
 import { bytesToMapKey, copyOf, equalBytes, NO_BYTES, wordAt } from "../../util/bytes.js";
-import type { Agreed } from "../crdt/agreed.js";
-import { namesIn, neededUntilMs } from "../crdt/id-page.js";
-import { KNOWN_CHANGE_BYTES, type KnownChanges, NO_CHANGES } from "../crdt/known-changes.js";
+import type { Agreed } from "../crdt/agreement/agreed.js";
+import { namesIn, neededUntilMs } from "../crdt/agreement/id-page.js";
+import { KNOWN_CHANGE_BYTES, type KnownChanges, NO_CHANGES } from "../crdt/agreement/known-changes.js";
 import { type ChangeId, ID_BYTES } from "../crdt/operation.js";
 import type { IdList } from "./agreed-rules.js";
 

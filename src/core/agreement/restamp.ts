@@ -7,7 +7,7 @@
 
 import { Reader, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
-import type { Agreed } from "../crdt/agreed.js";
+import type { Agreed } from "../crdt/agreement/agreed.js";
 import { BODY_BYTES, type ChangeId, ID_BYTES } from "../crdt/operation.js";
 import { compareStamps, type Stamp, writeStamp } from "../crdt/stamp.js";
 import { skewMsMax } from "../replica/entry-age.js";

@@ -2,7 +2,7 @@
  * The wiring of agreed buckets: the proposer of their cells, transactions, and the background work of both.
  */
 
-import type { CoordinatorDeps } from "../coordinator/coordinator.js";
+import type { CoordinatorDeps } from "../coordinator/requests.js";
 import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
 import { AgreedCells } from "./agreed-cells.js";
 import { AGREEMENT, proposeRead, settle } from "./agreement.js";

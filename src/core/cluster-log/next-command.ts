@@ -7,7 +7,7 @@ import type { Replication } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
-import type { Definition } from "../replica/stored-buckets.js";
+import type { Definition } from "../replica/buckets/stored-buckets.js";
 import { type Layout, replicasIn } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";

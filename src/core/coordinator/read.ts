@@ -12,14 +12,16 @@
 import { assert } from "../../util/assert.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
-import { StateInBytes } from "../crdt/partial-decoding.js";
+import { StateInBytes } from "../crdt/packed/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import { bucketIn, keyIn, sortIn } from "../replica/storage-keys.js";
 import type { Entry, ReadReply, RecordResponse, Refused } from "../rpc/messages.js";
-import { withConditionalReads } from "./conditional-read.js";
-import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
+import { withConditionalReads } from "./packed/conditional-read.js";
+import { type Plan, planFor } from "./quorum.js";
+import { type Repaired, RepairingRead } from "./read-repair.js";
+import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./requests.js";
 import {
   type CoordinatorDeps,
   DATA_LOST_DETAIL,
@@ -29,9 +31,7 @@ import {
   locate,
   refusalToBegin,
   storageKeyOf,
-} from "./coordinator.js";
-import { type Plan, planFor } from "./quorum.js";
-import { type Repaired, RepairingRead } from "./read-repair.js";
+} from "./requests.js";
 
 /** The merged state of a key, from the replicas that responded. */
 export type StateOutcome = (Repaired & MergedState) | Failed;

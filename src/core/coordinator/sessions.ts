@@ -19,6 +19,8 @@ import { type Context, contextUpTo, highestTimeUs, isEmptyContext, lastStampOf }
 import { hasValue, type View } from "../crdt/lattice.js";
 import { ALL_REPLICAS, hasAllSeen, joinSeen, type Seen } from "../crdt/seen.js";
 import type { NodeId } from "../ports.js";
+import { type Plan, planFor } from "./quorum.js";
+import { outcomeOf, ReadPath, readState, type StateOutcome } from "./read.js";
 import {
   type CoordinatorDeps,
   type FailureKind,
@@ -33,9 +35,7 @@ import {
   refusalToBegin,
   type WriteOutcome,
   type WriteRequest,
-} from "./coordinator.js";
-import { type Plan, planFor } from "./quorum.js";
-import { outcomeOf, ReadPath, readState, type StateOutcome } from "./read.js";
+} from "./requests.js";
 
 type Run<Request, Outcome> = (request: Request, done: (outcome: Outcome) => void) => void;
 type CaughtUp = StateOutcome & { readonly isReset?: boolean };

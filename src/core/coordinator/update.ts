@@ -24,6 +24,9 @@ import {
   type UpdateReply,
   type UpdateResult,
 } from "../rpc/messages.js";
+import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
+import type { ReplicaCalls } from "./quorum-request.js";
+import { readState } from "./read.js";
 import {
   type CoordinatorDeps,
   type FailureKind,
@@ -31,10 +34,7 @@ import {
   type MergedState,
   ownStampOf,
   type WriteRequest,
-} from "./coordinator.js";
-import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
-import type { ReplicaCalls } from "./quorum-request.js";
-import { readState } from "./read.js";
+} from "./requests.js";
 
 interface UpdateHost {
   /** Called when a replica has made the change, and stored it. */
@@ -57,7 +57,7 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
  *
  * If a replica replies that it did nothing, the next one is asked. A silent replica may have made the change. Then no
  * other is asked, because a change that is made twice counts twice, and the client is told that the outcome is unknown.
- * A change with an id (core/crdt/idempotency.ts) counts once even if two replicas make it, so there the next replica is
+ * A change with an id (core/crdt/idempotency/idempotency.ts) counts once even if two replicas make it, so there the next replica is
  * asked as well, unless the change removes whatever its replica has.
  *
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica

@@ -11,7 +11,7 @@ import { bytesToMapKey, MalformedBytes, Reader, textOf, utf8, Writer } from "../
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
 import { type Causal, type DotStoreKind, type Entries, type Entry, subtractContext } from "./dot-store.js";
 import type { Lattice } from "./lattice.js";
-import { compareRuns, type Skimmer } from "./skimmer.js";
+import { compareRuns, type Skimmer } from "./packed/skimmer.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 

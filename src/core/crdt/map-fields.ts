@@ -59,7 +59,8 @@ import {
 } from "./encoding.js";
 import type { Forgotten } from "./lattice.js";
 import type { EditMap, Op } from "./operation.js";
-import { HAS_COUNTER, HAS_PENDING, HAS_VALUE } from "./packed-causal.js";
+import { HAS_COUNTER, HAS_PENDING, HAS_VALUE } from "./packed/packed-causal.js";
+import { compareRuns, type Skimmer } from "./packed/skimmer.js";
 import {
   areNone,
   bytesOfElements,
@@ -72,7 +73,6 @@ import {
   skimElement,
   writeElements,
 } from "./set.js";
-import { compareRuns, type Skimmer } from "./skimmer.js";
 import { compareStamps, type Renaming, type Stamp } from "./stamp.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 

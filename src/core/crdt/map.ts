@@ -68,8 +68,8 @@ import {
   HAS_VALUE,
   hasOnlyResetCounters,
   packedCausal,
-} from "./packed-causal.js";
-import { ascending, PackedState } from "./packed-state.js";
+} from "./packed/packed-causal.js";
+import { ascending, PackedState } from "./packed/packed-state.js";
 import {
   concernsOfSetEdit,
   deltaOfElements,

@@ -2,7 +2,7 @@
  * Operations: the changes that clients make, of all lattices, and the data that a replica needs to apply one.
  */
 import type { Context } from "./causal-context.js";
-import type { AnyEdit } from "./redis-dependent-edits.js";
+import type { AnyEdit } from "./redis/redis-dependent-edits.js";
 import type { Stamp } from "./stamp.js";
 
 /** Replaces the value. */

@@ -2,15 +2,15 @@
  * The registry of data types: the lattice for each `type` of a bucket. Coordinator, replica and repair get a `Lattice`
  * from here, and do not ask which type it is. To add a type, see docs/internals/architecture.md.
  */
-import { agreed } from "./agreed.js";
-import { withMarks } from "./clear-mark.js";
+import { agreed } from "./agreement/agreed.js";
 import { counter } from "./counter.js";
-import { type LatticeWithIds, withIds } from "./idempotency.js";
+import { type LatticeWithIds, withIds } from "./idempotency/idempotency.js";
 import type { Lattice } from "./lattice.js";
 import { packedMap } from "./map.js";
-import { PACKED_BYTES_MIN } from "./partial-decoding.js";
-import { packedRedis } from "./redis-packed.js";
+import { PACKED_BYTES_MIN } from "./packed/partial-decoding.js";
+import { packedRedis } from "./redis/redis-packed.js";
 import { register } from "./register.js";
+import { withMarks } from "./rows/clear-mark.js";
 import { packedSet } from "./set.js";
 import { siblings } from "./siblings.js";
 

@@ -46,9 +46,9 @@ import {
 } from "./encoding.js";
 import { type Content, ceilingRemedy, type GrowthLimits, type Lattice, type View } from "./lattice.js";
 import type { EditSet, OpRefusal, StampedChange } from "./operation.js";
-import { type CausalType, type Concerns, HAS_VALUE, packedCausal } from "./packed-causal.js";
-import type { PackedState } from "./packed-state.js";
-import type { Skimmer } from "./skimmer.js";
+import { type CausalType, type Concerns, HAS_VALUE, packedCausal } from "./packed/packed-causal.js";
+import type { PackedState } from "./packed/packed-state.js";
+import type { Skimmer } from "./packed/skimmer.js";
 import type { Renaming, Stamp } from "./stamp.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 

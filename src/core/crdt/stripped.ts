@@ -11,11 +11,11 @@
  * Counters, sets and maps do not expire, and an agreed state changes only by agreement.
  */
 import { equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
-import { ClearMark } from "./clear-mark.js";
-import { mayHaveIds } from "./idempotency.js";
-import { redis, withoutExpired } from "./redis.js";
+import { mayHaveIds } from "./idempotency/idempotency.js";
+import { redis, withoutExpired } from "./redis/redis.js";
 import { isExpiringRegister, type Register, register } from "./register.js";
 import type { AnyLattice } from "./registry.js";
+import { ClearMark } from "./rows/clear-mark.js";
 import { type Siblings, siblings } from "./siblings.js";
 import { CLIENT, type Stamp } from "./stamp.js";
 

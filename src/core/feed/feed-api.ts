@@ -4,7 +4,7 @@
 
 import type { Hedge } from "../config/cluster.js";
 import type { Allowance } from "../coordinator/allowance.js";
-import type { Failed } from "../coordinator/coordinator.js";
+import type { Failed } from "../coordinator/requests.js";
 import type { View } from "../crdt/lattice.js";
 
 export interface ChangesRequest {

@@ -7,7 +7,9 @@
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
-import { batch } from "../coordinator/batch.js";
+import { batch } from "../coordinator/batching/batch.js";
+import { quorumOf } from "../coordinator/quorum.js";
+import { read } from "../coordinator/read.js";
 import {
   type CoordinatorDeps,
   type Failure,
@@ -15,12 +17,10 @@ import {
   locate,
   type ReadOutcome,
   type ReadRequest,
-} from "../coordinator/coordinator.js";
-import { quorumOf } from "../coordinator/quorum.js";
-import { read } from "../coordinator/read.js";
-import { containsRange, type SortRange } from "../crdt/clear-mark.js";
+} from "../coordinator/requests.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { containsRange, type SortRange } from "../crdt/rows/clear-mark.js";
 import type { NodeId } from "../ports.js";
 import type { JournalItem } from "../rpc/feed-messages.js";
 import type { RecordResponse } from "../rpc/messages.js";

@@ -7,10 +7,10 @@
 
 import { compareBytes, equalBytes } from "../../util/bytes.js";
 import type { RequestTime } from "../../util/request-time.js";
-import type { CoordinatorDeps, Failed } from "../coordinator/coordinator.js";
-import { range } from "../coordinator/range.js";
-import { BEHIND_ALL_SORTS, type SortRange } from "../crdt/clear-mark.js";
+import type { CoordinatorDeps, Failed } from "../coordinator/requests.js";
+import { range } from "../coordinator/rows/range.js";
 import type { View } from "../crdt/lattice.js";
+import { BEHIND_ALL_SORTS, type SortRange } from "../crdt/rows/clear-mark.js";
 import type { ChangesRequest, FeedChange } from "./feed-api.js";
 import type { Cursor } from "./feed-cursor.js";
 import type { Changed } from "./feed-page.js";

@@ -16,7 +16,7 @@ import {
   type FailureKind,
   failureBeforeSending,
   refusalToBegin,
-} from "../coordinator/coordinator.js";
+} from "../coordinator/requests.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { isDropped, publicNameOf } from "../ring/generations.js";

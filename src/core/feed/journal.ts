@@ -12,7 +12,7 @@
  */
 
 import { asBuffer, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
-import type { SortRange } from "../crdt/clear-mark.js";
+import type { SortRange } from "../crdt/rows/clear-mark.js";
 import { type Read, type Storage, StorageDamage, type StoreEntry, type Write } from "../ports.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { ownRecord, SPACE, stateOfRecord } from "../replica/storage-keys.js";

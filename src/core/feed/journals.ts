@@ -7,15 +7,15 @@
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
-import { type ClearedRange, ClearMark, containsRange, isMarkState, type SortRange } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { type ClearedRange, ClearMark, containsRange, isMarkState, type SortRange } from "../crdt/rows/clear-mark.js";
 import { compareStamps } from "../crdt/stamp.js";
 import { isOnlyStripping, isStrippedRegister } from "../crdt/stripped.js";
 import type { Clock, Log, Storage, StorageError, Write } from "../ports.js";
+import { isPageKey } from "../replica/agreement/page-records.js";
 import type { Deriver, RecordChange } from "../replica/derived.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
-import { isPageKey } from "../replica/page-records.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import type { RequiredAbilities } from "../replica/required-abilities.js";

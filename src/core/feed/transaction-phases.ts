@@ -3,7 +3,7 @@
  * feed would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
  */
 
-import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreed.js";
+import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreement/agreed.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Storage } from "../ports.js";
 import { isUnusable } from "../replica/damage.js";

@@ -18,7 +18,7 @@
 
 import { bytesToMapKey, compareBytes } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
-import { batch } from "../coordinator/batch.js";
+import { batch } from "../coordinator/batching/batch.js";
 import {
   EXPIRIES_AT_ONCE_MAX,
   type Failed,
@@ -29,7 +29,7 @@ import {
   type ReadOutcome,
   type ReadRequest,
   refusalToBegin,
-} from "../coordinator/coordinator.js";
+} from "../coordinator/requests.js";
 import type { Content, View } from "../crdt/lattice.js";
 import type { LostData } from "../replica/lost-data.js";
 import { keyIn, positionAfter, sortIn } from "../replica/storage-keys.js";

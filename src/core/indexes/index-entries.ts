@@ -12,13 +12,13 @@
 import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
-import { type Agreed, agreed } from "../crdt/agreed.js";
+import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
+import { waitingContentOf } from "../crdt/agreement/slot.js";
 import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { siblings } from "../crdt/siblings.js";
-import { waitingContentOf } from "../crdt/slot.js";
 import type { StorageError, StoreEntry, World, Write } from "../ports.js";
-import { agreementKeyOf } from "../replica/acceptor.js";
+import { agreementKeyOf } from "../replica/agreement/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
 import { bucketIn, encodeRecord, isSoundRecord, isStorageKey, SPACE, stateOfRecord } from "../replica/storage-keys.js";

@@ -5,7 +5,7 @@
  */
 
 import { compareBytes, setBit } from "../../util/bytes.js";
-import { agreed } from "../crdt/agreed.js";
+import { agreed } from "../crdt/agreement/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
 import type { Replica, ReplicaDeps } from "../replica/replica.js";
 import { positionAfter } from "../replica/storage-keys.js";

@@ -8,6 +8,8 @@
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, hasBit } from "../../util/bytes.js";
+import { type Group, type Plan, planFor, type ReplicaNode } from "../coordinator/quorum.js";
+import { QuorumRequest } from "../coordinator/quorum-request.js";
 import {
   type CoordinatorDeps,
   type Failed,
@@ -17,9 +19,7 @@ import {
   locateRecord,
   type ReadRequest,
   type RestartOptions,
-} from "../coordinator/coordinator.js";
-import { type Group, type Plan, planFor, type ReplicaNode } from "../coordinator/quorum.js";
-import { QuorumRequest } from "../coordinator/quorum-request.js";
+} from "../coordinator/requests.js";
 import type { NodeId } from "../ports.js";
 import { partitionIn, partitionTokens, positionAt } from "../replica/storage-keys.js";
 import type { Layout } from "../ring/layout.js";

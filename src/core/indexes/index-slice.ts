@@ -14,9 +14,9 @@ import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/byte
 import { type Read, StorageDamage, type StoreEntry, type Write } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import { isPossibleStorageKey } from "../repair/scrub.js";
-import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../replica/acceptor.js";
-import type { AgreementDirectory } from "../replica/agreement-directory.js";
-import { BucketWalk, type BucketWalkDeps } from "../replica/bucket-walk.js";
+import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../replica/agreement/acceptor.js";
+import type { AgreementDirectory } from "../replica/agreement/agreement-directory.js";
+import { BucketWalk, type BucketWalkDeps } from "../replica/buckets/bucket-walk.js";
 import {
   bucketIn,
   positionAfter,

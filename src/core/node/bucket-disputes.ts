@@ -12,7 +12,7 @@ import { kindOfRecords } from "../cluster-log/state.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { declaredIn, isDeclaredIn, PINNED_PLACEMENT, type SharedSettings } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
-import { type Definition, isSameDefinition } from "../replica/stored-buckets.js";
+import { type Definition, isSameDefinition } from "../replica/buckets/stored-buckets.js";
 import type { Topology } from "../ring/topology.js";
 
 /** What one node knows about the definitions at the other nodes. */

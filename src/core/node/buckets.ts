@@ -8,8 +8,8 @@ import type { DropCommand } from "../cluster-log/drop.js";
 import { isEndedByDrop } from "../cluster-log/drop-history.js";
 import { type ClusterState, type Command, kindOfRecords } from "../cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
-import type { WriteRequest } from "../coordinator/coordinator.js";
 import { sentMsOf } from "../coordinator/repeated-write.js";
+import type { WriteRequest } from "../coordinator/requests.js";
 import { type AnyLattice, ROW } from "../crdt/registry.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
 import type { Clock } from "../ports.js";
@@ -19,7 +19,7 @@ import {
   latticeOfStoredType,
   type StoredBucket,
   storedTypeOf,
-} from "../replica/stored-buckets.js";
+} from "../replica/buckets/stored-buckets.js";
 import {
   awaitsFence,
   isDropped,

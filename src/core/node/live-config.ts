@@ -33,7 +33,7 @@ import {
   sharedSettingsOf,
 } from "../membership/shared-settings.js";
 import type { NodeId, PeerAddress } from "../ports.js";
-import type { Definition, StoredBucket } from "../replica/stored-buckets.js";
+import type { Definition, StoredBucket } from "../replica/buckets/stored-buckets.js";
 import { storedNameOf } from "../ring/generations.js";
 import type { Layout } from "../ring/layout.js";
 import { type Ring, replicationText } from "../ring/ring.js";

@@ -7,7 +7,7 @@ import type { ClusterConfig } from "../config/cluster.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { CommonAbilities } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
-import type { CacheBounds } from "../replica/collection-cache.js";
+import type { CacheBounds } from "../replica/packed/collection-cache.js";
 import type { Layout } from "../ring/layout.js";
 import type { Topology } from "../ring/topology.js";
 import type { PeerQuestion } from "./node-api.js";

@@ -4,7 +4,7 @@
  */
 
 import { equalBytes } from "../../util/bytes.js";
-import { type CoordinatorDeps, locate, type ReadRequest } from "../coordinator/coordinator.js";
+import { type CoordinatorDeps, locate, type ReadRequest } from "../coordinator/requests.js";
 import type { Content } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Actor, Stamp } from "../crdt/stamp.js";

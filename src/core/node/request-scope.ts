@@ -1,12 +1,12 @@
 /**
- * What a client's request is about, and which calls to replicas belong to it (coordinator/late-calls.ts).
+ * What a client's request is about, and which calls to replicas belong to it (coordinator/diagnostics/late-calls.ts).
  */
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { ticketKeyOf } from "../agreement/tickets/request-ticket.js";
-import type { ReadRequest } from "../coordinator/coordinator.js";
-import type { CallFilter } from "../coordinator/late-calls.js";
+import type { CallFilter } from "../coordinator/diagnostics/late-calls.js";
+import type { ReadRequest } from "../coordinator/requests.js";
 import { encodeStorageKey, orderedToken } from "../replica/storage-keys.js";
 import { storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";

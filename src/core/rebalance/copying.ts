@@ -18,7 +18,7 @@ import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import type { Move, SessionEnd } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
-import type { Acceptor } from "../replica/acceptor.js";
+import type { Acceptor } from "../replica/agreement/acceptor.js";
 import type { SyncedPeers } from "../replica/readiness.js";
 import { isStorageKey, partitionIn, placementIn } from "../replica/storage-keys.js";
 import { replicasIn } from "../ring/layout.js";

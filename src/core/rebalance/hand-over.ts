@@ -12,7 +12,7 @@ import type { NodeId, Storage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { Move } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
-import { agreementKeyOf } from "../replica/acceptor.js";
+import { agreementKeyOf } from "../replica/agreement/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { partitionBounds } from "../replica/storage-keys.js";
 import type { PartitionSet } from "../ring/ring.js";

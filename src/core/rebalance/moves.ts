@@ -12,7 +12,7 @@ import type { Actor } from "../crdt/stamp.js";
 import { scanSize } from "../jobs/step-size.js";
 import type { Cancel } from "../ports.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
-import { ALL_AGREEMENTS, agreementKeysFrom } from "../replica/acceptor.js";
+import { ALL_AGREEMENTS, agreementKeysFrom } from "../replica/agreement/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/storage-keys.js";
 import { replicasIn } from "../ring/layout.js";

@@ -8,7 +8,7 @@ import type { JobRun } from "../jobs/runner.js";
 import { scanSize } from "../jobs/step-size.js";
 import type { Read, StoreEntry } from "../ports.js";
 import type { SyncDeps } from "../repair/blocks.js";
-import { agreementKeyOf, agreementKeysFrom } from "../replica/acceptor.js";
+import { agreementKeyOf, agreementKeysFrom } from "../replica/agreement/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";

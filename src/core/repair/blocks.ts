@@ -16,13 +16,13 @@ import { type StepSize, scanSize } from "../jobs/step-size.js";
 import type { Throttle } from "../jobs/throttle.js";
 import type { Clock, Log, Meter, NodeId, Storage, StoreEntry } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
-import type { Marks } from "../replica/marks.js";
 import { addRecord, countOf, digestOfSum, newSum, type Sum } from "../replica/merkle/leaves.js";
 import { type Segment, sumOfSegments } from "../replica/merkle/segments.js";
 import type { Merkle } from "../replica/merkle/tree.js";
 import { whenCached } from "../replica/read-ahead.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
+import type { Marks } from "../replica/rows/marks.js";
 import { readSlice, SCAN_COST_RECORDS, type Slice } from "../replica/slice.js";
 import {
   bucketIn,
@@ -39,10 +39,10 @@ import type { Tombstones } from "../replica/tombstones.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 import type { BlockSum, ListedRecord, Span, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
-import { CoveredCells } from "./covered-cells.js";
+import type { Shelf } from "./buckets/shelf.js";
 import type { DiskNewsExchange } from "./disk-news.js";
 import type { RestoredRecords } from "./restored-records.js";
-import type { Shelf } from "./shelf.js";
+import { CoveredCells } from "./rows/covered-cells.js";
 
 /** The parts of a node that a sync uses. */
 export interface SyncDeps {

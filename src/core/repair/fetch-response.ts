@@ -14,7 +14,7 @@ import { readSlice } from "../replica/slice.js";
 import { ALL_RECORDS, isSoundRecord, isStorageKey } from "../replica/storage-keys.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
-import { CoveredCells } from "./covered-cells.js";
+import { CoveredCells } from "./rows/covered-cells.js";
 
 export function serveFetch(
   deps: SyncDeps,

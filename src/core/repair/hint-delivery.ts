@@ -8,17 +8,17 @@ import type { AnyLattice } from "../crdt/registry.js";
 import { hintBatchSize } from "../jobs/step-size.js";
 import type { Throttle } from "../jobs/throttle.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
+import { canDecode } from "../replica/buckets/stored-buckets.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HintCounts, SentHint } from "../replica/hint-index.js";
 import type { HintStore } from "../replica/hints.js";
 import type { Replica } from "../replica/replica.js";
 import { bucketIn } from "../replica/storage-keys.js";
-import { canDecode } from "../replica/stored-buckets.js";
 import type { Ring } from "../ring/ring.js";
 import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
 import type { MergeResult } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
-import type { Shelf } from "./shelf.js";
+import type { Shelf } from "./buckets/shelf.js";
 
 interface HintDeliveryDeps {
   readonly clock: Clock;

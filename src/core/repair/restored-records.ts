@@ -17,7 +17,7 @@
  */
 
 import type { Limits } from "../config/limits.js";
-import type { StateInBytes } from "../crdt/partial-decoding.js";
+import type { StateInBytes } from "../crdt/packed/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { type EntryAges, skewMsMax, writtenAtUs } from "../replica/entry-age.js";

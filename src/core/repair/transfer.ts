@@ -16,7 +16,7 @@ import { type StepSize, syncBatchSize } from "../jobs/step-size.js";
 import type { Priority } from "../jobs/throttle.js";
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
-import { markKeyOf } from "../replica/marks.js";
+import { markKeyOf } from "../replica/rows/marks.js";
 import { bucketIn, isStorageKey } from "../replica/storage-keys.js";
 import {
   type Entry,
@@ -30,10 +30,10 @@ import {
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
 import type { SyncDeps } from "./blocks.js";
-import { CoveredCells } from "./covered-cells.js";
 import type { Move } from "./exchange.js";
 import { nextWindow } from "./fetch-window.js";
 import { MergeQueue } from "./merge-queue.js";
+import { CoveredCells } from "./rows/covered-cells.js";
 
 /** What a transfer needs from its `SyncSession` (exchange.ts). */
 export interface TransferHost {

@@ -11,8 +11,8 @@
 
 import { bytesToMapKey, equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
-import { isMarkState } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { isMarkState } from "../crdt/rows/clear-mark.js";
 import { hintBatchSize, type StepSize } from "../jobs/step-size.js";
 import { type NodeId, StorageDamage } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";

@@ -12,7 +12,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, World } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import { FIRST_TOPOLOGY_VERSION } from "../ring/topology.js";
-import { AcceptorStatus } from "./acceptor-status.js";
+import { AcceptorStatus } from "./agreement/acceptor-status.js";
 import { Bootstrap } from "./bootstrap.js";
 import { EmptyDisk } from "./empty-disk.js";
 import { FeedHorizon } from "./horizon.js";

@@ -7,7 +7,7 @@ import type { Limits } from "../config/limits.js";
 import type { Cancel, Read, Storage } from "../ports.js";
 import { bytesOfKeyChange } from "../rpc/codec-fields.js";
 import type { MessageOf, Refused, Request } from "../rpc/messages.js";
-import { agreementKeyOf } from "./acceptor.js";
+import { agreementKeyOf } from "./agreement/acceptor.js";
 import { isStorageKey } from "./storage-keys.js";
 
 /** Calls `schedule`, which sets a timer for a turn of background work, as soon as that turn will find `read` cached. */

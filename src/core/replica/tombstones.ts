@@ -37,18 +37,18 @@
 import { copyOf, equalBytes, MalformedBytes, Writer } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { DIGEST_BYTES, hash128 } from "../../util/hash.js";
-import { agreed } from "../crdt/agreed.js";
-import { isMarkState } from "../crdt/clear-mark.js";
-import { mayHaveIds } from "../crdt/idempotency.js";
+import { agreed } from "../crdt/agreement/agreed.js";
+import { mayHaveIds } from "../crdt/idempotency/idempotency.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { isMarkState } from "../crdt/rows/clear-mark.js";
 import type { Actor } from "../crdt/stamp.js";
 import { StorageDamage } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
 import type { Collectable, TombstoneReply } from "../rpc/messages.js";
-import type { Acceptor } from "./acceptor.js";
+import type { Acceptor } from "./agreement/acceptor.js";
+import { isPageKey } from "./agreement/page-records.js";
 import { isUnusable } from "./damage.js";
 import type { FeedHorizon } from "./horizon.js";
-import { isPageKey } from "./page-records.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaDeps } from "./replica.js";
 import {
@@ -213,7 +213,7 @@ export class Tombstones {
   /**
    * The latest record under a storage key, if it has exactly the idempotency keys to collect. Only these must match and
    * be durable: a record in use always has commits pending. The replica need not be ready, nor the layout at rest,
-   * because the state keeps a floor against older ones: see core/repair/surplus-ids.ts.
+   * because the state keeps a floor against older ones: see core/repair/idempotency/surplus-ids.ts.
    */
   private recordWithIds({ storageKey, digest, upToUs }: Collectable): Uint8Array | undefined {
     const { world, latticeOf, ownership, entryAges } = this.deps;
@@ -256,7 +256,7 @@ export class Tombstones {
 
 /**
  * Judges the state in a record whose checksum is not verified. Returns undefined if the state is malformed. Some parts
- * of a state are decoded only when they are read (crdt/known-changes.ts), so `judge` may be the first to notice that.
+ * of a state are decoded only when they are read (crdt/agreement/known-changes.ts), so `judge` may be the first to notice that.
  */
 function judgeUnchecked<T>(lattice: AnyLattice, record: Uint8Array, judge: (state: unknown) => T): T | undefined {
   try {

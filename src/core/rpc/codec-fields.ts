@@ -10,9 +10,9 @@ import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Context, encodeContext, readContext } from "../crdt/causal-context.js";
 import { MAP_DEPTH_MAX } from "../crdt/map-fields.js";
 import { BODY_BYTES, type EditMap, ID_BYTES, type Op } from "../crdt/operation.js";
-import type { AnyEdit } from "../crdt/redis-dependent-edits.js";
-import { RANGE_KINDS } from "../crdt/redis-range.js";
-import { bytesOfText, COLLECTIONS, EXPIRE_WHEN, RESPONSE_STATUSES } from "../crdt/redis-value.js";
+import type { AnyEdit } from "../crdt/redis/redis-dependent-edits.js";
+import { RANGE_KINDS } from "../crdt/redis/redis-range.js";
+import { bytesOfText, COLLECTIONS, EXPIRE_WHEN, RESPONSE_STATUSES } from "../crdt/redis/redis-value.js";
 import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
 import {
   bool,

@@ -4,7 +4,7 @@
  * A key is named by its token. So the cells of a row go together, as they must: a clear changes cells that nobody writes.
  */
 import { isDeepStrictEqual } from "node:util";
-import { storageKeyOfAgreement } from "../../core/replica/acceptor.js";
+import { storageKeyOfAgreement } from "../../core/replica/agreement/acceptor.js";
 import { partsOfHintKey } from "../../core/replica/hint-index.js";
 import { bucketIn, SPACE, tokenIn } from "../../core/replica/storage-keys.js";
 import type { BackedUpBucket } from "../storage/merged-backup/bucket.js";

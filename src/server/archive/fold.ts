@@ -3,10 +3,10 @@
  * have made at a cut, so the code that exports and restores backups needs to know nothing of the archive.
  */
 import { isDeepStrictEqual } from "node:util";
+import { kindOfStoredType, storedBuckets } from "../../core/replica/buckets/stored-buckets.js";
 import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import { lastReadyActorIn } from "../../core/replica/readiness.js";
 import { bucketIn, SPACE } from "../../core/replica/storage-keys.js";
-import { kindOfStoredType, storedBuckets } from "../../core/replica/stored-buckets.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { messageOf } from "../../util/text.js";
 import { withBackup } from "../storage/backup-entries.js";

@@ -9,7 +9,7 @@ import type { ArchiveRoom, ArchiveStatus } from "../../api/reports/reports.js";
 import { ARCHIVE_STEP_MS, type ArchiveConfig, nextCutMs } from "../../core/config/archive.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
-import { storedTokens } from "../../core/replica/token-table.js";
+import { storedTokens } from "../../core/replica/access-tokens/token-table.js";
 import type { Layout } from "../../core/ring/layout.js";
 import { BACKED_UP_SPACES } from "../storage/backup-entries.js";
 import { type BackedUpFile, backedUpFile } from "../storage/backup-folder.js";

@@ -3,7 +3,7 @@
  */
 
 import type { Problem } from "../../api/problem.js";
-import type { Failure } from "../../core/coordinator/coordinator.js";
+import type { Failure } from "../../core/coordinator/requests.js";
 import { problemOf } from "../edge/failure-problems.js";
 import { DynamoError } from "./errors.js";
 import { wireErrorOf } from "./wire.js";

@@ -9,13 +9,13 @@
 import type { ReadTogetherOutcome } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Allowance } from "../../core/coordinator/allowance.js";
-import type { BatchOutcome } from "../../core/coordinator/batch.js";
+import type { BatchOutcome } from "../../core/coordinator/batching/batch.js";
 import {
   type Failed,
   failureBeforeSending,
   type ReadOutcome,
   type ReadRequest,
-} from "../../core/coordinator/coordinator.js";
+} from "../../core/coordinator/requests.js";
 import { bytesOfView, type Content, type View } from "../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../core/feed/feed-api.js";
 import type { BackgroundRequest } from "../../core/jobs/background-queue.js";

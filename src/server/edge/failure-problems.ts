@@ -3,7 +3,7 @@
  */
 
 import { Problem, type ProblemCode, RETRY_AFTER } from "../../api/problem.js";
-import type { Failure, FailureKind } from "../../core/coordinator/coordinator.js";
+import type { Failure, FailureKind } from "../../core/coordinator/requests.js";
 
 /** The problem that tells a client of a coordinator's failure. */
 export function problemOf(failure: Failure, headers: readonly string[]): Problem {

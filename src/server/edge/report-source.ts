@@ -5,8 +5,8 @@
 import type * as reports from "../../api/reports/reports.js";
 import type { SettingsReport } from "../../api/reports/settings-reports.js";
 import type { ClusterLogApi } from "../../core/cluster-log/log-api.js";
-import type { ReadRequest } from "../../core/coordinator/coordinator.js";
-import type { StoreSizes } from "../../core/replica/size-sampler.js";
+import type { ReadRequest } from "../../core/coordinator/requests.js";
+import type { StoreSizes } from "../../core/replica/diagnostics/size-sampler.js";
 
 /** The reports about a node that take more than one of its parts, or its process: see server/status.ts. */
 export interface ReportSource {

@@ -5,8 +5,8 @@
 
 import type { Address } from "../../api/address.js";
 import { lastExpiryMs } from "../../api/value-json.js";
-import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
-import type { ListedEntry, ListPosition } from "../../core/coordinator/list.js";
+import type { ListedEntry, ListPosition } from "../../core/coordinator/listing/list.js";
+import type { ReadOutcome } from "../../core/coordinator/requests.js";
 import { bytesOfView } from "../../core/crdt/lattice.js";
 import { orderedToken } from "../../core/replica/storage-keys.js";
 import { NO_BYTES, textOf } from "../../util/bytes.js";

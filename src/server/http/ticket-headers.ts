@@ -3,7 +3,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { badRequest, type Problem } from "../../api/problem.js";
-import type { Failure } from "../../core/coordinator/coordinator.js";
+import type { Failure } from "../../core/coordinator/requests.js";
 import type { Caller } from "../../core/rpc/ticket-messages.js";
 
 export function callerOf(headers: IncomingHttpHeaders): Caller | undefined | Problem {

@@ -1,7 +1,7 @@
 /**
  * The arguments of commands: numbers, times and options, as Redis reads them. A wrong one throws Redis' own refusal.
  */
-import { EXPIRY_MS_MAX, isInt64 } from "../../core/crdt/redis-value.js";
+import { EXPIRY_MS_MAX, isInt64 } from "../../core/crdt/redis/redis-value.js";
 import { Refusal } from "./reply.js";
 
 export const SYNTAX: Refusal = new Refusal("ERR syntax error");

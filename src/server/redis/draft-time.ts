@@ -1,7 +1,7 @@
 /**
  * The time at which commands see a key.
  */
-import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
+import { dueAtMs } from "../../core/crdt/agreement/agreed-expiry.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import type { Target } from "./keyspace.js";

@@ -1,7 +1,7 @@
 /**
  * A draft: one key while commands work on it. They look at its value and add edits, which are then stored together.
  */
-import { type AnyEdit, type DependentEdit, resolveEdit } from "../../core/crdt/redis-dependent-edits.js";
+import { type AnyEdit, type DependentEdit, resolveEdit } from "../../core/crdt/redis/redis-dependent-edits.js";
 import {
   applyEdit,
   type Edit,
@@ -10,7 +10,7 @@ import {
   type ReadonlyEntries,
   type Value,
   type ValueType,
-} from "../../core/crdt/redis-value.js";
+} from "../../core/crdt/redis/redis-value.js";
 import { NOT_AN_INTEGER } from "./arguments.js";
 import { Refusal, type Reply, unsupported } from "./reply.js";
 

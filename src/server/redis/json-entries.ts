@@ -6,8 +6,9 @@
  */
 import { isUtf8 } from "node:buffer";
 import type { Content } from "../../core/crdt/lattice.js";
-import { PACKED_BYTES_MIN } from "../../core/crdt/partial-decoding.js";
-import { EditedEntries, type StoredEntries } from "../../core/crdt/redis-entries.js";
+import { PACKED_BYTES_MIN } from "../../core/crdt/packed/partial-decoding.js";
+import { compareRuns } from "../../core/crdt/packed/skimmer.js";
+import { EditedEntries, type StoredEntries } from "../../core/crdt/redis/redis-entries.js";
 import {
   type Collection,
   contentOf,
@@ -21,8 +22,7 @@ import {
   VALUE_JSON,
   type Value,
   valueIn,
-} from "../../core/crdt/redis-value.js";
-import { compareRuns } from "../../core/crdt/skimmer.js";
+} from "../../core/crdt/redis/redis-value.js";
 import { asBuffer, type NativeBuffer, utf8, Writer } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 

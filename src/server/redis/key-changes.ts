@@ -7,13 +7,13 @@
  */
 
 import type { Level } from "../../core/config/limits.js";
-import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
+import { failureBeforeSending } from "../../core/coordinator/requests.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import { bytesOfView, type Content, ceilingRemedy, type View } from "../../core/crdt/lattice.js";
 import type { Delete, Op, Put } from "../../core/crdt/operation.js";
-import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
-import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis-value.js";
-import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
+import { withRepeats } from "../../core/crdt/redis/redis-dependent-edits.js";
+import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis/redis-value.js";
+import { LargeKeyWarnings } from "../../core/replica/packed/large-keys.js";
 import type { Edge } from "../edge/edge.js";
 import { retryConflicts } from "../edge/queues/conflict-retries.js";
 import { KeyTickets } from "../edge/queues/key-tickets.js";

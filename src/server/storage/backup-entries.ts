@@ -14,7 +14,7 @@
  *
  * Records of agreement are in a backup, because an acknowledged change of an agreed bucket may not be in its key's
  * record yet. They are restored as they are: only a majority of the replicas can tell whether their state was decided
- * (core/replica/acceptor.ts).
+ * (core/replica/agreement/acceptor.ts).
  */
 import { type Storage, StorageDamage, type StoreEntry } from "../../core/ports.js";
 import { readSlice, type Slice } from "../../core/replica/slice.js";

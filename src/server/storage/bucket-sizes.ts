@@ -4,7 +4,7 @@
  * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
  */
 
-import type { BucketSize } from "../../core/replica/size-sampler.js";
+import type { BucketSize } from "../../core/replica/diagnostics/size-sampler.js";
 import { ALL_RECORDS, bucketIn } from "../../core/replica/storage-keys.js";
 import { cacheFile } from "./cache-file.js";
 import { hasLargeTable, tableFormatOf } from "./format.js";

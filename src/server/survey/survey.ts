@@ -18,7 +18,7 @@ import {
   type Vitals,
 } from "../../api/reports/survey-reports.js";
 import type { PeerQuestion, PeerResponse } from "../../core/node/node-api.js";
-import { addSize, type BucketSize } from "../../core/replica/size-sampler.js";
+import { addSize, type BucketSize } from "../../core/replica/diagnostics/size-sampler.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import type { Edge } from "../edge/edge.js";
 import type { ReadableMeter } from "../edge/request-sampler.js";

@@ -1,8 +1,8 @@
 /**
  * What the nodes must remove from the agreed bucket by themselves, once its clients have gone.
  */
-import { type Agreed, agreed } from "../../core/crdt/agreed.js";
-import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../../core/replica/acceptor.js";
+import { type Agreed, agreed } from "../../core/crdt/agreement/agreed.js";
+import { ALL_AGREEMENTS, agreementKeyOf, storageKeyOfAgreement } from "../../core/replica/agreement/acceptor.js";
 import { unlessDamaged } from "../../core/replica/damage.js";
 import { stateInRecord } from "../../core/replica/derived.js";
 import { ALL_RECORDS, bucketIn, keyIn } from "../../core/replica/storage-keys.js";

@@ -2,7 +2,7 @@
  * What the kinds of clients of the agreed bucket have in common.
  */
 import { DEFAULT_HEDGE } from "../../core/config/cluster.js";
-import type { ReadRequest } from "../../core/coordinator/coordinator.js";
+import type { ReadRequest } from "../../core/coordinator/requests.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Put } from "../../core/crdt/operation.js";

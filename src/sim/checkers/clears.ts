@@ -7,8 +7,8 @@
  */
 
 import type { Level } from "../../core/config/limits.js";
-import type { WriteOutcome } from "../../core/coordinator/coordinator.js";
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
+import type { WriteOutcome } from "../../core/coordinator/requests.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
 import type { NodeId } from "../../core/ports.js";

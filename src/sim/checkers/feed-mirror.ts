@@ -10,14 +10,14 @@
  */
 
 import { lastStampOf } from "../../core/crdt/causal-context.js";
-import { ClearMark } from "../../core/crdt/clear-mark.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
+import { ClearMark } from "../../core/crdt/rows/clear-mark.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { FeedChange } from "../../core/feed/feed-api.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import { StorageDamage } from "../../core/ports.js";
-import { isPageKey } from "../../core/replica/page-records.js";
+import { isPageKey } from "../../core/replica/agreement/page-records.js";
 import { ownsAt } from "../../core/replica/readiness.js";
 import { ALL_RECORDS, bucketIn, keyIn, sortIn, stateOfRecord } from "../../core/replica/storage-keys.js";
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES, textOf } from "../../util/bytes.js";

@@ -8,7 +8,7 @@ import { jsonOfContent, termOf } from "../../core/indexes/terms.js";
 import { tuplesOf } from "../../core/indexes/tuples.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import type { NodeId, StoreEntry } from "../../core/ports.js";
-import { ALL_AGREEMENTS, storageKeyOfAgreement } from "../../core/replica/acceptor.js";
+import { ALL_AGREEMENTS, storageKeyOfAgreement } from "../../core/replica/agreement/acceptor.js";
 import { stateInRecord } from "../../core/replica/derived.js";
 import { ALL_RECORDS, bucketIn, isSoundRecord } from "../../core/replica/storage-keys.js";
 import type { SimCluster } from "../sim-cluster.js";

@@ -2,10 +2,10 @@
  * Checks the key directories and the listings against the records on the disks.
  */
 
-import type { ListPosition } from "../../core/coordinator/list.js";
+import type { ListPosition } from "../../core/coordinator/listing/list.js";
 import { hasValue } from "../../core/crdt/lattice.js";
 import type { NodeId } from "../../core/ports.js";
-import { entryOf, isBeingBuilt, readCoverage } from "../../core/replica/directory-records.js";
+import { entryOf, isBeingBuilt, readCoverage } from "../../core/replica/listing/directory-records.js";
 import { ALL_RECORDS, bucketIn, isSoundRecord, keyIn, sortIn } from "../../core/replica/storage-keys.js";
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { areEqual, SIM_ENTRIES_MAX } from "../invariants.js";

@@ -7,7 +7,7 @@
  */
 
 import type { Hedge } from "../../core/config/cluster.js";
-import type { RangeOutcome, RangeRequest } from "../../core/coordinator/range.js";
+import type { RangeOutcome, RangeRequest } from "../../core/coordinator/rows/range.js";
 import { EMPTY_CONTEXT } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { compareBytes } from "../../util/bytes.js";

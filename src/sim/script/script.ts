@@ -9,7 +9,7 @@
 import type { Durability, HedgePolicy, Replication } from "../../core/config/cluster.js";
 import type { Level, Limits } from "../../core/config/limits.js";
 import type { StorageError } from "../../core/ports.js";
-import type { CacheBounds } from "../../core/replica/collection-cache.js";
+import type { CacheBounds } from "../../core/replica/packed/collection-cache.js";
 import type { CopyKind, Tail } from "../disk.js";
 import type { NetworkConditions } from "../transport.js";
 

@@ -6,8 +6,8 @@ import { UNTOUCHED, written } from "../../../src/core/agreement/agreed-rules.js"
 import { expireIfDue } from "../../../src/core/agreement/expire.js";
 import { READING } from "../../../src/core/agreement/forwarded-proposal.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { type Agreed, NOTHING } from "../../../src/core/crdt/agreed.js";
-import { KnownChanges } from "../../../src/core/crdt/known-changes.js";
+import { type Agreed, NOTHING } from "../../../src/core/crdt/agreement/agreed.js";
+import { KnownChanges } from "../../../src/core/crdt/agreement/known-changes.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { at } from "../crdt/arbitraries.js";

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ReadOutcome } from "../../../src/core/coordinator/coordinator.js";
-import { EXPIRIES_AT_ONCE_MAX } from "../../../src/core/coordinator/coordinator.js";
+import type { ReadOutcome } from "../../../src/core/coordinator/requests.js";
+import { EXPIRIES_AT_ONCE_MAX } from "../../../src/core/coordinator/requests.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { type Context, highestTimeUs, lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { jsonOf, stringValue } from "../../../src/core/crdt/redis-value.js";
+import { jsonOf, stringValue } from "../../../src/core/crdt/redis/redis-value.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { SimRandom } from "../../../src/sim/random.js";

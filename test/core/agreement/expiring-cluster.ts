@@ -1,7 +1,7 @@
 /** A simulated cluster with an agreed bucket, and short ways to use its key `k` with an expiry. */
 import assert from "node:assert/strict";
 import { type BucketConfig, DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
-import type { ReadRequest, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { ReadRequest, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import type { NodeId } from "../../../src/core/ports.js";
 import { partitionOf } from "../../../src/core/ring/layout.js";

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
-import { agreed } from "../../../src/core/crdt/agreed.js";
+import type { WriteOutcome } from "../../../src/core/coordinator/requests.js";
+import { agreed } from "../../../src/core/crdt/agreement/agreed.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
-import { isPageKey } from "../../../src/core/replica/page-records.js";
+import { isPageKey } from "../../../src/core/replica/agreement/page-records.js";
+import { StoredBuckets } from "../../../src/core/replica/buckets/stored-buckets.js";
 import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
-import { StoredBuckets } from "../../../src/core/replica/stored-buckets.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { topologiesOfChange } from "../../sim/topologies.js";

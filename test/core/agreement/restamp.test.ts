@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { UNTOUCHED } from "../../../src/core/agreement/agreed-rules.js";
 import { restamped } from "../../../src/core/agreement/restamp.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { KnownChanges } from "../../../src/core/crdt/known-changes.js";
+import { KnownChanges } from "../../../src/core/crdt/agreement/known-changes.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { idOf } from "./busy-cluster.js";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteOutcome } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Topology } from "../../../src/core/ring/topology.js";
 import type { Message } from "../../../src/core/rpc/messages.js";

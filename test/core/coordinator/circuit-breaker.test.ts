@@ -5,7 +5,7 @@ import { describe, test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { CircuitBreaker, withCircuitBreaker } from "../../../src/core/coordinator/circuit-breaker.js";
-import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteOutcome } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Reply, Request } from "../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../src/sim/clock.js";

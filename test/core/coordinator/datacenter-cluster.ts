@@ -2,7 +2,7 @@
 
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
-import type { Failure, ReadOutcome, WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
+import type { Failure, ReadOutcome, WriteOutcome } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { readMessage } from "../../../src/core/rpc/codec.js";
 import type { Message } from "../../../src/core/rpc/messages.js";

@@ -1,7 +1,7 @@
 /** Writes to another datacenter through a relay there: what this saves, and that no write is lost by a bad relay. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
-import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
-import type { LivingCell, RangeOutcome } from "../../../src/core/coordinator/range.js";
+import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
+import type { LivingCell, RangeOutcome } from "../../../src/core/coordinator/rows/range.js";
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import type { EditMap, Op } from "../../../src/core/crdt/operation.js";

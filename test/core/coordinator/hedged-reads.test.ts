@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { DEFAULT_HEDGE, type Hedge } from "../../../src/core/config/cluster.js";
 import { parseHedgePolicy } from "../../../src/core/config/hedge-policy.js";
-import type { ReadOutcome, ReadRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { ReadOutcome, ReadRequest } from "../../../src/core/coordinator/requests.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";

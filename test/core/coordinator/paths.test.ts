@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
-import type { Failure, ReadOutcome, WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
+import type { Failure, ReadOutcome, WriteOutcome } from "../../../src/core/coordinator/requests.js";
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { ALL_RECORDS, encodeStorageKey, orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";

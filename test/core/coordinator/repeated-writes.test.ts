@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
-import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";

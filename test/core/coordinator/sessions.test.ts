@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
-import type { ReadOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { ReadOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { contextUpTo, EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { ALL_REPLICAS, type Seen } from "../../../src/core/crdt/seen.js";

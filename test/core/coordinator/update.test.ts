@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
-import type { Failure, WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { Failure, WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import type { Op } from "../../../src/core/crdt/operation.js";

@@ -19,7 +19,7 @@ import { equalBytes, NO_BYTES } from "../../../src/util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
 import { SLOW } from "../../slow.js";
 import { RUNS } from "./arbitraries.js";
-import { checkChangeInBytes, checkMergeInBytes } from "./partial-decoding.js";
+import { checkChangeInBytes, checkMergeInBytes } from "./packed/partial-decoding.js";
 
 /** The model of a lattice: a replica knows a set of facts, and a merge is their union. */
 export interface Oracle<State, Facts> {

@@ -12,12 +12,12 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Context, covers, includes, joinContexts, lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { type Row, rowOf } from "../../../src/core/crdt/row.js";
+import { type Row, rowOf } from "../../../src/core/crdt/rows/row.js";
 import { compareStamps, type Stamp } from "../../../src/core/crdt/stamp.js";
 import { compareBytes, equalBytes, MalformedBytes } from "../../../src/util/bytes.js";
 import { hash128 } from "../../../src/util/hash.js";
 import { RUNS } from "./arbitraries.js";
-import { checkChangeInBytes, checkMergeInBytes } from "./partial-decoding.js";
+import { checkChangeInBytes, checkMergeInBytes } from "./packed/partial-decoding.js";
 
 export interface LatticeArbitraries<State> {
   /** Any state that a history can lead to, bottom included. */

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Context, EMPTY_CONTEXT, encodeContextToken } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import { StateInBytes } from "../../../src/core/crdt/partial-decoding.js";
+import { StateInBytes } from "../../../src/core/crdt/packed/partial-decoding.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { at, changeOf } from "./arbitraries.js";

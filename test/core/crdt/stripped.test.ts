@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { BEHIND_ALL_SORTS, ClearMark } from "../../../src/core/crdt/clear-mark.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
-import type { Edit } from "../../../src/core/crdt/redis-value.js";
+import type { Edit } from "../../../src/core/crdt/redis/redis-value.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../../../src/core/crdt/registry.js";
+import { BEHIND_ALL_SORTS, ClearMark } from "../../../src/core/crdt/rows/clear-mark.js";
 import { CLIENT } from "../../../src/core/crdt/stamp.js";
 import { strippedState } from "../../../src/core/crdt/stripped.js";
 import { equalBytes, NO_BYTES, utf8 } from "../../../src/util/bytes.js";

@@ -1,7 +1,7 @@
 /** Cleared ranges in a feed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isMarkState } from "../../../src/core/crdt/clear-mark.js";
+import { isMarkState } from "../../../src/core/crdt/rows/clear-mark.js";
 import { ALL_JOURNALS } from "../../../src/core/feed/journal.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";

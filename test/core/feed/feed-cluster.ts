@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
-import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import type { ChangesOutcome, ChangesPage, ChangesRequest } from "../../../src/core/feed/feed-api.js";

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { ALL_INDEXES, expiryOfEntry } from "../../../src/core/indexes/index-entries.js";
 import { LATELY_MS } from "../../../src/core/jobs/client-activity.js";
 import type { Write } from "../../../src/core/ports.js";
-import { entriesOfBucket } from "../../../src/core/replica/directory-records.js";
+import { entriesOfBucket } from "../../../src/core/replica/listing/directory-records.js";
 import { ALL_RECORDS, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { wrongEntryAt } from "../../../src/sim/checkers/index-entries.js";
 import { bytesToMapKey, textOf, utf8 } from "../../../src/util/bytes.js";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
 import type { Clock } from "../../../src/core/ports.js";
-import { shelfWrite } from "../../../src/core/replica/shelf-records.js";
+import { shelfWrite } from "../../../src/core/replica/buckets/shelf-records.js";
 import { ALL_RECORDS, ownKey, SPACE, sortIn } from "../../../src/core/replica/storage-keys.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { topologiesOfChange } from "../../sim/topologies.js";

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
-import type { BatchOutcome } from "../../../src/core/coordinator/batch.js";
-import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
-import type { ListOutcome } from "../../../src/core/coordinator/list.js";
-import type { RangeOutcome } from "../../../src/core/coordinator/range.js";
+import type { BatchOutcome } from "../../../src/core/coordinator/batching/batch.js";
+import type { ListOutcome } from "../../../src/core/coordinator/listing/list.js";
+import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
+import type { RangeOutcome } from "../../../src/core/coordinator/rows/range.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { BackgroundRequest } from "../../../src/core/jobs/background-queue.js";
 import { LATELY_MS } from "../../../src/core/jobs/client-activity.js";

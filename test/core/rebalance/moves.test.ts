@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../../src/core/ports.js";
-import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
+import { ALL_AGREEMENTS } from "../../../src/core/replica/agreement/acceptor.js";
+import { WHOLE_SHELF } from "../../../src/core/replica/buckets/shelf-records.js";
 import { HintStore } from "../../../src/core/replica/hints.js";
-import { WHOLE_SHELF } from "../../../src/core/replica/shelf-records.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { computeLayout, type Layout, partitionOf, replicasIn } from "../../../src/core/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../../src/core/ring/topology.js";

@@ -1,7 +1,7 @@
 /** Days of ordinary load on virtual time, by counts. The three hours between two votes take two seconds here. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
+import { KNOWN_CHANGE_BYTES } from "../../../src/core/crdt/agreement/known-changes.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { KNOWN_CHANGE_BYTES } from "../../../src/core/crdt/known-changes.js";
 import type { StoreEntry } from "../../../src/core/ports.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { utf8 } from "../../../src/util/bytes.js";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { writeStamp } from "../../../src/core/crdt/stamp.js";
 import type { StorageError, World, Write } from "../../../src/core/ports.js";
-import { agreementKeyOf } from "../../../src/core/replica/acceptor.js";
+import { agreementKeyOf } from "../../../src/core/replica/agreement/acceptor.js";
 import { DerivedWrites, type RecordChange, stateInRecord } from "../../../src/core/replica/derived.js";
 import { encodeRecord, encodeStorageKey, ownKey, ownRecord } from "../../../src/core/replica/storage-keys.js";
 import { Turn } from "../../../src/core/turn.js";

@@ -1,7 +1,7 @@
 /** The administrative paths: status, health, metrics and the description of the API, and never a page of Express. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import type { ReplicaCall } from "../../../src/core/coordinator/coordinator.js";
+import type { ReplicaCall } from "../../../src/core/coordinator/requests.js";
 import type { Log } from "../../../src/core/ports.js";
 import { type Answer, startEdge, type TestEdge } from "./harness.js";
 

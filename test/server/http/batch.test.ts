@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { after, before, beforeEach, test } from "node:test";
 import { contextText } from "../../../src/api/value-json.js";
-import type { Failure, FailureKind } from "../../../src/core/coordinator/coordinator.js";
+import type { Failure, FailureKind } from "../../../src/core/coordinator/requests.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import { eventually } from "../../eventually.js";
 import { ACTOR, type Answer, NOW_MS, startEdge, type TestEdge } from "./harness.js";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { type TestContext, test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { VALUE_JSON } from "../../../src/core/crdt/redis-value.js";
+import { VALUE_JSON } from "../../../src/core/crdt/redis/redis-value.js";
 import type { ChangesOutcome, ChangesRequest } from "../../../src/core/feed/feed-api.js";
 import { hashOfToken, tokenLine } from "../../../src/server/edge/tokens.js";
 import { boundText } from "../../../src/server/http/feed/change-json.js";

@@ -1,7 +1,7 @@
 /** What a put with `ttl=keep` makes of its read, and the expiry of merged siblings, on a fake node. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { failureBeforeSending, type ReadOutcome, type ReadRequest } from "../../../src/core/coordinator/coordinator.js";
+import { failureBeforeSending, type ReadOutcome, type ReadRequest } from "../../../src/core/coordinator/requests.js";
 import type { Edge } from "../../../src/server/edge/edge.js";
 import { keepExpiries } from "../../../src/server/edge/kept-expiry.js";
 import { mergeSiblings } from "../../../src/server/edge/sibling-merges.js";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import fc from "fast-check";
-import type { Failure } from "../../../src/core/coordinator/coordinator.js";
+import type { Failure } from "../../../src/core/coordinator/requests.js";
 import { orderedToken } from "../../../src/core/replica/storage-keys.js";
 import { readPageToken } from "../../../src/server/http/routes/list.js";
 import { NO_BYTES, utf8, Writer } from "../../../src/util/bytes.js";

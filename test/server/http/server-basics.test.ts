@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { contextText } from "../../../src/api/value-json.js";
-import type { Failure, FailureKind, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { Failure, FailureKind, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { contextUpTo, EMPTY_CONTEXT, encodeContext } from "../../../src/core/crdt/causal-context.js";
 import { ACTOR, NOW_MS, REPLICAS, startEdge, type TestEdge } from "./harness.js";
 

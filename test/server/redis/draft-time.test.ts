@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { jsonOf, stringValue } from "../../../src/core/crdt/redis-value.js";
+import { jsonOf, stringValue } from "../../../src/core/crdt/redis/redis-value.js";
 import { timeOfDraft } from "../../../src/server/redis/draft-time.js";
 
 test("a key that consensus has kept is there for a node whose clock is ahead, unless a member is too old", () => {

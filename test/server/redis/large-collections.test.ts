@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { rankingOf } from "../../../src/core/crdt/redis-entries.js";
-import { countInRange, inRange, type Range } from "../../../src/core/crdt/redis-range.js";
-import { byScore, type Scored } from "../../../src/core/crdt/redis-ranking.js";
-import { type Collection, jsonOf, VALUE_JSON, type Value, valueIn } from "../../../src/core/crdt/redis-value.js";
+import { rankingOf } from "../../../src/core/crdt/redis/redis-entries.js";
+import { countInRange, inRange, type Range } from "../../../src/core/crdt/redis/redis-range.js";
+import { byScore, type Scored } from "../../../src/core/crdt/redis/redis-ranking.js";
+import { type Collection, jsonOf, VALUE_JSON, type Value, valueIn } from "../../../src/core/crdt/redis/redis-value.js";
 import { TimeSlices } from "../../../src/server/edge/queues/time-slices.js";
 import { editedJsonOf, lazyValueIn } from "../../../src/server/redis/json-entries.js";
 import { eventually } from "../../eventually.js";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
-import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";

@@ -14,7 +14,8 @@ import { conflictOf, parseSettings, settingsText } from "../../../src/core/membe
 import { type Buckets, bucketsOf } from "../../../src/core/node/buckets.js";
 import { LiveConfig } from "../../../src/core/node/live-config.js";
 import type { StoreEntry, Write } from "../../../src/core/ports.js";
-import { BucketPurge } from "../../../src/core/repair/bucket-purge.js";
+import { BucketPurge } from "../../../src/core/repair/buckets/bucket-purge.js";
+import { type StoredBucket, StoredBuckets } from "../../../src/core/replica/buckets/stored-buckets.js";
 import { Replica } from "../../../src/core/replica/replica.js";
 import {
   ALL_RECORDS,
@@ -23,7 +24,6 @@ import {
   encodeStorageKey,
   stateOfRecord,
 } from "../../../src/core/replica/storage-keys.js";
-import { type StoredBucket, StoredBuckets } from "../../../src/core/replica/stored-buckets.js";
 import { storedNameOf } from "../../../src/core/ring/generations.js";
 import { Ring } from "../../../src/core/ring/ring.js";
 import { putFirstLayout, startRefusals } from "../../../src/server/data-directory.js";

@@ -8,7 +8,7 @@
  * - with equal files and all nodes up, the bucket comes to work, or each remedy that the refusal names makes it work.
  */
 import assert from "node:assert/strict";
-import { isSameDefinition } from "../../../src/core/replica/stored-buckets.js";
+import { isSameDefinition } from "../../../src/core/replica/buckets/stored-buckets.js";
 import { LINES, type Line, NAME, settingsOf } from "./node-view.js";
 import { NODES, World } from "./world.js";
 

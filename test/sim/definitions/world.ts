@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { firstState, recoveredState } from "../../../src/core/cluster-log/founding.js";
 import { apply, type ClusterState, type Command } from "../../../src/core/cluster-log/state.js";
 import { settlementOf } from "../../../src/core/node/bucket-disputes.js";
-import { isSameDefinition, type StoredBucket } from "../../../src/core/replica/stored-buckets.js";
+import { isSameDefinition, type StoredBucket } from "../../../src/core/replica/buckets/stored-buckets.js";
 import { isDropped, isUnknownGeneration } from "../../../src/core/ring/generations.js";
 import { firstTopology } from "../../../src/core/ring/topology.js";
 import { type Line, layout, NAME, NodeView } from "./node-view.js";

@@ -7,11 +7,11 @@ import type { Mutant } from "./mutant.js";
 
 const PROPOSAL = "core/agreement/proposer.js";
 const JUDGE = "core/agreement/agreed-change.js";
-const ACCEPTOR = "core/replica/acceptor.js";
+const ACCEPTOR = "core/replica/agreement/acceptor.js";
 const COORDINATOR = "core/agreement/agreement.js";
 const RESTAMP = "core/agreement/restamp.js";
 const GATHER = "core/agreement/round-batching.js";
-const FLOOR = "core/replica/agreement-floor.js";
+const FLOOR = "core/replica/agreement/agreement-floor.js";
 const PAGES = "core/agreement/id-pages.js";
 const PAGE_INDEX = "core/agreement/page-index.js";
 const JOIN = "core/agreement/agreement-join.js";
@@ -97,7 +97,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "undecided-in-rows",
     defect: "an accepted state is stored in the row, from where syncs move it to others",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "is told as undecided"],
+    killedBy: ["core/replica/agreement/acceptor.test", "is told as undecided"],
     edits: [
       {
         file: ACCEPTOR,
@@ -111,7 +111,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "pruned-promise-is-forgotten",
     defect: "a record is deleted while its promise still counts",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "a record is deleted below the floor"],
+    killedBy: ["core/replica/agreement/acceptor.test", "a record is deleted below the floor"],
     edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs)\n", replace: "if (false)\n" }],
   },
   {
@@ -125,7 +125,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "floor-is-not-told",
     defect: "the others do not refuse the ballots that an owner with a new disk may have promised",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "an owner with a new disk may have promised"],
+    killedBy: ["core/replica/agreement/acceptor.test", "an owner with a new disk may have promised"],
     edits: [{ file: JOIN, find: "acceptor.raiseFloor(floorUs, ", replace: "acceptor.raiseFloor(0, " }],
   },
   {
@@ -251,42 +251,42 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "promise-above-stored-floor",
     defect: "a ballot is promised in memory before the floor above it is durable",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "needs a durable floor"],
+    killedBy: ["core/replica/agreement/acceptor.test", "needs a durable floor"],
     edits: [{ file: FLOOR, find: "ballot.timeUs > this.durableAheadUs", replace: "ballot.timeUs > this.aheadUs" }],
   },
   {
     name: "stored-floor-is-not-ahead",
     defect: "a restart forgets the promises in memory",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "in memory is kept"],
+    killedBy: ["core/replica/agreement/acceptor.test", "in memory is kept"],
     edits: [{ file: FLOOR, find: "Math.max(this.timeUs, this.aheadUs)", replace: "this.timeUs" }],
   },
   {
     name: "damaged-floor-is-zero",
     defect: "a damaged floor forgets the promises in memory",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "in memory is kept"],
+    killedBy: ["core/replica/agreement/acceptor.test", "in memory is kept"],
     edits: [{ file: ACCEPTOR, find: "this.floor.recover();", replace: "" }],
   },
   {
     name: "promise-in-memory-is-not-reported",
     defect: "a move does not learn of the promises in memory",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "in memory is kept"],
+    killedBy: ["core/replica/agreement/acceptor.test", "in memory is kept"],
     edits: [{ file: ACCEPTOR, find: "this.notePromise(ballot);", replace: "" }],
   },
   {
     name: "accept-drops-later-promise",
     defect: "an accept that becomes durable removes a later promise",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "in memory outlasts"],
+    killedBy: ["core/replica/agreement/acceptor.test", "in memory outlasts"],
     edits: [{ file: FLOOR, find: "this.promiseFor(storageKey) === promise", replace: "true" }],
   },
   {
     name: "vote-is-told-early",
     defect: "a promise tells of an accepted state that is not durable",
     walk: "agreement",
-    killedBy: ["core/replica/acceptor.test", "in memory outlasts"],
+    killedBy: ["core/replica/agreement/acceptor.test", "in memory outlasts"],
     edits: [{ file: ACCEPTOR, find: "if (present.isDecided)", replace: "if (true)" }],
   },
   {
@@ -345,7 +345,13 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "a new page removes pages that are still needed",
     walk: "agreement",
     killedBy: ["core/agreement/id-pages.test", "has a promised ballot"],
-    edits: [{ file: "core/replica/page-records.js", find: "passedMs - OVERDUE_MS", replace: "passedMs + OVERDUE_MS" }],
+    edits: [
+      {
+        file: "core/replica/agreement/page-records.js",
+        find: "passedMs - OVERDUE_MS",
+        replace: "passedMs + OVERDUE_MS",
+      },
+    ],
   },
   {
     name: "pages-complete-for-good",

@@ -1,10 +1,10 @@
-/** Defects of clears: one for each rule of core/replica/marks.ts and each step of core/coordinator/clear.ts. */
+/** Defects of clears: one for each rule of core/replica/rows/marks.ts and each step of core/coordinator/rows/clear.ts. */
 import type { Script } from "../../../src/sim/script/script.js";
 import type { DirectedMutant, Mutant } from "./mutant.js";
 
-const CLEAR = "core/coordinator/clear.js";
+const CLEAR = "core/coordinator/rows/clear.js";
 const REPLICA = "core/replica/replica.js";
-const TESTS = "core/coordinator/clear.test";
+const TESTS = "core/coordinator/rows/clear.test";
 
 const hasClears = ({ steps }: Script) => steps.some(({ deed }) => "clear" in deed);
 
@@ -31,9 +31,9 @@ export const DIRECTED_CLEAR_MUTANTS: readonly DirectedMutant[] = [
     defect: "a page of a range comes without the mark of its key",
     killedBy: [TESTS, "from a forward range"],
     edits: [
-      { file: "core/replica/scan.js", find: "[{ sort: NO_BYTES, state: mark.encode() }, ...", replace: "[..." },
+      { file: "core/replica/listing/scan.js", find: "[{ sort: NO_BYTES, state: mark.encode() }, ...", replace: "[..." },
       {
-        file: "core/replica/scan.js",
+        file: "core/replica/listing/scan.js",
         find: "next: isAtEnd ? undefined : next,",
         replace: "next: isAtEnd || sent.length === 0 ? undefined : next,",
       },
@@ -73,10 +73,10 @@ export const DIRECTED_CLEAR_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "reverse-page-cut-as-forward",
     defect: "a page of a reverse range is cut at the lowest end of the owners' pages, as a forward one is",
-    killedBy: ["core/coordinator/range.test", "a reverse page is cut at the highest end"],
+    killedBy: ["core/coordinator/rows/range.test", "a reverse page is cut at the highest end"],
     edits: [
       {
-        file: "core/coordinator/range.js",
+        file: "core/coordinator/rows/range.js",
         find: "compareBytes(end, other) > 0",
         replace: "compareBytes(end, other) < 0",
       },
@@ -87,7 +87,11 @@ export const DIRECTED_CLEAR_MUTANTS: readonly DirectedMutant[] = [
     defect: "an owner forgets in a restart how high the stamps of its cells are",
     killedBy: [TESTS, "from a clock that is ahead"],
     edits: [
-      { file: "core/replica/cell-stamps.js", find: "this.highestUs = this.storedUs;", replace: "this.highestUs = 0;" },
+      {
+        file: "core/replica/rows/cell-stamps.js",
+        find: "this.highestUs = this.storedUs;",
+        replace: "this.highestUs = 0;",
+      },
     ],
   },
 ];

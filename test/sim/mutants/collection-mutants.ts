@@ -1,12 +1,12 @@
 /** The cache of collections and conditional reads, each time without one of their guards. */
 import type { Edit, Mutant } from "./mutant.js";
 
-const CACHE = "core/replica/collection-cache.js";
+const CACHE = "core/replica/packed/collection-cache.js";
 const REPLICA = "core/replica/replica.js";
 
 function mutant(name: string, defect: string, edit: Edit, words: string): Mutant {
   const needs: Mutant["needs"] = ({ shape }) => shape.cacheBounds !== undefined;
-  const killedBy = ["core/coordinator/conditional-read.test", words] as const;
+  const killedBy = ["core/coordinator/packed/conditional-read.test", words] as const;
   return { name: `collection-${name}`, defect, edits: [edit], needs, killedBy };
 }
 

@@ -56,7 +56,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     killedBy: ["core/coordinator/deletes.test", "a later write stays, whichever clock is ahead"],
     edits: [
       {
-        file: "core/coordinator/coordinator.js",
+        file: "core/coordinator/requests.js",
         find: "return seen === undefined ? undefined : stampAfter(seen);",
         replace: "return undefined;",
       },

@@ -2,7 +2,7 @@
 import type { DirectedMutant } from "./mutant.js";
 
 const JOURNALS = "core/feed/journals.js";
-const RANGE = "core/coordinator/range.js";
+const RANGE = "core/coordinator/rows/range.js";
 const STRIPPED = "core/crdt/stripped.js";
 
 const DEAD = "core/dead-values.test";

@@ -4,7 +4,7 @@ import type { DirectedMutant } from "./mutant.js";
 const BUCKETS = "core/node/buckets.js";
 const DISPUTES = "core/node/bucket-disputes.js";
 const SEARCH = "sim/definitions/search.test";
-const SHELF = "core/repair/shelf.test";
+const SHELF = "core/repair/buckets/shelf.test";
 
 function mutant(
   name: string,
@@ -55,7 +55,7 @@ export const DEFINITION_MUTANTS: readonly DirectedMutant[] = [
     "deletes-misfits",
     "rows that do not fit their bucket are deleted",
     [SEARCH, "rows from before a creation"],
-    ["core/repair/bucket-purge.js", "if (isSound && !isMeantByDrop)", "if (false)"],
+    ["core/repair/buckets/bucket-purge.js", "if (isSound && !isMeantByDrop)", "if (false)"],
   ),
   mutant(
     "drops-lost-generations",

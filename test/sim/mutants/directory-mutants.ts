@@ -1,9 +1,9 @@
 /** Defects of the key directory. */
 import type { DirectedMutant } from "./mutant.js";
 
-const DIRECTORY = "core/replica/directory.js";
-const UPKEEP = "core/replica/directory-upkeep.js";
-const TESTS = "core/replica/directory.test";
+const DIRECTORY = "core/replica/listing/directory.js";
+const UPKEEP = "core/replica/listing/directory-upkeep.js";
+const TESTS = "core/replica/listing/directory.test";
 
 export const DIRECTORY_MUTANTS: readonly DirectedMutant[] = [
   {

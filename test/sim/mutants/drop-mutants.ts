@@ -72,7 +72,7 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "fences-by-ballots",
     "new fencing tokens exceed only the old ballots",
-    ["core/replica/acceptor.js", "later(accepted.version, accepted.slot?.attempt ?? NO_STAMP)", "NO_STAMP"],
+    ["core/replica/agreement/acceptor.js", "later(accepted.version, accepted.slot?.attempt ?? NO_STAMP)", "NO_STAMP"],
     "token of a put",
   ),
   mutant(

@@ -32,13 +32,13 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "range-expires-by-its-clock",
     defect: "a range leaves out due cells without consensus",
-    edits: [{ file: "core/coordinator/range.js", find: "this.noteDueCells(nowMs)", replace: "this.tally.merged" }],
+    edits: [{ file: "core/coordinator/rows/range.js", find: "this.noteDueCells(nowMs)", replace: "this.tally.merged" }],
     killedBy: [CLUSTERS, "what a range has seen"],
   },
   {
     name: "listing-ignores-expiry",
     defect: "a listing does not read the keys that are due",
-    edits: [{ file: "core/replica/scan.js", find: "isDue(state,", replace: "isDue(undefined," }],
+    edits: [{ file: "core/replica/listing/scan.js", find: "isDue(state,", replace: "isDue(undefined," }],
     killedBy: [CLUSTERS, "what a listing has seen"],
   },
   {
@@ -134,7 +134,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "ttl-bars-no-release",
     defect: "earlier releases may open a store with an expiry",
-    edits: [{ file: "core/crdt/agreed.js", find: '[...abilities, "agreed-expiry"]', replace: "abilities" }],
+    edits: [{ file: "core/crdt/agreement/agreed.js", find: '[...abilities, "agreed-expiry"]', replace: "abilities" }],
     killedBy: [CLUSTERS, "until all members know"],
   },
   {

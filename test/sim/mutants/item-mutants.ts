@@ -29,7 +29,7 @@ export const ITEM_MUTANTS: readonly DirectedMutant[] = [
     name: "large-bucket-passes-for-empty",
     defect: "a new index skips the rows of a bucket that the key directory does not cover",
     killedBy: ["core/indexes/index-upkeep.test", "does not pass for empty"],
-    edits: [{ file: "core/replica/directory.js", find: " && this.upkeep.isComplete(bucket);", replace: ";" }],
+    edits: [{ file: "core/replica/listing/directory.js", find: " && this.upkeep.isComplete(bucket);", replace: ";" }],
   },
   {
     name: "deleted-table-takes-writes",

@@ -123,8 +123,10 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "copy-is-a-vote",
     defect: "an owner says that it has accepted a state which it has only copied, under a ballot that it must refuse",
-    edits: [{ file: "core/replica/acceptor.js", find: "before.isCopy ? NO_STAMP", replace: "false ? NO_STAMP" }],
-    killedBy: ["core/replica/acceptor.test", "copied"],
+    edits: [
+      { file: "core/replica/agreement/acceptor.js", find: "before.isCopy ? NO_STAMP", replace: "false ? NO_STAMP" },
+    ],
+    killedBy: ["core/replica/agreement/acceptor.test", "copied"],
   },
   {
     name: "copies-are-a-majority",

@@ -4,7 +4,7 @@ import type { DirectedMutant } from "./mutant.js";
 
 const CHOICE = "core/agreement/last-proposers.js";
 const PROPOSER = "core/agreement/proposer.js";
-const ACCEPTOR = "core/replica/acceptor.js";
+const ACCEPTOR = "core/replica/agreement/acceptor.js";
 const FOLLOWING = "core/agreement/transactions/last-proposers.test";
 const LOCKS = "core/agreement/transactions/accepted-locks.test";
 

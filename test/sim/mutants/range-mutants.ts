@@ -2,10 +2,10 @@
 import type { Script } from "../../../src/sim/script/script.js";
 import { type Mutant, withFault } from "./mutant.js";
 
-const RANGE = "core/coordinator/range.js";
-const RANGE_PAGE = "core/coordinator/range.js";
-const ROW = "core/crdt/row.js";
-const RANGES = "core/replica/scan.js";
+const RANGE = "core/coordinator/rows/range.js";
+const RANGE_PAGE = "core/coordinator/rows/range.js";
+const ROW = "core/crdt/rows/row.js";
+const RANGES = "core/replica/listing/scan.js";
 
 const hasRanges = ({ steps }: Script) => steps.some(({ deed }) => "range" in deed);
 
@@ -14,7 +14,7 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     name: "page-goes-on-past-the-shortest",
     defect: "a page of a range does not end where the shortest page of its owners ends",
     needs: hasRanges,
-    killedBy: ["core/coordinator/range.test", "exactly where the shortest page ends"],
+    killedBy: ["core/coordinator/rows/range.test", "exactly where the shortest page ends"],
     edits: [
       {
         file: RANGE_PAGE,
@@ -33,7 +33,7 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     name: "page-of-the-dead-is-the-end",
     defect: "a page with fewer cells than its limit counts as the last one, even if more cells follow",
     needs: hasRanges,
-    killedBy: ["core/coordinator/range.test", "if nearly all cells are deleted"],
+    killedBy: ["core/coordinator/rows/range.test", "if nearly all cells are deleted"],
     edits: [
       { file: RANGE, find: "if (next === undefined)\n            return this.respond", replace: "return this.respond" },
     ],

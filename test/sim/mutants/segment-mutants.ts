@@ -3,7 +3,7 @@ import type { DirectedMutant } from "./mutant.js";
 
 const SEGMENTS = "core/replica/merkle/segments.js";
 const CROWDED = "core/repair/crowded-block.js";
-const WIDE_ROWS = "core/repair/wide-rows.test";
+const WIDE_ROWS = "core/repair/rows/wide-rows.test";
 
 export const SEGMENT_MUTANTS: readonly DirectedMutant[] = [
   {

@@ -81,7 +81,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: "upkeep-ignores-slots",
     defect: "nothing finds the slots that nobody meets",
     walk: "transactions",
-    edits: [{ file: "core/replica/acceptor.js", find: "inRecord?.slot !== undefined", replace: "false" }],
+    edits: [{ file: "core/replica/agreement/acceptor.js", find: "inRecord?.slot !== undefined", replace: "false" }],
   },
   {
     name: "locks-below-the-version",
@@ -145,8 +145,8 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "slots-are-collected",
     defect: "a tombstone with a slot counts as dead",
-    killedBy: ["core/crdt/agreed.test", "keep a tombstone"],
-    edits: [{ file: "core/crdt/agreed.js", find: " && state.slot === undefined", replace: "" }],
+    killedBy: ["core/crdt/agreement/agreed.test", "keep a tombstone"],
+    edits: [{ file: "core/crdt/agreement/agreed.js", find: " && state.slot === undefined", replace: "" }],
   },
   {
     name: "lost-means-aborted",

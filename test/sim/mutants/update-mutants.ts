@@ -9,10 +9,10 @@ const CAUSAL = "core/crdt/dot-store.js";
 const SET = "core/crdt/set.js";
 const SHARDS = "core/crdt/counter.js";
 const EDITS = "core/crdt/map.js";
-const WITH_IDS = "core/crdt/idempotency.js";
-const SURPLUS = "core/repair/surplus-ids.js";
+const WITH_IDS = "core/crdt/idempotency/idempotency.js";
+const SURPLUS = "core/repair/idempotency/surplus-ids.js";
 const APPLIER = "core/replica/apply-update.js";
-const INCREMENTS = "core/coordinator/coalesced-increments.js";
+const INCREMENTS = "core/coordinator/batching/coalesced-increments.js";
 const REPLICA = "core/replica/replica.js";
 const COORDINATOR = "core/coordinator/update.js";
 
@@ -185,14 +185,14 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "mints-of-one-id-both-count",
     defect: "two updates with one id, made at owners that did not know of each other, both count",
     needs: ({ steps }) => steps.some(({ deed }) => "change" in deed && deed.change.isNamed),
-    killedBy: ["core/crdt/idempotency.test", "an increment that two owners applied counts once"],
+    killedBy: ["core/crdt/idempotency/idempotency.test", "an increment that two owners applied counts once"],
     edits: [{ file: WITH_IDS, find: "const { rename, seenIn } = inner;", replace: "return state;" }],
   },
   {
     name: "late-state-adds-up-itself",
     defect: "a state from before ids were forgotten adds up its own increments, and the larger sum wins",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.long", "changes no value of a counter"],
+    killedBy: ["core/crdt/idempotency/forgetting-model.long", "changes no value of a counter"],
     edits: [
       {
         file: WITH_IDS,
@@ -205,63 +205,63 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "renamed-sum-counts-as-removed",
     defect: "a sum is dropped when its last increment has moved to an earlier stamp",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.long", "change of a counter arrives after it is forgotten"],
+    killedBy: ["core/crdt/idempotency/forgetting-model.long", "change of a counter arrives after it is forgotten"],
     edits: [{ file: SHARDS, find: " || isRenamed(sum)", replace: "" }],
   },
   {
     name: "falling-sums-count-as-grown",
     defect: "decrements are added up after one vote beside an earlier release",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.long", "one vote on a counter is enough only if"],
+    killedBy: ["core/crdt/idempotency/forgetting-model.long", "one vote on a counter is enough only if"],
     edits: [{ file: WITH_IDS, find: "by >= 0n", replace: "true" }],
   },
   {
     name: "reset-sums-count-as-grown",
     defect: "what a delete has left is added up after one vote beside an earlier release",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.long", "one vote on a counter is enough only if"],
+    killedBy: ["core/crdt/idempotency/forgetting-model.long", "one vote on a counter is enough only if"],
     edits: [{ file: WITH_IDS, find: "amounts.length === count", replace: "true" }],
   },
   {
     name: "one-vote-beside-any-release",
     defect: "ids are forgotten after one vote, whichever releases the members run",
     needs: withChangesOf("counter"),
-    killedBy: ["core/repair/surplus-ids.test", "beside an earlier release"],
+    killedBy: ["core/repair/idempotency/surplus-ids.test", "beside an earlier release"],
     edits: [{ file: SURPLUS, find: "doAllKeepSums() ||", replace: "true ||" }],
   },
   {
     name: "surplus-waits-for-repair",
     defect: "nobody repairs a busy key whose owners disagree on its old ids",
     needs: withChangesOf("counter"),
-    killedBy: ["core/repair/surplus-ids.test", "only one owner has"],
+    killedBy: ["core/repair/idempotency/surplus-ids.test", "only one owner has"],
     edits: [{ file: SURPLUS, find: "this.deps.repairRecord(storageKey, onDone)", replace: "onDone()" }],
   },
   {
     name: "further-changes-share-a-stamp",
     defect: "the increments of a shared write all get the first stamp",
     needs: withChangesOf("counter"),
-    killedBy: ["core/coordinator/shared-increments.test", "fifty increments"],
+    killedBy: ["core/coordinator/batching/shared-increments.test", "fifty increments"],
     edits: [{ file: APPLIER, find: "{ ...next, stamp }", replace: "{ ...next, stamp: first }" }],
   },
   {
     name: "reused-id-fails-others",
     defect: "one reused id fails all increments of a shared write",
     needs: withChangesOf("counter"),
-    killedBy: ["core/coordinator/shared-increments.test", "fails alone"],
+    killedBy: ["core/coordinator/batching/shared-increments.test", "fails alone"],
     edits: [{ file: INCREMENTS, find: '"id-reused", ', replace: "" }],
   },
   {
     name: "shared-write-beside-any-release",
     defect: "increments with ids share a write that an owner cannot read",
     needs: withChangesOf("counter"),
-    killedBy: ["core/coordinator/shared-increments.test", "earlier release"],
+    killedBy: ["core/coordinator/batching/shared-increments.test", "earlier release"],
     edits: [{ file: INCREMENTS, find: 'deps.can(node, "further-changes")', replace: "true" }],
   },
   {
     name: "surplus-forgotten-alone",
     defect: "the leader forgets ids without asking the other owners",
     needs: withChangesOf("counter"),
-    killedBy: ["core/repair/surplus-ids.test", "while an owner is down"],
+    killedBy: ["core/repair/idempotency/surplus-ids.test", "while an owner is down"],
     edits: [
       {
         file: SURPLUS,

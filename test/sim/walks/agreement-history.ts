@@ -3,9 +3,9 @@
  * agreement-walk.ts.
  */
 
-import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
+import { type Agreed, agreed } from "../../../src/core/crdt/agreement/agreed.js";
+import { namesIn, PAGE_NAME_BYTES } from "../../../src/core/crdt/agreement/id-page.js";
 import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
-import { namesIn, PAGE_NAME_BYTES } from "../../../src/core/crdt/id-page.js";
 import { ID_BYTES } from "../../../src/core/crdt/operation.js";
 import { compareStamps, type Stamp } from "../../../src/core/crdt/stamp.js";
 import type { NodeId } from "../../../src/core/ports.js";

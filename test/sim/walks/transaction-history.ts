@@ -6,7 +6,7 @@
  * no cycle (Adya 1999). Half a transaction makes one with the next read of its keys.
  */
 
-import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
+import { type Agreed, agreed } from "../../../src/core/crdt/agreement/agreed.js";
 
 export interface Operation {
   /** The number of the operation, which is also its value and its id. */

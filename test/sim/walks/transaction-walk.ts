@@ -7,7 +7,7 @@
  */
 
 import type { Limits } from "../../../src/core/config/limits.js";
-import { agreed } from "../../../src/core/crdt/agreed.js";
+import { agreed } from "../../../src/core/crdt/agreement/agreed.js";
 import type { Cancel, NodeId } from "../../../src/core/ports.js";
 import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { Entry, Reply, Request } from "../../../src/core/rpc/messages.js";

@@ -3,7 +3,7 @@
  */
 
 import { RequestTime } from "../../../util/request-time.js";
-import { type CoordinatorDeps, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/coordinator.js";
+import { type CoordinatorDeps, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/requests.js";
 import { write } from "../../coordinator/write.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
 import { RequestTicket, ticketKeyOf } from "./request-ticket.js";

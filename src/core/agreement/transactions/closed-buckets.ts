@@ -8,18 +8,18 @@
  */
 
 import { bytesToMapKey } from "../../../util/bytes.js";
-import { agreed } from "../../crdt/agreed.js";
+import { agreed } from "../../crdt/agreement/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
 import type { Read, StoreEntry } from "../../ports.js";
 import type { SyncDeps } from "../../repair/blocks.js";
 import { isPossibleStorageKey } from "../../repair/scrub.js";
-import { storageKeyOfAgreement } from "../../replica/acceptor.js";
-import { type BucketWalk, type BucketWalkDeps, walkInSteps } from "../../replica/bucket-walk.js";
+import { storageKeyOfAgreement } from "../../replica/agreement/acceptor.js";
+import { isPageKey } from "../../replica/agreement/page-records.js";
+import { type BucketWalk, type BucketWalkDeps, walkInSteps } from "../../replica/buckets/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../../replica/derived.js";
-import { isPageKey } from "../../replica/page-records.js";
 import { ownsAt } from "../../replica/readiness.js";
 
 type ClosedBucketsDeps = BucketWalkDeps &

@@ -4,7 +4,7 @@
  */
 
 import { MalformedBytes } from "../../../util/bytes.js";
-import { agreed, NO_VERSION } from "../../crdt/agreed.js";
+import { agreed, NO_VERSION } from "../../crdt/agreement/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import { type Storage, StorageDamage } from "../../ports.js";
 import { stateOfRecord } from "../../replica/storage-keys.js";

@@ -3,7 +3,7 @@
  * and come again. Instead they share the round that frees it. To their senders this is like a slow network. Pure.
  */
 
-import type { Slot } from "../../crdt/slot.js";
+import type { Slot } from "../../crdt/agreement/slot.js";
 import { compareStamps } from "../../crdt/stamp.js";
 import type { QueuedRequest } from "../agreed-change.js";
 

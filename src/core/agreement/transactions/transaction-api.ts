@@ -3,7 +3,7 @@
  */
 
 import type { Allowance } from "../../coordinator/allowance.js";
-import type { Checked, Failed, ReadRequest } from "../../coordinator/coordinator.js";
+import type { Checked, Failed, ReadRequest } from "../../coordinator/requests.js";
 import type { Context } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import type { ChangeId, Delete, Put } from "../../crdt/operation.js";

@@ -14,8 +14,8 @@ import {
   type Failure,
   type FailureKind,
   failureBeforeSending,
-} from "../../coordinator/coordinator.js";
-import type { Slot } from "../../crdt/slot.js";
+} from "../../coordinator/requests.js";
+import type { Slot } from "../../crdt/agreement/slot.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { Tickets } from "../tickets/tickets.js";

@@ -6,6 +6,7 @@
 import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
 import { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
+import { planFor } from "../../coordinator/quorum.js";
 import {
   type Failed,
   type Failure,
@@ -15,8 +16,7 @@ import {
   locate,
   locateRecord,
   refusalToBegin,
-} from "../../coordinator/coordinator.js";
-import { planFor } from "../../coordinator/quorum.js";
+} from "../../coordinator/requests.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import { publicNameOf } from "../../ring/generations.js";

@@ -9,8 +9,8 @@
 
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
-import type { CoordinatorDeps } from "../../coordinator/coordinator.js";
-import { NO_VERSION } from "../../crdt/agreed.js";
+import type { CoordinatorDeps } from "../../coordinator/requests.js";
+import { NO_VERSION } from "../../crdt/agreement/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
 import type { Caller } from "../../rpc/ticket-messages.js";

@@ -10,9 +10,9 @@
 import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
 import type { Write } from "../../ports.js";
+import { isPageKey } from "../../replica/agreement/page-records.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
-import { isPageKey } from "../../replica/page-records.js";
 import { digestOfRecord } from "../../replica/storage-keys.js";
 import type { Tombstones } from "../../replica/tombstones.js";
 import type { LayoutHistory } from "../../ring/topology.js";

@@ -2,7 +2,7 @@
  * BatchGetItem and BatchWriteItem. A batch is checked as a whole before any of it runs. The items that fail then are
  * returned as unprocessed, unless all have failed.
  */
-import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
+import type { ReadOutcome } from "../../../core/coordinator/requests.js";
 import { isObject } from "../../../util/json-value.js";
 import { DynamoError, excerpt, invalid } from "../errors.js";
 import { GET_MEMBERS } from "../expressions/parameters.js";

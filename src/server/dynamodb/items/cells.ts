@@ -13,8 +13,8 @@ import type {
   TransactRequest,
 } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Level } from "../../../core/config/limits.js";
-import type { BatchOutcome } from "../../../core/coordinator/batch.js";
-import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/coordinator.js";
+import type { BatchOutcome } from "../../../core/coordinator/batching/batch.js";
+import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
 import type { BackgroundRequest } from "../../../core/jobs/background-queue.js";

@@ -1,7 +1,7 @@
 /**
  * The errors of operations on items that are no fault of the request.
  */
-import type { Failure } from "../../../core/coordinator/coordinator.js";
+import type { Failure } from "../../../core/coordinator/requests.js";
 import { DynamoError } from "../errors.js";
 import { errorOfFailure } from "../failures.js";
 

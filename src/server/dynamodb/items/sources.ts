@@ -1,8 +1,8 @@
 /**
  * Where the items of a page come from: the cells of one key, the entries of an index, or the listing of a bucket.
  */
-import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
-import type { RangeOutcome } from "../../../core/coordinator/range.js";
+import type { ListOutcome, ListPosition } from "../../../core/coordinator/listing/list.js";
+import type { RangeOutcome } from "../../../core/coordinator/rows/range.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import type { IndexQuery } from "../../../core/indexes/terms.js";
 import { orderedToken, positionAfter, TOKEN_MAX } from "../../../core/replica/storage-keys.js";

@@ -4,9 +4,9 @@
  */
 
 import type { Level } from "../../../core/config/limits.js";
-import type { Failed, ReadOutcome, WriteOutcome } from "../../../core/coordinator/coordinator.js";
-import type { RangeOutcome } from "../../../core/coordinator/range.js";
-import { NO_VERSION } from "../../../core/crdt/agreed.js";
+import type { Failed, ReadOutcome, WriteOutcome } from "../../../core/coordinator/requests.js";
+import type { RangeOutcome } from "../../../core/coordinator/rows/range.js";
+import { NO_VERSION } from "../../../core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import type { Op } from "../../../core/crdt/operation.js";

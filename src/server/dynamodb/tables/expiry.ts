@@ -3,9 +3,9 @@
  * Until then it stays visible, as in DynamoDB.
  */
 
-import type { BatchOutcome } from "../../../core/coordinator/batch.js";
-import type { WriteRequest } from "../../../core/coordinator/coordinator.js";
-import { NO_VERSION } from "../../../core/crdt/agreed.js";
+import type { BatchOutcome } from "../../../core/coordinator/batching/batch.js";
+import type { WriteRequest } from "../../../core/coordinator/requests.js";
+import { NO_VERSION } from "../../../core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import { orderedText } from "../../../core/indexes/ordered-text.js";

@@ -9,7 +9,7 @@ import type {
   TransactionKey,
   TransactionWrite,
 } from "../../../core/agreement/transactions/transaction-api.js";
-import { NO_VERSION } from "../../../core/crdt/agreed.js";
+import { NO_VERSION } from "../../../core/crdt/agreement/agreed.js";
 import { lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import type { QueuePlace } from "./key-tickets.js";

@@ -5,7 +5,7 @@
 import { addressJson } from "../../../api/address.js";
 import type { ChangeResponse } from "../../../api/responses.js";
 import { storedJson } from "../../../api/value-json.js";
-import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
+import type { ReadOutcome } from "../../../core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { asBuffer } from "../../../util/bytes.js";

@@ -9,9 +9,9 @@
  */
 
 import type { KeyQuery } from "../../../api/parameters.js";
-import type { Failed, ReadOutcome, ReadRequest } from "../../../core/coordinator/coordinator.js";
-import type { ListedEntry, ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
-import type { RangeOutcome } from "../../../core/coordinator/range.js";
+import type { ListedEntry, ListOutcome, ListPosition } from "../../../core/coordinator/listing/list.js";
+import type { Failed, ReadOutcome, ReadRequest } from "../../../core/coordinator/requests.js";
+import type { RangeOutcome } from "../../../core/coordinator/rows/range.js";
 import { hasValue } from "../../../core/crdt/lattice.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";

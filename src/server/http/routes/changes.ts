@@ -11,7 +11,7 @@ import { badParameter, overloaded, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { CHANGE_PAGE, type ChangePageResponse, type ChangeResponse } from "../../../api/responses.js";
 import { wrappedType } from "../../../api/value-json.js";
-import type { Failed } from "../../../core/coordinator/coordinator.js";
+import type { Failed } from "../../../core/coordinator/requests.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal, ChangesRequest } from "../../../core/feed/feed-api.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Complete } from "../../edge/complete.js";

@@ -12,7 +12,7 @@ import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { ENVELOPE, type EnvelopeResponse, PROBLEM, SIBLINGS } from "../../../api/responses.js";
 import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
-import type { Failure, ReadRequest } from "../../../core/coordinator/coordinator.js";
+import type { Failure, ReadRequest } from "../../../core/coordinator/requests.js";
 import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { asBuffer } from "../../../util/bytes.js";

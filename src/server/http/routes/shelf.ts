@@ -1,12 +1,12 @@
 /**
- * The routes that count, read and discard the records on this node's shelf (core/repair/shelf.ts).
+ * The routes that count, read and discard the records on this node's shelf (core/repair/buckets/shelf.ts).
  */
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { DISCARDED_RECORDS, SHELF, SHELF_PAGE } from "../../../api/reports/shelf-reports.js";
 import type { StorageError, StoreEntry } from "../../../core/ports.js";
+import { shelfSpan } from "../../../core/replica/buckets/shelf-records.js";
 import { unlessDamaged } from "../../../core/replica/damage.js";
-import { shelfSpan } from "../../../core/replica/shelf-records.js";
 import { positionAfter } from "../../../core/replica/storage-keys.js";
 import { asBuffer, compareBytes, utf8 } from "../../../util/bytes.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";

@@ -18,7 +18,7 @@ import type {
   TransactionKey,
   TransactOutcome,
 } from "../../../core/agreement/transactions/transaction-api.js";
-import type { Failure } from "../../../core/coordinator/coordinator.js";
+import type { Failure } from "../../../core/coordinator/requests.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { withFields } from "../../../util/with-fields.js";

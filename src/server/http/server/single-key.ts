@@ -4,7 +4,7 @@
 
 import { type Address, keyAddress, splitTarget } from "../../../api/address.js";
 import { Problem } from "../../../api/problem.js";
-import type { ReadOutcome, WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
+import type { ReadOutcome, WriteOutcome, WriteRequest } from "../../../core/coordinator/requests.js";
 import type { DecodedGet, DecodedPut, KeyCodec } from "../../edge/exchange.js";
 import { decodeGet, type KeyHead, respondToRead } from "../routes/read-key.js";
 import { decodePut, respondToWrite } from "../routes/write-key.js";

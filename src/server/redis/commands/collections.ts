@@ -1,7 +1,7 @@
 /**
  * What the commands on hashes, sets and sorted sets have in common.
  */
-import type { Collection } from "../../../core/crdt/redis-value.js";
+import type { Collection } from "../../../core/crdt/redis/redis-value.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
 import { type Args, EDITS, type KeyCommand, onKey, type Plan, READS, reading } from "../command.js";

@@ -3,8 +3,8 @@
  */
 
 import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
-import { byScore } from "../../../core/crdt/redis-ranking.js";
-import { scoreText } from "../../../core/crdt/redis-value.js";
+import { byScore } from "../../../core/crdt/redis/redis-ranking.js";
+import { scoreText } from "../../../core/crdt/redis/redis-value.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
 import { TOO_LARGE } from "../atomic-changes.js";
 import {

@@ -8,7 +8,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { replicationFactor } from "../../../core/config/cluster.js";
 import type { Level } from "../../../core/config/limits.js";
-import type { ListPosition } from "../../../core/coordinator/list.js";
+import type { ListPosition } from "../../../core/coordinator/listing/list.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { STOOD_STILL } from "../../edge/caller-watch.js";
 import { Claim } from "../../edge/read-budget.js";

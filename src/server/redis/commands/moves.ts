@@ -3,7 +3,7 @@
  *
  * Their steps share variables. The first step sets them all, because the steps run again after a conflict.
  */
-import type { Value } from "../../../core/crdt/redis-value.js";
+import type { Value } from "../../../core/crdt/redis/redis-value.js";
 import { options } from "../arguments.js";
 import { type Args, type CommandStep, type Commands, DECIDES, EDITS, type Plan, READS, REPLACES } from "../command.js";
 import type { Draft } from "../draft.js";

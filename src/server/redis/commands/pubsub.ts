@@ -2,7 +2,7 @@
  * Publish and subscribe, on the channels that all clients of the cluster share (core/pubsub/pubsub.ts).
  */
 import { entryNameOf } from "../../../core/crdt/encoding.js";
-import { bytesOfText } from "../../../core/crdt/redis-value.js";
+import { bytesOfText } from "../../../core/crdt/redis/redis-value.js";
 import { type PublishedMessage, scopeOf } from "../../../core/pubsub/pubsub.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
 import type { Args, Commands, SessionCommand } from "../command.js";

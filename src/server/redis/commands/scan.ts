@@ -6,7 +6,7 @@
  * double keep all its digits.
  */
 
-import type { ListPosition } from "../../../core/coordinator/list.js";
+import type { ListPosition } from "../../../core/coordinator/listing/list.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { NO_BYTES } from "../../../util/bytes.js";
 import { matchesGlob } from "../../../util/glob.js";

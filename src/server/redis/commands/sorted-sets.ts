@@ -1,10 +1,10 @@
 /**
  * Commands on sorted sets. These are stored by member, and sorted only as far as a command needs it.
  */
-import { rankingOf } from "../../../core/crdt/redis-entries.js";
-import { countInRange, inRange, type Range } from "../../../core/crdt/redis-range.js";
-import type { Scored } from "../../../core/crdt/redis-ranking.js";
-import { scoreText } from "../../../core/crdt/redis-value.js";
+import { rankingOf } from "../../../core/crdt/redis/redis-entries.js";
+import { countInRange, inRange, type Range } from "../../../core/crdt/redis/redis-range.js";
+import type { Scored } from "../../../core/crdt/redis/redis-ranking.js";
+import { scoreText } from "../../../core/crdt/redis/redis-value.js";
 import { int64, integer, oneOf, options, type Pairs, pairs, parseDouble, SYNTAX } from "../arguments.js";
 import {
   type Args,

@@ -1,7 +1,7 @@
 /**
  * Commands on strings, and on the integers in them.
  */
-import type { Edit } from "../../../core/crdt/redis-value.js";
+import type { Edit } from "../../../core/crdt/redis/redis-value.js";
 import { expiry, int64, integer, oneOf, options, pairs, TIME_UNITS, type TimeUnit, wrongCount } from "../arguments.js";
 import {
   type Args,

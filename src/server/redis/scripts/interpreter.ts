@@ -7,7 +7,7 @@
  * nothing that one script has done reaches the next. After each script it checks for an overflow of the stack.
  */
 import type { LuaEngine } from "lua-redis-wasm";
-import { bytesOfText } from "../../../core/crdt/redis-value.js";
+import { bytesOfText } from "../../../core/crdt/redis/redis-value.js";
 import type { Protocol } from "../reply.js";
 import { CHANGED_TABLES, PRELUDE } from "./prelude.js";
 

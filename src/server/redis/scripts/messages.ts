@@ -3,7 +3,7 @@
  * nothing. So a script that is stopped has changed nothing, and a request can be sent again to a new thread.
  */
 import type { Content } from "../../../core/crdt/lattice.js";
-import type { Value } from "../../../core/crdt/redis-value.js";
+import type { Value } from "../../../core/crdt/redis/redis-value.js";
 import { contentBesideExpiry, lazyValueIn } from "../json-entries.js";
 import type { Invocation } from "./interpreter.js";
 

@@ -2,7 +2,7 @@
  * The messages of one call of a script. The script may run several times, so they are held back until its change is
  * stored, and only those of its last run are published.
  */
-import { bytesOfText } from "../../../core/crdt/redis-value.js";
+import { bytesOfText } from "../../../core/crdt/redis/redis-value.js";
 import { allowedChannel } from "../commands/pubsub.js";
 import { asRefusal } from "../reply.js";
 import type { Session } from "../session.js";

@@ -2,7 +2,7 @@
  * One run of a script in its thread: its commands work on copies of its keys, through the ordinary table of commands.
  */
 import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
-import type { Value } from "../../../core/crdt/redis-value.js";
+import type { Value } from "../../../core/crdt/redis/redis-value.js";
 import { integer } from "../arguments.js";
 import { TOO_LARGE } from "../atomic-changes.js";
 import {

@@ -11,7 +11,7 @@ import {
   latticeOfStoredType,
   type StoredBucket,
   storedTypeOf,
-} from "../../../core/replica/stored-buckets.js";
+} from "../../../core/replica/buckets/stored-buckets.js";
 import { storedNameOf } from "../../../core/ring/generations.js";
 import { BackupError } from "../backup-folder.js";
 import type { Coverage } from "./coverage.js";

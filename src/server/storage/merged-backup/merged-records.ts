@@ -9,13 +9,13 @@
  */
 
 import { written } from "../../../core/agreement/agreed-rules.js";
-import { type Agreed, agreed } from "../../../core/crdt/agreed.js";
-import { ClearMark } from "../../../core/crdt/clear-mark.js";
+import { type Agreed, agreed } from "../../../core/crdt/agreement/agreed.js";
+import type { Lock } from "../../../core/crdt/agreement/slot.js";
 import type { Lattice } from "../../../core/crdt/lattice.js";
-import type { Lock } from "../../../core/crdt/slot.js";
+import { ClearMark } from "../../../core/crdt/rows/clear-mark.js";
 import { compareStamps } from "../../../core/crdt/stamp.js";
 import type { NodeId } from "../../../core/ports.js";
-import { isPageKey } from "../../../core/replica/page-records.js";
+import { isPageKey } from "../../../core/replica/agreement/page-records.js";
 import {
   bucketIn,
   isSpan,

@@ -10,7 +10,8 @@ import {
 } from "../../../core/membership/peer-incarnations.js";
 import { INCARNATIONS_KEY } from "../../../core/node/wiring.js";
 import { type NodeId, StorageDamage } from "../../../core/ports.js";
-import { acceptedStateIn, agreementKeyOf, storageKeyOfAgreement } from "../../../core/replica/acceptor.js";
+import { acceptedStateIn, agreementKeyOf, storageKeyOfAgreement } from "../../../core/replica/agreement/acceptor.js";
+import { type StoredBucket, storedBuckets } from "../../../core/replica/buckets/stored-buckets.js";
 import { hintKey, hintOfRecord, partsOfHintKey } from "../../../core/replica/hint-index.js";
 import { lastReadyActorIn, lastReadyIn } from "../../../core/replica/readiness.js";
 import {
@@ -23,7 +24,6 @@ import {
   SPACE,
   stateOfRecord,
 } from "../../../core/replica/storage-keys.js";
-import { type StoredBucket, storedBuckets } from "../../../core/replica/stored-buckets.js";
 import { equalBytes, hasBit, NO_BYTES } from "../../../util/bytes.js";
 import { OpenChain, withBackup } from "../backup-entries.js";
 import {

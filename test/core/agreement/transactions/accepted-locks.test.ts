@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { READING } from "../../../../src/core/agreement/forwarded-proposal.js";
-import { locate } from "../../../../src/core/coordinator/coordinator.js";
-import { agreementKeyOf } from "../../../../src/core/replica/acceptor.js";
+import { locate } from "../../../../src/core/coordinator/requests.js";
+import { agreementKeyOf } from "../../../../src/core/replica/agreement/acceptor.js";
 import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { layoutFor } from "../../../../src/sim/topologies.js";
 import { keyOf, putOf, QUORUM, TransactionCluster, textIn } from "./transaction-cluster.js";

@@ -7,12 +7,12 @@ import type {
   TransactRequest,
 } from "../../../../src/core/agreement/transactions/transaction-api.js";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
-import type { Failed, ReadOutcome, WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/coordinator.js";
-import { type Agreed, agreed } from "../../../../src/core/crdt/agreed.js";
+import type { Failed, ReadOutcome, WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/requests.js";
+import { type Agreed, agreed } from "../../../../src/core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../../src/core/crdt/lattice.js";
 import type { NodeDeps } from "../../../../src/core/node/wiring.js";
-import { ALL_AGREEMENTS, storageKeyOfAgreement } from "../../../../src/core/replica/acceptor.js";
+import { ALL_AGREEMENTS, storageKeyOfAgreement } from "../../../../src/core/replica/agreement/acceptor.js";
 import { stateInRecord } from "../../../../src/core/replica/derived.js";
 import { ALL_RECORDS, keyIn } from "../../../../src/core/replica/storage-keys.js";
 import type { TransactionPhase } from "../../../../src/core/rpc/agreement-messages.js";

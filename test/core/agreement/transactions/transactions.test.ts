@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
-import { agreed, NO_VERSION } from "../../../../src/core/crdt/agreed.js";
+import { agreed, NO_VERSION } from "../../../../src/core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import { requiredAbilitiesIn } from "../../../../src/core/replica/required-abilities.js";
 import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";

@@ -1,7 +1,7 @@
 /** Writes, batches and transactions: under contention, after failures, and with what they report. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { failureBeforeSending } from "../../../../src/core/coordinator/coordinator.js";
+import { failureBeforeSending } from "../../../../src/core/coordinator/requests.js";
 import { addressOfKey } from "../../../../src/server/dynamodb/items/keys.js";
 import type { KeyType } from "../../../../src/server/dynamodb/tables/table.js";
 import type { Edge } from "../../../../src/server/edge/edge.js";

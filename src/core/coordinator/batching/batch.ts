@@ -1,0 +1,291 @@
+/**
+ * Batch: many reads and writes in one request, each with its own outcome.
+ *
+ * Every item takes the ordinary path of its key (read.ts, write.ts), with the same guarantees. Only messages and timers are
+ * shared (message-batching.ts). All items have one deadline: those that miss it fail, and the others have their outcome.
+ *
+ * The items run side by side, so a read may or may not see a write of the same batch. A large batch begins over several
+ * turns, so that other requests are served in between. Increments of one counter are one write; if their sum is refused as too
+ * large, each is written by itself.
+ */
+
+import { assert } from "../../../util/assert.js";
+import { bytesToMapKey } from "../../../util/bytes.js";
+import { ExactSum } from "../../../util/exact-sum.js";
+import { timeLeftMs } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
+import { isEmptyContext } from "../../crdt/causal-context.js";
+import { bytesOfView } from "../../crdt/lattice.js";
+import { SLICE_WEIGHT, type Slicing, weightOf } from "../../jobs/background-queue.js";
+import { read } from "../read.js";
+import {
+  type CoordinatorDeps,
+  failureBeforeSending,
+  type ReadOutcome,
+  type ReadRequest,
+  type WriteOutcome,
+  type WriteRequest,
+} from "../requests.js";
+import { write } from "../write.js";
+import { GroupingClock, MessageBatcher } from "./message-batching.js";
+
+/** One write for one or more items of the batch. Several items are increments, and the write is their sum. */
+export interface BatchWrite {
+  readonly request: WriteRequest;
+  readonly items: readonly number[];
+}
+
+interface Sum {
+  readonly first: WriteRequest;
+  readonly items: number[];
+  readonly amount: ExactSum;
+}
+
+/**
+ * The writes of a batch, with one write for all increments of a counter, in the order of their first items. An increment
+ * that would take the sum beyond the safe integers begins another one.
+ */
+export function batchWrites(writes: readonly WriteRequest[]): BatchWrite[] {
+  const all: Sum[] = [];
+  const sums = new OpenSums();
+  for (const [index, request] of writes.entries()) {
+    const by = amountToSum(request);
+    let sum = by === undefined ? undefined : sums.of(request);
+    if (by === undefined || !sum?.amount.fits(by)) {
+      sum = { first: request, items: [], amount: new ExactSum() };
+      all.push(sum);
+      if (by !== undefined) sums.open(sum);
+    }
+    sum.items.push(index);
+    sum.amount.add(by ?? 0);
+  }
+  return all.map(({ first, items, amount }) => {
+    return { request: items.length === 1 ? first : { ...first, op: { kind: "add", by: amount.total } }, items };
+  });
+}
+
+/**
+ * The amount of an increment that may be summed with others; undefined for any other write. A replica keeps the id of
+ * an increment and stamps it above its context, so those are never summed. Nor are those of a row's cells.
+ */
+export function amountToSum({ op, id, sort, context }: WriteRequest): number | undefined {
+  return op.kind === "add" && id === undefined && sort === undefined && isEmptyContext(context) ? op.by : undefined;
+}
+
+/** The sums to which increments can still be added, by counter. */
+class OpenSums {
+  private readonly byName = new Map<string, Sum>();
+  /** A shortcut: many items of a large batch have the same object as their key, and then need no name. */
+  private readonly byKey = new Map<Uint8Array, Sum>();
+
+  of(request: WriteRequest): Sum | undefined {
+    const known = this.byKey.get(request.key);
+    if (known !== undefined && isAlike(known.first, request)) return known;
+    const named = this.byName.get(sumNameOf(request));
+    if (named !== undefined) this.byKey.set(request.key, named);
+    return named;
+  }
+
+  open(sum: Sum): void {
+    this.byName.set(sumNameOf(sum.first), sum);
+    this.byKey.set(sum.first.key, sum);
+  }
+}
+
+/** Whether two increments of the same key can be summed. */
+function isAlike(a: WriteRequest, b: WriteRequest): boolean {
+  return a === b || (a.bucket === b.bucket && a.level === b.level && a.timeoutMs === b.timeoutMs);
+}
+
+/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
+function sumNameOf({ bucket, key, level, timeoutMs }: WriteRequest): string {
+  return `${bucket}/${level}/${timeoutMs}/${bytesToMapKey(key)}`;
+}
+
+export interface BatchRequest {
+  readonly reads: readonly ReadRequest[];
+  /**
+   * The writes. Only increments, which have no order, may name a key twice. Two other writes of one key would each be
+   * stamped again when superseded, and the earlier one might win.
+   */
+  readonly writes: readonly WriteRequest[];
+}
+
+/** The outcomes of a batch's items, in the order of the request. */
+export interface BatchOutcome {
+  readonly reads: readonly ReadOutcome[];
+  readonly writes: readonly WriteOutcome[];
+}
+
+/** Sums increments of several clients; see coalesced-increments.ts. */
+interface IncrementCoalescer {
+  /** Takes a write that can be shared, and calls `done` exactly once. Returns false for any other write. */
+  take(request: WriteRequest, done: (outcome: WriteOutcome) => void, deps: CoordinatorDeps): boolean;
+}
+
+/** The parts of a coordinator that shares messages and timers between its requests. */
+export interface BatchingDeps extends CoordinatorDeps {
+  readonly messages: MessageBatcher;
+}
+
+/** For `onFull` see `MessageBatcherHost`. */
+export function withSharedMessages(deps: CoordinatorDeps, onFull: () => void): BatchingDeps {
+  const clock = new GroupingClock(deps.clock, deps.later);
+  const { call, limits, later } = deps;
+  const messages = new MessageBatcher({ call, clock, limits, later, onFull });
+  return withFields(deps, { clock, messages, call: messages.call, copies: undefined });
+}
+
+/** Runs all items; `done` is called exactly once, when the last of them has its outcome. */
+export function batch(
+  deps: CoordinatorDeps,
+  request: BatchRequest,
+  done: (outcome: BatchOutcome) => void,
+  increments?: IncrementCoalescer,
+  slicing?: Slicing,
+): void {
+  if (request.reads.length + request.writes.length === 0) done({ reads: [], writes: [] });
+  else new BatchRun(deps, increments, request, done, slicing).continueFrom(0);
+}
+
+/** The size of a value is not known before it is read, so a slice has few reads while large values are about. */
+export function weightOfRead({ allowance }: ReadRequest): number {
+  return allowance?.expectsLargeRecords ? SLICE_WEIGHT / 4 : 1;
+}
+
+export function weightOfWrite({ op }: WriteRequest): number {
+  return weightOf(op.kind === "put" ? op.value.length : 0);
+}
+
+class BatchRun {
+  private readonly deps: BatchingDeps;
+  private readonly startedMs: number;
+  private readonly reads: (ReadOutcome | undefined)[];
+  private readonly writes: (WriteOutcome | undefined)[];
+  private readonly uniqueWrites: readonly BatchWrite[];
+  private left: number;
+  private valueBytes = 0;
+  private readsEnded = 0;
+
+  constructor(
+    alone: CoordinatorDeps,
+    private readonly increments: IncrementCoalescer | undefined,
+    private readonly request: BatchRequest,
+    private readonly done: (outcome: BatchOutcome) => void,
+    private readonly slicing: Slicing | undefined,
+  ) {
+    this.deps = withSharedMessages(alone, () => this.refuseReads());
+    this.startedMs = this.deps.clock.nowMs();
+    this.reads = new Array(request.reads.length);
+    this.writes = new Array(request.writes.length);
+    this.uniqueWrites = batchWrites(request.writes);
+    this.left = this.reads.length + this.writes.length;
+  }
+
+  private get count(): number {
+    return this.reads.length + this.uniqueWrites.length;
+  }
+
+  /** Begins some items from `first` on, reads before writes, and the others in later turns. */
+  continueFrom(first: number): void {
+    if (!this.slicing?.mustYield()) {
+      return this.startItems(first, Math.min(first + this.deps.limits.batchTurnItemsMax, this.count), () => {});
+    }
+    let end = first;
+    let weight = 0;
+    while (end < this.count && weight < SLICE_WEIGHT) weight += this.weightAt(end++);
+    this.slicing.add(weight, (onEnd) => {
+      let running = end - first;
+      this.startItems(first, end, () => {
+        if (--running === 0) onEnd();
+      });
+    });
+  }
+
+  private weightAt(index: number): number {
+    const read = this.request.reads[index];
+    if (read === undefined) return weightOfWrite((this.uniqueWrites[index - this.reads.length] as BatchWrite).request);
+    return this.readsEnded === 0 ? weightOfRead(read) : weightOf(this.valueBytes / this.readsEnded);
+  }
+
+  private startItems(first: number, end: number, onItemEnded: () => void): void {
+    const { reads } = this.request;
+    for (let index = first; index < end; index++) {
+      if (index < reads.length) this.startRead(index, onItemEnded);
+      else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite, onItemEnded);
+    }
+    if (end < this.count) this.deps.clock.after(0, () => this.continueFrom(end));
+  }
+
+  private startRead(index: number, onEnded: () => void): void {
+    const request = this.request.reads[index] as ReadRequest;
+    if (this.reads[index] !== undefined) return onEnded();
+    read(this.deps, this.withTimeLeft(request), (outcome) => {
+      onEnded();
+      this.onRead(index, outcome);
+    });
+  }
+
+  private startWrite({ request: original, items }: BatchWrite, onEnded: () => void): void {
+    const request = this.withTimeLeft(original);
+    const onWritten = (outcome: WriteOutcome) => {
+      onEnded();
+      const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && items.length > 1;
+      if (isTooLarge) this.writeEach(items);
+      else this.onWritten(items, outcome);
+    };
+    if (items.length > 1) this.deps.meter.count("murmur_increments_coalesced_total", {}, items.length - 1);
+    if (this.increments?.take(request, onWritten, this.deps) !== true) write(this.deps, request, onWritten);
+  }
+
+  /** Writes each increment by itself, so that none fails because of the others. */
+  private writeEach(items: readonly number[]): void {
+    for (const index of items) {
+      const request = this.withTimeLeft(this.request.writes[index] as WriteRequest);
+      write(this.deps, request, (outcome) => this.onWritten([index], outcome));
+    }
+  }
+
+  private onWritten(items: readonly number[], outcome: WriteOutcome): void {
+    for (const index of items) this.writes[index] = outcome;
+    this.countDone(items.length);
+  }
+
+  private onRead(index: number, outcome: ReadOutcome): void {
+    if (this.reads[index] !== undefined) return;
+    this.readsEnded++;
+    this.valueBytes += outcome.ok ? bytesOfView(outcome.view) : 0;
+    // A single key may be larger than a batch. It takes no more memory here than in a read by itself.
+    const isAlone = this.request.reads.length === 1;
+    if (!isAlone && this.valueBytes > this.deps.limits.batchAnswerBytesMax) return this.refuseReads();
+    this.reads[index] = outcome;
+    this.countDone();
+  }
+
+  /**
+   * Fails all reads that have no outcome yet, and fetches nothing more for them, because there is no room for more
+   * values.
+   */
+  private refuseReads(): void {
+    const { batchAnswerBytesMax } = this.deps.limits;
+    const detail = `the values of this batch are larger than ${batchAnswerBytesMax} bytes together (batchAnswerBytesMax); read this key by itself`;
+    this.deps.messages.stop();
+    for (const [index, { level }] of this.request.reads.entries()) {
+      if (this.reads[index] !== undefined) continue;
+      this.reads[index] = { ok: false, failure: failureBeforeSending("too-large", level, detail) };
+      this.countDone();
+    }
+  }
+
+  private countDone(items = 1): void {
+    this.left -= items;
+    assert(this.left >= 0, "an item has one outcome");
+    if (this.left > 0) return;
+    this.done({ reads: this.reads as ReadOutcome[], writes: this.writes as WriteOutcome[] });
+  }
+
+  private withTimeLeft<Item extends ReadRequest | WriteRequest>(item: Item): Item {
+    const timeoutMs = timeLeftMs(item.timeoutMs, this.deps.clock.nowMs() - this.startedMs);
+    return timeoutMs === item.timeoutMs ? item : { ...item, timeoutMs };
+  }
+}

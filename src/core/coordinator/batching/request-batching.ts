@@ -1,0 +1,117 @@
+/**
+ * Request batching: reads and writes of single keys that arrive together begin in one turn, and share their messages
+ * and timers like the items of a client's batch (message-batching.ts).
+ *
+ * "Together" means before the node has read all inputs that are ready, so no request waits for one that has not
+ * arrived. The busier a node is, the larger its batches are, and the less each request costs. Each request still takes
+ * the ordinary path of its key (read.ts, write.ts), whichever protocol has brought it.
+ */
+
+import { withFields } from "../../../util/with-fields.js";
+import type { NodeId } from "../../ports.js";
+import type { Merge } from "../../rpc/messages.js";
+import type { Rpc, RpcCall } from "../../rpc/rpc.js";
+import { beforeOutputs } from "../../turn.js";
+import { isLevelOne } from "../read.js";
+import { type CoordinatorDeps, isAgreed, type ReadRequest, type WriteRequest } from "../requests.js";
+import { GroupingClock, MessageBatcher } from "./message-batching.js";
+import { WaitingCopies } from "./waiting-copies.js";
+
+/** Larger values go alone, because the other requests of their message would wait for them. */
+const VALUE_BYTES_MAX = 4096;
+/** With these bounds a message and its reply mostly fit the lane for small messages (core/rpc/lanes.ts). */
+const MESSAGE_ITEMS_MAX = 32;
+const MESSAGE_BYTES_MAX = 48 * 1024;
+
+export class RequestBatcher {
+  /**
+   * The dependencies for a request that begins now: `sharing` or `lone` while `beginAll` runs, and otherwise `alone`.
+   * They are not passed to `begin`, because a request may wait for its session or for an earlier read of its key, and
+   * then asks its replicas after the batch is over.
+   */
+  deps: CoordinatorDeps;
+  /** The dependencies for a request that begins outside a batch. */
+  readonly alone: CoordinatorDeps;
+  /** The copies share the messages of the batches, so that writes reach each peer in order. */
+  readonly copies: WaitingCopies;
+  /** The dependencies for a batch of one request. No other has arrived in this pass, so its messages need not wait. */
+  private readonly lone: CoordinatorDeps;
+  /** The dependencies for a batch of several requests, which share messages and timers. */
+  private readonly sharing: CoordinatorDeps;
+  private waiting: (() => void)[] = [];
+
+  constructor(
+    deps: CoordinatorDeps,
+    rpc: Pick<Rpc, "beforeSending" | "hurry">,
+    private readonly isDiskSlow: () => boolean,
+  ) {
+    const { clock, call, copies } = sharedMessages(deps);
+    this.copies = copies;
+    this.alone = withFields(deps, { copies: copies.beside(deps.call), hurry: undefined });
+    this.lone = withFields(this.alone, { hurry: () => rpc.hurry() });
+    this.sharing = withFields(this.alone, { clock, call, copies: copies.beside(call) });
+    this.deps = this.alone;
+
+    rpc.beforeSending((to, message) => copies.sendAheadOf(to, message));
+    // A message must carry the topology version by which its replica was chosen.
+    deps.ring.beforeTopology(() => copies.sendAll());
+  }
+
+  /** Whether this is a put or delete that its coordinator stamps and sends at once. */
+  takesWrite({ bucket, op, id }: WriteRequest): boolean {
+    if (id !== undefined || (op.kind === "put" ? op.value.length > VALUE_BYTES_MAX : op.kind !== "delete"))
+      return false;
+    const lattice = this.alone.latticeOf(bucket);
+    return lattice.blind || lattice.isBlind?.(op) === true;
+  }
+
+  /**
+   * Whether a read asks peers, and is likely to be quick. A message has a single reply, so a large record or one that
+   * waits for the disk would delay the others.
+   */
+  takesRead({ bucket, level, allowance }: ReadRequest): boolean {
+    if (isLevelOne(level) || allowance?.expectsLargeRecords === true) return false;
+    return !isAgreed(this.alone, bucket) && !this.isDiskSlow();
+  }
+
+  get isEmpty(): boolean {
+    return this.waiting.length === 0;
+  }
+
+  /** Calls `begin` in a later turn, together with the other requests that arrive until then. */
+  add(begin: () => void): void {
+    if (this.waiting.push(begin) === 1) beforeOutputs(this.alone.clock, () => this.beginAll());
+  }
+
+  /** Begins the waiting requests in this turn. */
+  beginAll(): void {
+    const { waiting } = this;
+    this.waiting = [];
+    this.deps = waiting.length > 1 ? this.sharing : this.lone;
+    if (waiting.length > 1) this.alone.meter.count("murmur_requests_gathered_total", undefined, waiting.length);
+    for (const begin of waiting) begin();
+    this.deps = this.alone;
+  }
+}
+
+function sharedMessages(alone: CoordinatorDeps): { clock: GroupingClock; call: RpcCall; copies: WaitingCopies } {
+  const { self, ring, later } = alone;
+  const clock = new GroupingClock(alone.clock, later);
+  const gatherItemsMax = Math.min(MESSAGE_ITEMS_MAX, alone.limits.gatherItemsMax);
+  // Each read has an allowance of its own, so the replies need no common bound.
+  const limits = { gatherItemsMax, gatherBytesMax: MESSAGE_BYTES_MAX, batchAnswerBytesMax: Number.POSITIVE_INFINITY };
+  const messages = new MessageBatcher({ call: alone.call, clock, limits, later, onFull: () => {} });
+
+  // A relay takes only what all replicas in its datacenter get alike (datacenter-relay.ts).
+  const isRemote = (to: NodeId) => ring.datacenterOf(to) !== ring.datacenterOf(self);
+  const mayShare = (to: NodeId, { entries }: Merge) =>
+    to !== self && !isRemote(to) && entries.every(({ state }) => state.length <= VALUE_BYTES_MAX);
+  const copies = new WaitingCopies({ clock: alone.clock, messages, copiesMax: gatherItemsMax, mayShare });
+
+  const call: RpcCall = (to, request, timeoutMs, onReply) => {
+    if (request.kind === "merge" && isRemote(to)) return alone.call(to, request, timeoutMs, onReply);
+    copies.addToBatch(to);
+    return messages.call(to, request, timeoutMs, onReply);
+  };
+  return { clock, call, copies };
+}

@@ -1,0 +1,216 @@
+/**
+ * Lost updates: register writes that replaced a value which their writer had not read.
+ *
+ * Last-writer-wins loses one of two concurrent writes. Each loss is counted, and the last ones can be listed, so that users
+ * know about it. `WriteLosses` finds them in the responses to a write. `LostUpdates` keeps the list, and finds those
+ * that two sides of a network partition have written.
+ */
+import type { Limits } from "../../config/limits.js";
+import { type Context, lastStampOf } from "../../crdt/causal-context.js";
+import { type Actor, compareStamps, type Stamp } from "../../crdt/stamp.js";
+import type { Meter, NodeId } from "../../ports.js";
+import type { HybridClock } from "../../replica/hybrid-clock.js";
+import { bucketIn, keyIn, partitionIn, placementIn, sortIn } from "../../replica/storage-keys.js";
+import type { Ring } from "../../ring/ring.js";
+import type { MergeResult } from "../../rpc/messages.js";
+
+/**
+ * - `stale`: the writer had read an older value than the one it replaced.
+ * - `blind`: the writer sent no context.
+ * - `beaten`: the acknowledged write was itself superseded by a higher stamp.
+ * - `apart`: two concurrent writes, on two sides of a network partition.
+ */
+export type LostUpdateKind = "stale" | "blind" | "beaten" | "apart";
+
+/** When a value was written, and through which node: undefined if that node has a new incarnation since. */
+interface WriteOrigin {
+  readonly stamp: Stamp;
+  readonly node: NodeId | undefined;
+}
+
+export interface LostUpdate {
+  readonly bucket: string;
+  readonly key: Uint8Array;
+  /** The sort key of a cell; empty for plain keys. */
+  readonly sort: Uint8Array;
+  readonly kind: LostUpdateKind;
+  readonly lost: WriteOrigin;
+  /** The write that replaced the lost one. */
+  readonly kept: WriteOrigin;
+  /** When the loss was noticed, in milliseconds since 1970. */
+  readonly atMs: number;
+}
+
+interface Noted extends Pick<LostUpdate, "kind" | "atMs"> {
+  readonly storageKey: Uint8Array;
+  readonly lost: Stamp;
+  readonly kept: Stamp;
+}
+
+interface LostUpdatesHost {
+  readonly meter: Meter;
+  readonly limits: Pick<Limits, "overwriteItemsMax">;
+  readonly wallMs: () => number;
+  /** The node whose store has this actor now. */
+  readonly nodeOf: (actor: Actor) => NodeId | undefined;
+  readonly self: NodeId;
+  readonly ring: Pick<Ring, "replicasOf" | "partitions">;
+  /** Whether a node was cut off from this one all the time between these moments; see core/membership/peers.ts. */
+  readonly wasCutOff: (node: NodeId, fromMs: number, untilMs: number) => boolean;
+}
+
+const US_PER_MS = 1000;
+
+/** Counts lost updates and lists the last ones. It keeps no values: it says which key to look at, and who wrote when. */
+export class LostUpdates {
+  private readonly withContext = new LastItems();
+  /** Blind writes have a list of their own: a cache that never reads what it writes would push all other losses out. */
+  private readonly blind = new LastItems();
+
+  constructor(private readonly host: LostUpdatesHost) {}
+
+  note(storageKey: Uint8Array, kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
+    const { meter, limits, wallMs } = this.host;
+    meter.count("murmur_lost_updates_total", { kind });
+    const list = kind === "blind" ? this.blind : this.withContext;
+    // A storage key is often a view of a whole frame: the copy does not keep the frame in memory.
+    list.add({ storageKey: new Uint8Array(storageKey), kind, lost, kept, atMs: wallMs() }, limits.overwriteItemsMax);
+  }
+
+  /**
+   * `kept` has replaced `lost` at this replica, and came by a hint, a read repair or a sync, so no coordinator notices.
+   *
+   * Usually its writer had read `lost`, and this replica had missed the write. The two are concurrent if the writer of
+   * `kept` was cut off from this node while both were made, and that of `lost` was not.
+   */
+  onReplaced(storageKey: Uint8Array, lost: Stamp, kept: Stamp): void {
+    const { self, ring, nodeOf, wasCutOff } = this.host;
+    const fromMs = lost.timeUs / US_PER_MS;
+    const untilMs = kept.timeUs / US_PER_MS;
+    const isFar = (node: NodeId | undefined) => node !== undefined && wasCutOff(node, fromMs, untilMs);
+    if (!isFar(nodeOf(kept.actor)) || isFar(nodeOf(lost.actor))) return;
+    const replicas = ring.replicasOf(placementIn(storageKey), partitionIn(storageKey, ring.partitions));
+    // All replicas on this side find out, so only the first of them notes it.
+    if (replicas.find((replica) => !isFar(replica)) === self) this.note(storageKey, "apart", lost, kept);
+  }
+
+  /** The last lost updates of one bucket, or of all buckets, the newest first. */
+  last(bucket: string | undefined, itemsMax: number): LostUpdate[] {
+    const all = [...this.withContext.items, ...this.blind.items];
+    const found = bucket === undefined ? all : all.filter(({ storageKey }) => bucketIn(storageKey) === bucket);
+    found.sort((a, b) => b.atMs - a.atMs);
+    return found.slice(0, itemsMax).map(({ storageKey, lost, kept, ...noted }) => ({
+      bucket: bucketIn(storageKey),
+      key: keyIn(storageKey),
+      sort: sortIn(storageKey),
+      ...noted,
+      lost: this.writtenBy(lost),
+      kept: this.writtenBy(kept),
+    }));
+  }
+
+  private writtenBy(stamp: Stamp): WriteOrigin {
+    return { stamp, node: this.host.nodeOf(stamp.actor) };
+  }
+}
+
+/** A ring buffer of the last items. */
+class LastItems {
+  readonly items: Noted[] = [];
+  private next = 0;
+
+  add(item: Noted, itemsMax: number): void {
+    if (itemsMax === 0) return;
+    this.items[this.next] = item;
+    this.next = (this.next + 1) % itemsMax;
+  }
+}
+
+interface WriteLossesHost {
+  readonly lostUpdates: Pick<LostUpdates, "note">;
+  readonly hybridClock: Pick<HybridClock, "last">;
+}
+
+/**
+ * Finds the lost update of one write: the value that it replaced unread, or its own value. It is noted once, however
+ * many replicas report it: when the client gets its response, or later if a late replica is the first to report it.
+ *
+ * A write may be superseded by a newer one:
+ *
+ * - In its first round nothing is lost, because the write is stamped again.
+ * - If no further round follows, its acknowledged value will disappear: that is a loss.
+ * - If this node stamped the newer write after the client got its response, nothing is noted here. The newer write has
+ *   overtaken this one on the way, and notes by itself what it replaced.
+ */
+export class WriteLosses {
+  /** The last stamp that the writer had read; undefined if it sent no context. */
+  readonly seen: Stamp | undefined;
+  private stamp: Stamp | undefined;
+  /** The stamp of this write's earlier round. Replacing the value of that round is no loss. */
+  private formerStamp: Stamp | undefined;
+  private replaced: Stamp | undefined;
+  private supersededBy: Stamp | undefined;
+  private isAcknowledged = false;
+  private isOver = false;
+  /** The last stamp of this node when the client got its response. */
+  private respondedAt: Stamp | undefined;
+  private isNoted = false;
+
+  /** `isValue` says whether the write has a value to lose; a delete has none. */
+  constructor(
+    private readonly host: WriteLossesHost,
+    private readonly storageKey: Uint8Array,
+    context: Context,
+    private readonly isValue: boolean,
+  ) {
+    this.seen = lastStampOf(context);
+  }
+
+  /** A round begins under this stamp. */
+  begin(stamp: Stamp): void {
+    this.formerStamp = this.stamp;
+    this.stamp = stamp;
+    this.supersededBy = undefined;
+  }
+
+  /** A replica has responded in this round. */
+  onResult({ status, stamp }: MergeResult): void {
+    if (stamp === undefined || this.isLater(stamp)) return;
+    if (status === "superseded") this.supersededBy = later(this.supersededBy, stamp);
+    else if (!isSame(stamp, this.formerStamp)) this.replaced = later(this.replaced, stamp);
+    if (this.isOver) this.noteOnce();
+  }
+
+  /** The client gets its response. After a failure its value is not a loss, because it was never acknowledged. */
+  finish(isAcknowledged: boolean): void {
+    this.isOver = true;
+    this.isAcknowledged = isAcknowledged;
+    this.respondedAt = this.host.hybridClock.last;
+    this.noteOnce();
+  }
+
+  /** Whether this node made the stamp after the client got its response. */
+  private isLater({ timeUs, actor }: Stamp): boolean {
+    return this.respondedAt?.actor === actor && timeUs > this.respondedAt.timeUs;
+  }
+
+  private noteOnce(): void {
+    const { stamp, replaced, supersededBy } = this;
+    if (this.isNoted || stamp === undefined) return;
+    if (supersededBy !== undefined && this.isValue && this.isAcknowledged) this.note("beaten", stamp, supersededBy);
+    else if (replaced !== undefined) this.note(this.seen === undefined ? "blind" : "stale", replaced, stamp);
+  }
+
+  private note(kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
+    this.isNoted = true;
+    this.host.lostUpdates.note(this.storageKey, kind, lost, kept);
+  }
+}
+
+function later(a: Stamp | undefined, b: Stamp): Stamp {
+  return a === undefined || compareStamps(a, b) < 0 ? b : a;
+}
+
+function isSame(a: Stamp, b: Stamp | undefined): boolean {
+  return b !== undefined && compareStamps(a, b) === 0;
+}

@@ -1,0 +1,282 @@
+/**
+ * Partial decoding: large sets, maps and Redis collections are changed, merged and read without decoding all their
+ * entries.
+ *
+ * A set of 100,000 elements takes a tenth of a second to decode and encode, but a change concerns one element, and two
+ * replicas differ in a few. So `decode` only checks and indexes the bytes of a large state (packed-state.ts). Each
+ * operation then decodes the entries that it concerns, and leaves the rules to the type's own lattice. The results are
+ * exactly those of that lattice, byte for byte, so the callers of a `Lattice` need not know of any of this.
+ */
+
+import { equalBytes } from "../../../util/bytes.js";
+import type { Context } from "../causal-context.js";
+import type { ChangeResponses, GrowthLimits, Lattice, View } from "../lattice.js";
+import type { OpRefusal, StampedChange, UnstampedChange } from "../operation.js";
+import type { Stamp } from "../stamp.js";
+import { mergePacked } from "./packed-merge.js";
+import { type Named, PackedState, type Packing, type WithContext } from "./packed-state.js";
+
+/** Entries with no more bytes than this in all are decoded whole, which is as quick for them. */
+export const PACKED_BYTES_MIN = 1024;
+
+export type MaybePacked<State extends WithContext, Entry extends Named> = State | PackedState<State, Entry>;
+
+/** A packed state's response, or `WHOLE` if the whole state has to be decoded for it. */
+export type OrWhole<Result> = Result | typeof WHOLE;
+export const WHOLE: unique symbol = Symbol("whole");
+
+/** The operations of `Lattice` for which each type has its own way with a packed state. */
+export interface PackedOperations<State extends WithContext, Entry extends Named> {
+  readonly packing: Packing<State, Entry>;
+  refusal(
+    state: PackedState<State, Entry>,
+    change: StampedChange,
+    limits: GrowthLimits,
+  ): OrWhole<OpRefusal | undefined>;
+  mutate(state: PackedState<State, Entry>, change: StampedChange): OrWhole<MaybePacked<State, Entry>>;
+  seenBy(after: PackedState<State, Entry>, change: StampedChange): OrWhole<Context>;
+  view(state: PackedState<State, Entry>, nowMs: number): OrWhole<View>;
+  viewInParts(state: MaybePacked<State, Entry>, nowMs: number): OrWhole<View>;
+  removeObserved?(state: PackedState<State, Entry>, change: UnstampedChange): MaybePacked<State, Entry> | undefined;
+  responsesTo?(state: PackedState<State, Entry>, change: StampedChange): OrWhole<ChangeResponses>;
+  /** A part of the state that has all its pending increments (counter.ts). */
+  pendingPart?(state: PackedState<State, Entry>): State;
+  /** Changes that part, and leaves the rest as it is. */
+  changePending?(state: PackedState<State, Entry>, change: (part: State) => State): MaybePacked<State, Entry>;
+}
+
+/** The lattice `inner`, in which states with more than `bytesMin` bytes of entries stay packed. */
+export function withPartialDecoding<State extends WithContext, Entry extends Named>(
+  inner: Lattice<State>,
+  operations: PackedOperations<State, Entry>,
+  bytesMin: number,
+): Lattice<MaybePacked<State, Entry>> {
+  const { packing } = operations;
+  const states = new States(inner, packing);
+  return {
+    name: inner.name,
+    tag: inner.tag,
+    blind: inner.blind,
+    bottom: inner.bottom,
+    accepts: inner.accepts,
+    readsFirst: inner.readsFirst,
+    isRepeatable: inner.isRepeatable,
+    merge: (a, b) => states.merge(a, b),
+    mutate(state, change) {
+      const after = state instanceof PackedState ? operations.mutate(state, change) : WHOLE;
+      return after === WHOLE ? states.changeWhole(state, (whole) => inner.mutate(whole, change)) : after;
+    },
+    refusal(state, change, limits) {
+      const refusal = state instanceof PackedState ? operations.refusal(state, change, limits) : WHOLE;
+      return refusal === WHOLE ? inner.refusal(states.wholeOf(state), change, limits) : refusal;
+    },
+    seenBy(after, change) {
+      const seen = after instanceof PackedState ? operations.seenBy(after, change) : WHOLE;
+      return seen === WHOLE ? inner.seenBy(states.wholeOf(after), change) : seen;
+    },
+    view(state, nowMs) {
+      const view = state instanceof PackedState ? operations.view(state, nowMs) : WHOLE;
+      return view === WHOLE ? inner.view(states.wholeOf(state), nowMs) : view;
+    },
+    viewInParts(state, nowMs) {
+      const view = state === inner.bottom ? WHOLE : operations.viewInParts(state, nowMs);
+      return view === WHOLE ? inner.view(states.wholeOf(state), nowMs) : view;
+    },
+    entriesSize: (state) => (state instanceof PackedState ? state.size : packing.sizeOf(packing.entriesOf(state))),
+    collectionBytes: (bytes) => (bytes[0] === inner.tag ? bytes.length - new PackedState(packing, bytes).start : 0),
+    isDead: (state, nowMs) => inner.isDead(states.sampleOf(state), nowMs),
+    ...(inner.deadFromMs && { deadFromMs: (state) => inner.deadFromMs?.(states.sampleOf(state)) ?? 0 }),
+    lastStamp: (state) => inner.lastStamp(states.sampleOf(state)),
+    encode: (state) => (state instanceof PackedState ? state.bytes : inner.encode(state)),
+    decode(bytes) {
+      const packed = bytes.length > bytesMin ? new PackedState(packing, bytes) : undefined;
+      return packed !== undefined && bytes.length - packed.start > bytesMin ? packed.check() : inner.decode(bytes);
+    },
+    ...optionalMethods(inner, operations, states),
+    ...pendingMethods(inner, operations, states),
+  };
+}
+
+/** The methods for pending increments, if `inner` has them. */
+function pendingMethods<State extends WithContext, Entry extends Named>(
+  { pendingUpTo, amountsUpTo, fold, withSumsOf }: Lattice<State>,
+  { pendingPart, changePending }: PackedOperations<State, Entry>,
+  states: States<State, Entry>,
+): Partial<Lattice<MaybePacked<State, Entry>>> {
+  const partOf = (state: MaybePacked<State, Entry>) =>
+    state instanceof PackedState && pendingPart ? pendingPart(state) : states.wholeOf(state);
+  const changed = (state: MaybePacked<State, Entry>, change: (part: State) => State) =>
+    state instanceof PackedState && changePending ? changePending(state, change) : states.changeWhole(state, change);
+  return {
+    ...(pendingUpTo && { pendingUpTo: (state, upToUs) => pendingUpTo(partOf(state), upToUs) }),
+    ...(amountsUpTo && { amountsUpTo: (state, upToUs) => amountsUpTo(partOf(state), upToUs) }),
+    ...(fold && { fold: (state, upToUs) => changed(state, (part) => fold(part, upToUs)) }),
+    ...(withSumsOf && {
+      withSumsOf: (state, folded, forgotten) => changed(state, (part) => withSumsOf(part, partOf(folded), forgotten)),
+    }),
+  };
+}
+
+/** Those other optional methods of `Lattice` that `inner` has. */
+function optionalMethods<State extends WithContext, Entry extends Named>(
+  { removeObserved, responsesTo, supersedes, isBlind, rename, seenIn }: Lattice<State>,
+  operations: PackedOperations<State, Entry>,
+  states: States<State, Entry>,
+): Partial<Lattice<MaybePacked<State, Entry>>> {
+  return {
+    ...(isBlind && { isBlind }),
+    ...(supersedes && {
+      supersedes: (present, incoming) => supersedes(states.sampleOf(present), states.sampleOf(incoming)),
+    }),
+    ...(seenIn && { seenIn: (state) => seenIn(states.sampleOf(state)) }),
+    ...(rename && { rename: (state, renaming) => states.changeWhole(state, (whole) => rename(whole, renaming)) }),
+    ...(removeObserved && {
+      removeObserved(state, change) {
+        if (state instanceof PackedState && operations.removeObserved) return operations.removeObserved(state, change);
+        return states.changeWhole(state, (whole) => removeObserved(whole, change));
+      },
+    }),
+    ...(responsesTo && {
+      responsesTo(state, change) {
+        const responses = (state instanceof PackedState && operations.responsesTo?.(state, change)) || WHOLE;
+        return responses === WHOLE ? responsesTo(states.wholeOf(state), change) : responses;
+      },
+    }),
+  };
+}
+
+/** Converts between the two forms of a type's states: decoded whole, and packed. */
+class States<State extends WithContext, Entry extends Named> {
+  /** The last state that had to be decoded whole. To keep more would multiply the memory of cached states. */
+  private decoded = new WeakMap<PackedState<State, Entry>, State>();
+
+  constructor(
+    private readonly inner: Lattice<State>,
+    private readonly packing: Packing<State, Entry>,
+  ) {}
+
+  sampleOf(state: MaybePacked<State, Entry>): State {
+    return state instanceof PackedState ? state.sample : state;
+  }
+
+  wholeOf(state: MaybePacked<State, Entry>): State {
+    if (!(state instanceof PackedState)) return state;
+    const whole = this.decoded.get(state) ?? this.inner.decode(state.bytes);
+    this.decoded = new WeakMap([[state, whole]]);
+    return whole;
+  }
+
+  /** Changes the whole state. Returns `state` ITSELF when nothing changes. */
+  changeWhole<After extends State | undefined>(
+    state: MaybePacked<State, Entry>,
+    change: (whole: State) => After,
+  ): MaybePacked<State, Entry> | After {
+    const before = this.wholeOf(state);
+    const after = change(before);
+    return after === before ? state : after;
+  }
+
+  merge(a: MaybePacked<State, Entry>, b: MaybePacked<State, Entry>): MaybePacked<State, Entry> {
+    const { inner } = this;
+    if (!(a instanceof PackedState) && !(b instanceof PackedState)) return inner.merge(a, b);
+    if (a === b || b === inner.bottom) return a;
+    if (a === inner.bottom) return b;
+    const ours = this.packedOf(a);
+    const theirs = this.packedOf(b);
+    const both = mergePacked(ours, theirs, inner.merge);
+    return both === ours ? a : both === theirs ? b : both;
+  }
+
+  private packedOf(state: MaybePacked<State, Entry>): PackedState<State, Entry> {
+    return state instanceof PackedState ? state : new PackedState(this.packing, this.inner.encode(state));
+  }
+}
+
+interface MergedStates<State> {
+  /** The joined state. It is our state ITSELF when theirs adds nothing. */
+  readonly both: StateInBytes<State>;
+  /** The highest stamp in their state. */
+  readonly theirLast: Stamp | undefined;
+}
+
+interface ChangedState<State> {
+  /** The state after the change. It is the former state ITSELF when the change was known already. */
+  readonly after: StateInBytes<State>;
+  /** The client's context after the change, as `Lattice.seenBy` gives it. */
+  readonly seen: Context;
+}
+
+type OnKept = (decoded: unknown) => void;
+
+/** A state that is encoded and decoded only when needed. */
+export class StateInBytes<State> {
+  private encoded: Uint8Array | undefined;
+  private decoded: { readonly state: State } | undefined;
+  private onKept: OnKept | undefined;
+
+  private constructor(private readonly lattice: Lattice<State>) {}
+
+  /** Wraps an encoded state. Undefined stands for bottom. */
+  static of<State>(lattice: Lattice<State>, bytes: Uint8Array | undefined): StateInBytes<State> {
+    const created = new StateInBytes(lattice);
+    created.encoded = bytes;
+    return created;
+  }
+
+  /** Wraps an encoded state for a cache. `onKept` is told of all that is decoded of it and kept. */
+  static forCache<State>(lattice: Lattice<State>, bytes: Uint8Array, onKept: OnKept): StateInBytes<State> {
+    const created = StateInBytes.of(lattice, bytes);
+    created.onKept = onKept;
+    return created;
+  }
+
+  private static ofState<State>(lattice: Lattice<State>, state: State): StateInBytes<State> {
+    const created = new StateInBytes(lattice);
+    created.decoded = { state };
+    return created;
+  }
+
+  /** The encoded state. Throws for bottom, which has no encoding. */
+  get bytes(): Uint8Array {
+    this.encoded ??= this.lattice.encode(this.state);
+    return this.encoded;
+  }
+
+  /** The decoded state. Throws MalformedBytes if the bytes are no state. */
+  get state(): State {
+    const { lattice, encoded, onKept } = this;
+    if (this.decoded !== undefined) return this.decoded.state;
+    const state = encoded === undefined ? lattice.bottom : lattice.decode(encoded);
+    this.decoded = { state };
+    if (onKept !== undefined) {
+      if (state instanceof PackedState) state.onKept = onKept;
+      onKept(state instanceof PackedState ? state.head : state);
+    }
+    return state;
+  }
+
+  get lastStamp(): Stamp | undefined {
+    return this.lattice.lastStamp(this.state);
+  }
+
+  /** Joins both states. Throws MalformedBytes when `theirs` is not a valid state. */
+  merge(theirs: StateInBytes<State>): MergedStates<State> {
+    const { lattice, encoded } = this;
+    if (encoded !== undefined && theirs.encoded !== undefined && equalBytes(encoded, theirs.encoded)) {
+      return { both: this, theirLast: this.lastStamp };
+    }
+    const merged = lattice.merge(this.state, theirs.state);
+    const both =
+      merged === this.state ? this : merged === theirs.state ? theirs : StateInBytes.ofState(lattice, merged);
+    return { both, theirLast: lattice.lastStamp(theirs.state) };
+  }
+
+  change(change: StampedChange, limits: GrowthLimits): OpRefusal | ChangedState<State> {
+    const { lattice } = this;
+    const refusal = lattice.refusal(this.state, change, limits);
+    if (refusal !== undefined) return refusal;
+    const after = lattice.mutate(this.state, change);
+    const seen = lattice.seenBy(after, change);
+    return { after: after === this.state ? this : StateInBytes.ofState(lattice, after), seen };
+  }
+}

@@ -1,0 +1,462 @@
+/**
+ * The type `redis`: a key that is a string, a hash, a set or a sorted set by its first use, and may expire.
+ *
+ * A state has two parts. The *base* is a register with the last SET or DEL. *Items* are what edits have written: fields,
+ * members, the expiry, and increments. They merge as an observed-remove set (set.ts), so an edit removes only what its
+ * replica has seen. Each replica keeps its own sum in an item, so increments all count, and go when their item goes.
+ *
+ * Each item belongs to a *life* of the key. An edit that finds a value joins its life, and one that finds none begins a
+ * life with its own stamp. The base ends all lives that began before it. So a SET or DEL wins over concurrent edits of the
+ * value that it replaces, as if they had come first.
+ *
+ * Lives that began without knowing of each other are shown together: two first increments both count. One life for all
+ * new keys would do that too, but it would lose to an old tombstone that only some replicas have collected.
+ */
+import { bytesToMapKey, NO_BYTES } from "../../../util/bytes.js";
+import { joinSorted } from "../../../util/sorted.js";
+import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "../causal-context.js";
+import {
+  type ChangeResponses,
+  type Content,
+  ceilingRemedy,
+  type GrowthLimits,
+  type Lattice,
+  type View,
+} from "../lattice.js";
+import type { EditRedis, Op, OpRefusal, StampedChange } from "../operation.js";
+import { register, type WrittenRegister } from "../register.js";
+import { compareStamps, type Stamp, stampAfter } from "../stamp.js";
+import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
+import {
+  BOTTOM,
+  decode,
+  type Entry,
+  EXPIRY,
+  encode,
+  type Item,
+  isSum,
+  LETTERS,
+  NO_SUMS,
+  type RedisState,
+  type Sum,
+  TAG,
+  typeOfEntry,
+} from "./redis-state.js";
+import {
+  applyEdit,
+  contentOf,
+  type Edit,
+  type Editable,
+  type EditResponse,
+  isInteger,
+  scoreText,
+  stringValue,
+  sumOf,
+  VALUE_JSON,
+  type Value,
+  type ValueEntries,
+  type ValueType,
+  valueIn,
+} from "./redis-value.js";
+
+const byName = (a: Entry, b: Entry) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
+const byDot = (a: Item, b: Item) => compareStamps(a.dot, b.dot);
+const byActor = (a: Stamp, b: Stamp) => (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
+
+export function merge(a: RedisState, b: RedisState): RedisState {
+  if (a === b || b === BOTTOM) return a;
+  if (a === BOTTOM) return b;
+  const base = register.merge(a.base, b.base);
+  const joinItem = (ours: Item | undefined, theirs: Item | undefined) => {
+    const item = (ours ?? theirs) as Item;
+    if (base !== undefined && compareStamps(item.life, base.stamp) < 0) return undefined;
+    if (ours === undefined || theirs === undefined) return hasSeen(ours === undefined ? a : b, item) ? undefined : item;
+    const sums = joinSums(ours.sums, theirs.sums);
+    return sums === ours.sums ? ours : { ...ours, sums };
+  };
+  const entries = joinSorted(a.entries, b.entries, byName, (ours, theirs) => {
+    const items = joinSorted(ours?.items ?? [], theirs?.items ?? [], byDot, joinItem);
+    if (items.length === 0) return undefined;
+    return items === ours?.items ? ours : { name: ((ours ?? theirs) as Entry).name, items };
+  });
+  const context = joinContexts(a.context, b.context);
+  const sinceUs = Math.min(a.sinceUs, b.sinceUs);
+  const isSame = base === a.base && context === a.context && sinceUs === a.sinceUs && entries === a.entries;
+  return isSame ? a : { base, context, sinceUs, entries };
+}
+
+/**
+ * Whether a state has seen an item: if so, and it lacks the item, it has removed it. The context alone does not tell,
+ * because a replica that has collected an expired key covers its own old edits with its next one. That would take the
+ * expiry from the state of another replica.
+ */
+export function hasSeen({ context, sinceUs }: RedisState, { dot }: Pick<Item, "dot">): boolean {
+  return dot.timeUs >= sinceUs && covers(context, dot);
+}
+
+function joinSums(a: readonly Sum[], b: readonly Sum[]): readonly Sum[] {
+  if (b.length === 0) return a;
+  return joinSorted(a, b, byActor, (ours, theirs) => ((ours?.timeUs ?? -1) >= (theirs?.timeUs ?? -1) ? ours : theirs));
+}
+
+function tombstone(stamp: Stamp): WrittenRegister {
+  return { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs: undefined };
+}
+
+function baseOf({ contentType, value, expiresAtMs }: Content, stamp: Stamp): WrittenRegister {
+  return { stamp, tombstone: false, contentType, value, expiresAtMs };
+}
+
+/** The stamps at which the lives of a state began, in ascending order. */
+function livesOf({ base, entries }: RedisState): Stamp[] {
+  const lives = base?.tombstone === false ? [base.stamp] : [];
+  for (const { items } of entries) {
+    for (const { life } of items) if (!lives.some((known) => compareStamps(known, life) === 0)) lives.push(life);
+  }
+  return lives.sort(compareStamps);
+}
+
+/** The expiry that was written last. With `upTo`, only the lives up to that one count. */
+function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number | undefined {
+  const items = first?.name === EXPIRY ? first.items : [];
+  const last = items.findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
+  if (last === undefined) return base?.expiresAtMs;
+  return last.text === undefined ? undefined : Number(last.text);
+}
+
+/** The state without the lives that have expired: by now, or before the next one began. */
+export function withoutExpired(state: RedisState, nowMs: number): RedisState {
+  if (state.base?.expiresAtMs === undefined && state.entries[0]?.name !== EXPIRY) return state;
+  const lives = livesOf(state);
+  return lives.reduce((left, life, index) => {
+    const next = lives[index + 1];
+    const hasExpired = (expiryOf(left, life) ?? Number.POSITIVE_INFINITY) <= (next ? next.timeUs / 1000 : nowMs);
+    return hasExpired ? merge(left, { ...BOTTOM, base: tombstone(stampAfter(life)) }) : left;
+  }, state);
+}
+
+/**
+ * The type of the key. If several types were written concurrently, the first one counts: a single Redis would have
+ * refused the others.
+ */
+function typeOf({ base, entries }: RedisState): ValueType | undefined {
+  if (base?.tombstone === false) return "string";
+  let first: { readonly life: Stamp; readonly name: string } | undefined;
+  for (const { name, items } of entries) {
+    if (name === EXPIRY) continue;
+    for (const { life } of items)
+      if (first === undefined || compareStamps(life, first.life) < 0) first = { life, name };
+  }
+  return first && typeOfEntry(first.name);
+}
+
+/** The last item that has a text. Others that have one were written concurrently, and have lost. */
+function winnerOf(items: readonly Item[]): Item | undefined {
+  return items.findLast(({ text }) => text !== undefined);
+}
+
+export function textOfItems(type: ValueType, items: readonly Item[], baseText = "0"): string {
+  const winner = winnerOf(items);
+  let text = winner?.text ?? baseText;
+  for (const item of items) {
+    if (item.sums.length === 0 || (item !== winner && item.text !== undefined)) continue;
+    if (type !== "zset" && !isInteger(text)) break;
+    for (const sum of item.sums) text = sumOf(type, text, sum.text);
+  }
+  return text;
+}
+
+/** The value of a state from which `withoutExpired` has removed the expired lives. */
+export function valueOfState(state: RedisState): Value | undefined {
+  const { base } = state;
+  const type = typeOf(state);
+  if (type === undefined) return undefined;
+  const expiresAtMs = expiryOf(state);
+  const own = state.entries.filter(({ name }) => name.startsWith(LETTERS[type]));
+  if (type === "string") {
+    const baseText = base?.tombstone === false ? bytesToMapKey(base.value) : undefined;
+    return stringValue(textOfItems(type, own[0]?.items ?? [], baseText), expiresAtMs);
+  }
+  const entries = new Map<string, string>();
+  for (const { name, items } of own) entries.set(name.slice(1), textOfItems(type, items));
+  return { type, entries, expiresAtMs };
+}
+
+/** The entries of a large collection that an edit starts without, because they are not decoded: see redis-packed.ts. */
+export interface Undecoded {
+  /** All entries of the value, decoded or not. */
+  readonly entries: ValueEntries;
+  /** The items of an entry that is still undecoded, if there is one. */
+  itemsOf(name: string): readonly Item[] | undefined;
+  /** Notes that the edit has replaced or removed this entry. */
+  drop(name: string): void;
+  /** Notes that the edit has removed all entries. */
+  dropAll(): void;
+}
+
+/**
+ * Applies edits at one replica. `applyEdit` decides what each does to the value, and this class changes the items to
+ * match.
+ */
+class Editing implements Editable {
+  value: Value | undefined;
+  /** Whether items of another type were dropped. */
+  readonly hasLost: boolean;
+  private base: RedisState["base"];
+  private life: Stamp;
+  private readonly items = new Map<string, readonly Item[]>();
+
+  constructor(
+    private readonly before: RedisState,
+    private readonly stamp: Stamp,
+    private readonly nowMs: number,
+    private readonly undecoded: Undecoded | undefined,
+  ) {
+    const state = withoutExpired(before, nowMs);
+    this.base = state.base;
+    const value = valueOfState(state);
+    this.value = value && undecoded ? { ...value, entries: undecoded.entries } : value;
+    this.life = (this.value && livesOf(state).at(-1)) ?? stamp;
+    const type = this.value?.type;
+    const kept = type === undefined ? [] : state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
+    for (const { name, items } of kept) this.items.set(name, items);
+    this.hasLost = type !== undefined && kept.length < state.entries.length;
+  }
+
+  get state(): RedisState {
+    const entries = Array.from(this.items, ([name, items]) => ({ name, items })).sort(byName);
+    const { base, before, stamp } = this;
+    const context = joinContexts(before.context, contextUpTo(stamp));
+    return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
+  }
+
+  apply(edit: AnyEdit): EditResponse {
+    if (!dependsOnValue(edit)) return this.applyPlain(edit);
+    const { plain, response } = resolveEdit(this.value, edit);
+    const made = plain === undefined ? response : this.applyPlain(plain);
+    return made.status === "done" ? response : made;
+  }
+
+  private applyPlain(edit: Edit): EditResponse {
+    const response = applyEdit(this, edit, this.nowMs);
+    if (response.status !== "done" || (edit.kind === "expire" && response.text === "0")) return response;
+    const { value, stamp } = this;
+    if (value === undefined || edit.kind === "set") {
+      // A collection that loses its last entry keeps its life, so that concurrent additions stay.
+      if (!("type" in edit)) this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
+      this.items.clear();
+      this.undecoded?.dropAll();
+      this.life = stamp;
+    } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
+    else if (edit.kind === "add") return { status: "done", text: this.add(edit, response.text as string) };
+    else if (edit.kind !== "delete") {
+      for (const [name] of edit.entries) {
+        if (!value.entries.has(name)) this.remove(LETTERS[edit.type] + name);
+        else if (edit.kind === "put") this.write(LETTERS[edit.type] + name, value.entries.get(name));
+      }
+    }
+    return response;
+  }
+
+  private write(name: string, text: string | undefined): void {
+    this.replace(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
+  }
+
+  private replace(name: string, items: readonly Item[]): void {
+    this.items.set(name, items);
+    this.undecoded?.drop(name);
+  }
+
+  private remove(name: string): void {
+    this.items.delete(name);
+    this.undecoded?.drop(name);
+  }
+
+  /** Adds to this replica's sum in an entry, and returns the total as reads will show it. */
+  private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): string {
+    const { timeUs, actor } = this.stamp;
+    const name = LETTERS[type] + ownName;
+    const present = this.items.get(name) ?? this.undecoded?.itemsOf(name);
+    if (present === undefined) this.write(name, undefined);
+    else this.replace(name, present);
+    const items = this.items.get(name) as readonly Item[];
+    const item = winnerOf(items) ?? (items.at(-1) as Item);
+    const text = sumOf(type, item.sums.find((sum) => sum.actor === actor)?.text ?? "0", by);
+    // An infinite score stays so, whatever others add.
+    if (!isSum(type, text)) {
+      this.write(name, total);
+      return total;
+    }
+    const withSum = (own: string) => {
+      const sums = [...item.sums.filter((sum) => sum.actor !== actor), { timeUs, actor, text: own }].sort(byActor);
+      return items.with(items.indexOf(item), { ...item, sums });
+    };
+    let after = withSum(text);
+    if (type === "zset" && textOfItems(type, after) !== total) {
+      // Doubles are rounded otherwise when the steps are added up first. Mostly there is a sum that gives Redis' result.
+      const fitting = scoreText(Number(total) - Number(textOfItems(type, withSum("0"))));
+      if (isSum(type, fitting) && textOfItems(type, withSum(fitting)) === total) after = withSum(fitting);
+    }
+    this.items.set(name, after);
+    const shown = type === "zset" ? textOfItems(type, after) : total;
+    this.value?.entries.set(ownName, shown);
+    return shown;
+  }
+}
+
+/**
+ * Whether an operation needs no present state, which is so for a put of a string. A put of `VALUE_JSON`, as an import
+ * sends it, becomes items, so a replica has to apply it.
+ */
+function isBlind(op: Op): boolean {
+  return op.kind === "put" && op.contentType !== VALUE_JSON;
+}
+
+/** The edits of any change; undefined for JSON that is no value. */
+export function editsOf(state: RedisState, { op, context, stamp }: StampedChange): Omit<EditRedis, "kind"> | undefined {
+  if (op.kind === "edit-redis") return op;
+  const nowMs = Math.floor(stamp.timeUs / 1000);
+  if (op.kind !== "put") {
+    // As in a register, a delete with a context leaves a key that has changed since.
+    const seen = lastStampOf(context);
+    const last = lastStamp(state);
+    const hasChanged = seen !== undefined && last !== undefined && compareStamps(last, seen) > 0;
+    return { nowMs, edits: hasChanged ? [] : [{ kind: "delete" }] };
+  }
+  const value = valueIn(op);
+  if (value === undefined) return undefined;
+  const { type, entries, expiresAtMs } = value;
+  const put: Edit =
+    type === "string"
+      ? { kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, returnsOld: false }
+      : { kind: "put", type, entries: [...entries] };
+  return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
+}
+
+export interface Changed extends ChangeResponses {
+  readonly before: RedisState;
+  readonly after: RedisState;
+}
+
+/**
+ * The result of each change. A replica asks separately for the refusal, the state and the responses of a change, and
+ * this cache lets it be computed once for all three.
+ */
+const CHANGED = new WeakMap<StampedChange, Changed>();
+
+function changed(before: RedisState, change: StampedChange): Changed {
+  const known = CHANGED.get(change);
+  if (known?.before === before) return known;
+  const made = applyEdits(before, editsOf(before, change) ?? { nowMs: 0, edits: [] }, change.stamp, undefined);
+  CHANGED.set(change, made);
+  return made;
+}
+
+/** The responses are asked for last. Their entry is deleted, because V8's minor collections would copy its states. */
+function responsesTo(before: RedisState, change: StampedChange): Changed {
+  const made = changed(before, change);
+  CHANGED.delete(change);
+  return made;
+}
+
+export function applyEdits(
+  before: RedisState,
+  { nowMs, edits }: Omit<EditRedis, "kind">,
+  stamp: Stamp,
+  undecoded: Undecoded | undefined,
+): Changed {
+  const editing = new Editing(before, stamp, nowMs, undecoded);
+  const responses = withoutRepeats(
+    edits,
+    edits.map((edit) => editing.apply(edit)),
+  );
+  return { before, after: editing.state, responses, hasLost: editing.hasLost };
+}
+
+function mutate(state: RedisState, change: StampedChange): RedisState {
+  const { op, stamp } = change;
+  if (op.kind === "put" && isBlind(op)) return merge(state, { ...BOTTOM, base: baseOf(op, stamp) });
+  const last = lastStamp(state);
+  return last !== undefined && compareStamps(stamp, last) <= 0 ? state : changed(state, change).after;
+}
+
+/** About the bytes of an item's stamps and lengths. */
+export const ITEM_BYTES = 16;
+
+/** The size of a key, as limits count it. */
+export function bytesOf({ base, entries }: Pick<RedisState, "base" | "entries">): number {
+  let bytes = base?.value.length ?? 0;
+  for (const { name, items } of entries) {
+    for (const { text = "", sums } of items) bytes += name.length + text.length + ITEM_BYTES * (1 + sums.length);
+  }
+  return bytes;
+}
+
+function refusal(state: RedisState, change: StampedChange, limits: GrowthLimits): OpRefusal | undefined {
+  if (isBlind(change.op)) return undefined;
+  if (editsOf(state, change) === undefined) {
+    return { kind: "type-mismatch", detail: `${VALUE_JSON} is JSON such as {"type":"hash","entries":[["a","b"]]}` };
+  }
+  return sizeRefusal(change.op, bytesOf(state), bytesOf(changed(state, change).after), limits);
+}
+
+/** Why an operation may not take a key from `bytesBefore` to `bytes`. */
+export function sizeRefusal(
+  op: Op,
+  bytesBefore: number,
+  bytes: number,
+  { stateBytesMax }: GrowthLimits,
+): OpRefusal | undefined {
+  // A full key may still get an expiry.
+  if (bytes <= stateBytesMax || bytes <= bytesBefore + (isExpire(op) ? 2 * ITEM_BYTES : 0)) return undefined;
+  const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax): ${ceilingRemedy("redis")}`;
+  return { kind: "too-large", detail };
+}
+
+function isExpire(op: Op): boolean {
+  return op.kind === "edit-redis" && op.edits.every(({ kind }) => kind === "expire" || kind === "get-expire");
+}
+
+function lastStamp({ base, context }: RedisState): Stamp | undefined {
+  const edited = lastStampOf(context);
+  return base === undefined || (edited !== undefined && compareStamps(edited, base.stamp) > 0) ? edited : base.stamp;
+}
+
+function view(state: RedisState, nowMs: number): View {
+  const last = lastStamp(state);
+  const context = last === undefined ? EMPTY_CONTEXT : contextUpTo(last);
+  if (state.entries.length === 0) return { contents: register.view(state.base, nowMs).contents, context };
+  const value = valueOfState(withoutExpired(state, nowMs));
+  return { contents: value === undefined ? [] : [contentOf(value)], context };
+}
+
+/** Whether `incoming` is a SET alone, and `present` has a life or a DEL that it does not end. */
+function supersedes(present: RedisState, { base, context }: RedisState): boolean {
+  if (base === undefined || !isEmptyContext(context)) return false;
+  const latest = livesOf(present).at(-1) ?? present.base?.stamp;
+  return latest !== undefined && compareStamps(latest, base.stamp) > 0;
+}
+
+export const redis: Lattice<RedisState> = {
+  name: "redis",
+  tag: TAG,
+  blind: false,
+  bottom: BOTTOM,
+  merge,
+  accepts: (kind) => kind === "edit-redis" || kind === "put" || kind === "delete",
+  // A replica that has missed a SET would edit a life that is over.
+  readsFirst: () => true,
+  isRepeatable: () => false,
+  refusal,
+  mutate,
+  seenBy: (_after, { stamp }) => contextUpTo(stamp),
+  view,
+  isDead: (state, nowMs) => state !== BOTTOM && typeOf(withoutExpired(state, nowMs)) === undefined,
+  deadFromMs: (state) => (typeOf(withoutExpired(state, 0)) === undefined ? 0 : (expiryOf(state) ?? 0)),
+  lastStamp,
+  encode,
+  decode,
+  isBlind,
+  supersedes,
+  responsesTo,
+};

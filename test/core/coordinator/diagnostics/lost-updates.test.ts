@@ -1,0 +1,60 @@
+/** Lost updates that are found after the client has its response, or when a network partition ends. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
+import { LostUpdates, WriteLosses } from "../../../../src/core/coordinator/diagnostics/lost-updates.js";
+import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
+import { SimMeter } from "../../../../src/sim/meter.js";
+
+test("a write is not lost to one that its own node stamped after the client had its answer", () => {
+  const ours = 1n;
+  const theirs = 2n;
+  for (const [timeUs, actor, expected] of [
+    [20, ours, []],
+    [15, ours, ["beaten"]],
+    [20, theirs, ["beaten"]],
+  ] as const) {
+    const noted: string[] = [];
+    const lostUpdates = { note: (_row: Uint8Array, kind: string) => void noted.push(kind) };
+    const loss = new WriteLosses(
+      { lostUpdates, hybridClock: { last: { timeUs: 15, actor: ours } } },
+      new Uint8Array(),
+      EMPTY_CONTEXT,
+      true,
+    );
+    loss.begin({ timeUs: 10, actor: ours });
+    loss.finish(true);
+    loss.onResult({ status: "superseded", isReady: true, stamp: { timeUs, actor } });
+    assert.deepEqual(noted, expected);
+  }
+});
+
+test("two values that come late from the same side of a network partition are not concurrent", () => {
+  const meter = new SimMeter();
+  const lostUpdates = new LostUpdates({
+    self: "b1",
+    meter,
+    limits: DEFAULT_LIMITS,
+    ring: { replicasOf: () => ["b1"], partitions: 1 },
+    wallMs: () => 0,
+    nodeOf: (actor) => `a${actor}`,
+    wasCutOff: (node) => node !== "b1",
+  });
+  lostUpdates.onReplaced(new Uint8Array(64), { timeUs: 1, actor: 1n }, { timeUs: 2, actor: 2n });
+  assert.equal(meter.value("murmur_lost_updates_total", { kind: "apart" }), 0);
+});
+
+test("a lost update keeps a copy of its row, not the frame in which that came", () => {
+  const lostUpdates = new LostUpdates({
+    self: "n1",
+    meter: new SimMeter(),
+    limits: DEFAULT_LIMITS,
+    ring: { replicasOf: () => ["n1"], partitions: 1 },
+    wallMs: () => 0,
+    nodeOf: () => "n1",
+    wasCutOff: () => false,
+  });
+  const frame = Buffer.alloc(1000);
+  lostUpdates.note(frame.subarray(0, 64), "blind", { timeUs: 1, actor: 1n }, { timeUs: 2, actor: 2n });
+  assert.equal(lostUpdates.last(undefined, 1)[0]?.key.buffer.byteLength, 64);
+});
