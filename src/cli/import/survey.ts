@@ -7,11 +7,13 @@ import { usage } from "../exit.js";
 import { shellWord, shown } from "../output/terminal.js";
 import { Backslashes } from "./backslashes.js";
 import { Column, checkNamed, quotedCell, type TypeOptions, USUAL_NULLS } from "./column-types.js";
-import { ESCAPED_NULL, isDump } from "./dialects.js";
+import { isDump } from "./dialects.js";
 import { columnNames, csvTable, dataRows, isJson, jsonColumnIn, type RecordOptions } from "./records.js";
 import { nestedPath, type RowJson, rowJsonOf } from "./row-json.js";
 import { headLines, type Source } from "./source.js";
+import { planSurvey, type SurveyFacts, type SurveyRefusal, TABLE_OPTIONS } from "./survey-plan.js";
 import { Suspicions } from "./suspicions.js";
+import type { Table } from "./table.js";
 
 export interface SurveyOptions {
   readonly types: TypeOptions | undefined;
@@ -36,75 +38,97 @@ export interface Survey {
   readonly backslashes: Backslashes;
 }
 
-const TABLE_OPTIONS = ["from", "types", "null", "skip", "nest"] as const;
 const ALL_TEXT: TypeOptions = { isAuto: false, named: new Map(), decimal: undefined };
 
 export async function surveyColumns(source: Source, options: RecordOptions, asked: SurveyOptions): Promise<Survey> {
-  const { types, from, nest = false, indexes, reopen } = asked;
-  const given = TABLE_OPTIONS.find((name) => asked[name] !== undefined);
-  const jsonColumn = jsonColumnIn(source, options);
-  const backslashes = new Backslashes(source.name, from);
-  const table = jsonColumn !== undefined || isJson(source, from) ? undefined : csvTable(source, options);
-  if (table === undefined || table.isExport) {
-    const unfit = TABLE_OPTIONS.find((name) => asked[name] !== undefined && !(jsonColumn && name === "from"));
-    if (unfit === undefined) return { rowJson: undefined, notices: [], backslashes };
-    if (unfit === "from" && table === undefined) throw usage(notDumpedJson(source));
-    throw usage(
-      `--${unfit} is for CSV, and ${source.name} is ${table ? "an export" : "JSON"}, whose values stay as they are`,
-    );
-  }
-  if (types !== undefined && options.type === "set") throw usage("--types: the elements of a set are always texts");
+  const { reopen, nest = false } = asked;
+  const backslashes = new Backslashes(source.name, asked.from);
+  const facts: SurveyFacts = {
+    content: contentOf(source, options),
+    given: TABLE_OPTIONS.filter((name) => asked[name] !== undefined),
+    nulls: asked.null ?? [],
+    hasValue: options.value !== undefined,
+    bucketType: options.type,
+    canBeReadTwice: reopen !== undefined,
+  };
+  const plan = planSurvey(facts);
+  if (plan.kind === "keep-values") return { rowJson: undefined, notices: [], backslashes };
+  if (plan.kind !== "read-cells") throw usage(refusalText(plan, facts, source));
 
+  const table = csvTable(source, options);
+  const columns = columnsOf(source.name, table, asked);
+  const stored = storedColumns(source.name, columns, options, asked);
+  const suspicions = new Suspicions(source.name, table, options);
+  const wholeFile = plan.rows === "all" ? await reopen?.() : undefined;
+  for await (const row of dataRows(wholeFile?.chunks ?? headLines(source), table)) {
+    if (plan.seeksEscapes) suspicions.see(row);
+    if (row.trouble !== undefined) continue;
+    for (const [at, column] of columns.entries()) column.see(row.fields[at] ?? "", row.line);
+  }
+
+  suspicions.refuseEscapes();
+  const ambiguity = stored.find((column) => column.ambiguity !== undefined)?.ambiguity;
+  if (ambiguity !== undefined) throw usage(`${source.name}:${ambiguity}`);
+
+  const notices = [
+    ...table.notices,
+    ...(asked.types?.isAuto ? autoNotices(stored) : []),
+    ...nullNotices(stored, table),
+    ...(facts.hasValue ? [] : fieldNotices(stored, nest, asked.indexes)),
+  ];
+  return { rowJson: facts.given.length === 0 ? undefined : rowJsonOf(stored, nest), notices, suspicions, backslashes };
+}
+
+function contentOf(source: Source, options: RecordOptions): SurveyFacts["content"] {
+  if (jsonColumnIn(source, options) !== undefined) return "dumped-json";
+  if (isJson(source, options.from)) return "json";
+  return csvTable(source, options).isExport ? "export" : "cells";
+}
+
+function columnsOf(file: string, table: Table, asked: SurveyOptions): Column[] {
+  const { types = ALL_TEXT } = asked;
   const names = columnNames(table);
+  checkNamed("--types", [...types.named.keys()], file, names);
+
+  // A dialect finds its nulls while it reads, because quotes and escapes decide.
+  const nulls = asked.from === undefined ? (asked.null ?? []) : [];
+  const decimal = types.decimal ?? (isDump(table.dialect) ? "." : undefined);
+  return names.map((name) => new Column(name, { ...types, decimal, booleans: table.dialect?.booleans }, nulls));
+}
+
+function storedColumns(
+  file: string,
+  columns: readonly Column[],
+  options: RecordOptions,
+  asked: SurveyOptions,
+): Column[] {
+  if (options.value !== undefined) return columns.filter(({ name }) => name === options.value);
+
+  const names = columns.map(({ name }) => name);
   const skip = (asked.skip ?? []).flatMap((word) =>
     names.includes(word) ? word : word.split(",").map((name) => name.trim()),
   );
-  checkNamed("--types", [...(types?.named.keys() ?? [])], source.name, names);
-  checkNamed("--skip", skip, source.name, names);
-  if (skip.length > 0 && options.value !== undefined)
-    throw usage("--skip: with --value only one column is stored anyway");
-
-  // A dialect finds its nulls while it reads, because quotes and escapes decide.
-  const nulls = from === undefined ? (asked.null ?? []) : [];
-  const decimal = types?.decimal ?? (isDump(table.dialect) ? "." : undefined);
-  const booleans = table.dialect?.booleans;
-  const columns = names.map((name) => new Column(name, { ...(types ?? ALL_TEXT), decimal, booleans }, nulls));
-  const suspicions = new Suspicions(source.name, table, options);
-  const needsAllRows = types !== undefined || nulls.includes(ESCAPED_NULL);
-  const chunks = needsAllRows && reopen !== undefined ? (await reopen()).chunks : headLines(source);
-  for await (const row of dataRows(chunks, table)) {
-    const { line, fields, trouble } = row;
-    if (nulls.includes(ESCAPED_NULL)) suspicions.see(row);
-    if (trouble === undefined) for (const [at, column] of columns.entries()) column.see(fields[at] ?? "", line);
-  }
-  suspicions.refuseEscapes();
+  checkNamed("--skip", skip, file, names);
 
   // An export has added these columns, and they were no fields of the value.
-  if (from !== undefined && options.value === undefined) {
-    if (options.key.includes("_key")) skip.push("_key");
-    if (options.sort === "_sort") skip.push("_sort");
+  if (asked.from !== undefined && options.key.includes("_key")) skip.push("_key");
+  if (asked.from !== undefined && options.sort === "_sort") skip.push("_sort");
+  return columns.filter(({ name }) => !skip.includes(name));
+}
+
+function refusalText(refusal: SurveyRefusal, { content }: SurveyFacts, source: Source): string {
+  switch (refusal.kind) {
+    case "option-needs-cells": {
+      const what = content === "export" ? "an export" : "JSON";
+      return `--${refusal.option} is for CSV, and ${source.name} is ${what}, whose values stay as they are`;
+    }
+    case "json-is-no-dump":
+      return notDumpedJson(source);
+    case "types-for-set":
+      return "--types: the elements of a set are always texts";
+    case "skip-beside-value":
+      return "--skip: with --value only one column is stored anyway";
   }
-  const stored = columns.filter(({ name }) => !skip.includes(name) && name === (options.value ?? name));
-  const ambiguity = stored.find((column) => column.ambiguity !== undefined)?.ambiguity;
-  if (ambiguity !== undefined) throw usage(`${source.name}:${ambiguity}`);
-  const typed = stored.filter(({ type }) => type !== "text");
-  const texts = stored.filter(({ type, isNamed }) => type === "text" && !isNamed);
-  const notices = [
-    ...table.notices,
-    ...(types?.isAuto ? autoNotices(typed, texts) : []),
-    ...USUAL_NULLS.filter((text) => !table.dialect?.nulls.includes(text)).flatMap(
-      (text) => nullNotice(text, stored) ?? [],
-    ),
-  ];
-  if (options.value === undefined) {
-    const dotted = stored.filter(({ name }) => !nest && nestedPath(name).length > 1);
-    if (dotted.length > 0)
-      notices.push(
-        `${namesOf(dotted)} a dot in the name, and no index finds such a field; --nest stores a.b as the field b of the object a`,
-      );
-    notices.push(...texts.flatMap((column) => indexNotice(column, nest, indexes) ?? []));
-  }
-  return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices, suspicions, backslashes };
 }
 
 function notDumpedJson({ name, head }: Source): string {
@@ -120,14 +144,31 @@ function namesOf(columns: readonly Column[]): string {
   return columns.length === 1 ? `the column ${names} has` : `the columns ${names} have`;
 }
 
-function nullNotice(text: string, columns: readonly Column[]): string | undefined {
-  const having = columns.filter(({ unreadNulls }) => unreadNulls.has(text));
-  return having.length === 0
-    ? undefined
-    : `${namesOf(having)} the text ${text}; --null ${shellWord(text)} reads it as null`;
+function nullNotices(columns: readonly Column[], { dialect }: Table): string[] {
+  return USUAL_NULLS.filter((text) => !dialect?.nulls.includes(text)).flatMap((text) => {
+    const having = columns.filter(({ unreadNulls }) => unreadNulls.has(text));
+    return having.length === 0 ? [] : `${namesOf(having)} the text ${text}; --null ${shellWord(text)} reads it as null`;
+  });
 }
 
-function autoNotices(typed: readonly Column[], texts: readonly Column[]): string[] {
+function isTextByDefault({ type, isNamed }: Column): boolean {
+  return type === "text" && !isNamed;
+}
+
+/** The notices about fields that an index would not find. */
+function fieldNotices(columns: readonly Column[], isNested: boolean, indexes: SurveyOptions["indexes"]): string[] {
+  const ofTexts = columns.filter(isTextByDefault).flatMap((column) => indexNotice(column, isNested, indexes) ?? []);
+  const dotted = columns.filter(({ name }) => nestedPath(name).length > 1);
+  if (isNested || dotted.length === 0) return ofTexts;
+  return [
+    `${namesOf(dotted)} a dot in the name, and no index finds such a field; --nest stores a.b as the field b of the object a`,
+    ...ofTexts,
+  ];
+}
+
+function autoNotices(columns: readonly Column[]): string[] {
+  const typed = columns.filter(({ type }) => type !== "text");
+  const texts = columns.filter(isTextByDefault);
   const chosen = typed.map(({ name, type }) => `${shown(name)}:${type}`).join(", ");
   const nearMisses = texts.flatMap(({ name, looksNumeric, firstNonNumber: cell }) =>
     looksNumeric && cell
