@@ -363,6 +363,8 @@ class Simulation {
       );
     // An order from the time of the faults may be committed only now. The times then count from the end of its change.
     if (wrong !== undefined) return cluster.topology.step === step ? wrong : this.converge();
+    // A drop that has come so late must end too, because its bucket refuses requests until then.
+    if (cluster.topology.step !== step && cluster.topology.drops?.closed.size) return this.converge();
     this.checker.checks.count("converged");
     this.checker.checks.count("writable");
     if (forgetMs > 0) this.checker.checks.count("collected");
