@@ -7,17 +7,19 @@ import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { loadClusterFile, startNode } from "murmurdb";
 
-async function freePort() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address();
-  await once(server.close(), "close");
-  return port;
+/** All ports are held until the last is found, because the system may give out a closed one again. */
+async function freePorts(count) {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const ports = servers.map((server) => server.address().port);
+  await Promise.all(servers.map((server) => once(server.close(), "close")));
+  return ports;
 }
 
 /** One node inside this process. */
 async function embed() {
-  const node = `{ id: n1, host: 127.0.0.1, http: ${await freePort()}, peer: ${await freePort()} }`;
+  const [http, peer] = await freePorts(2);
+  const node = `{ id: n1, host: 127.0.0.1, http: ${http}, peer: ${peer} }`;
   writeFileSync("cluster.yaml", `cluster: smoke\nreplication: 1\npartitions: 8\ndata: ./data\nnodes:\n  - ${node}\n`);
   const config = loadClusterFile("cluster.yaml");
   assert.ok(!Array.isArray(config), JSON.stringify(config));
