@@ -59,7 +59,7 @@ export function runRound(
     const { setup } = cases[0] as Case;
     const { valueBytes = VALUE_BYTES, keysShare = 1 } = setup;
     const keys = Math.ceil(plan.keys * keysShare);
-    const folder = keep(new ProgramFolder(temporaryFolder().path));
+    const folder = keep(new ProgramFolder(temporaryFolder().path, "process"));
     await pipeline(orderLines(keys, valueBytes), createWriteStream(join(folder.path, ORDERS_FILE)));
 
     const isBrief = plan.warmUpMs === 0;

@@ -14,14 +14,24 @@ export function versionOf(command: string, flag: string, pattern: RegExp): strin
   return pattern.exec(`${stdout ?? ""}${stderr ?? ""}`)?.[1];
 }
 
+/**
+ * How a program is started and ended. With "group" it gets a process group of its own: Ctrl-C reaches the bench alone,
+ * which ends the whole group. But Linux gives such a group as large a share of the cores as all nodes have together. So
+ * a program that is to compete with the nodes as their equal runs as a plain "process", and must have no children.
+ */
+type Scope = "process" | "group";
+
 /** A folder with the programs that work in it. They end before it is removed, or they would write into it again. */
 export class ProgramFolder implements Closable {
   private readonly programs: Program[] = [];
 
-  constructor(readonly path: string) {}
+  constructor(
+    readonly path: string,
+    private readonly scope: Scope = "group",
+  ) {}
 
   run(command: string, argv: readonly string[], onLine?: (line: string) => void): Program {
-    const program = new Program(command, argv, this.path, onLine);
+    const program = new Program(command, argv, this.path, this.scope, onLine);
     this.programs.push(program);
     return program;
   }
@@ -38,14 +48,15 @@ class Program {
   private readonly child: ChildProcess;
   private readonly lines: string[] = [];
 
-  /** The program gets a process group of its own: Ctrl-C reaches the bench alone, which ends the whole group. */
   constructor(
     command: string,
     argv: readonly string[],
     cwd: string,
+    private readonly scope: Scope,
     private onLine: (line: string) => void = () => {},
   ) {
-    this.child = killAtEnd(spawn(command, argv, { cwd, detached: true, stdio: ["ignore", "pipe", "pipe"] }), "group");
+    const detached = scope === "group";
+    this.child = killAtEnd(spawn(command, argv, { cwd, detached, stdio: ["ignore", "pipe", "pipe"] }), scope);
     this.ended = once(this.child, "exit").then(([code]) => code);
     for (const input of [this.child.stdout, this.child.stderr]) {
       createInterface({ input: input as NodeJS.ReadableStream }).on("line", (line) => {
@@ -75,7 +86,7 @@ class Program {
 
   async kill(): Promise<void> {
     if (this.child.pid === undefined || this.child.exitCode !== null || this.child.signalCode !== null) return;
-    process.kill(-this.child.pid, "SIGKILL");
+    process.kill(this.scope === "group" ? -this.child.pid : this.child.pid, "SIGKILL");
     await this.ended;
   }
 }
