@@ -123,6 +123,21 @@ test("a file that is not clear is refused with the option that makes it clear", 
   await assert.rejects(read("sheet.csv", Buffer.from("PK\u0003\u0004...")), /Excel workbook/);
 });
 
+// iconv-lite 1 decodes as browsers do: it reads all three as windows-1252, and finds a character for every byte.
+test("an encoding means what its name says, and a byte that it lacks rejects the record", async () => {
+  const withByte = (byte: number) => Buffer.concat([Buffer.from("id,name\n1,Ada\n2,"), Buffer.of(byte, 10)]);
+  for (const [encoding, byte] of [
+    ["ascii", 0xeb],
+    ["windows-1252", 0x81],
+  ] as const) {
+    const { stored, troubles } = await read("bytes.csv", withByte(byte), {}, encoding);
+    assert.deepEqual(stored, ADA, encoding);
+    assert.equal(troubles.length, 1, encoding);
+  }
+  const { stored } = await read("bytes.csv", withByte(0x80), {}, "iso-8859-1");
+  assert.deepEqual(stored, { ...ADA, "2": { id: "2", name: "\u0080" } });
+});
+
 test("a record with a mistake is reported with its line, and the others are read", async () => {
   const open = await read("open.csv", 'id,size\n1,"open\n2,7\nonly text\n3,8\n');
   assert.deepEqual(Object.keys(open.stored), ["2", "3"]);
