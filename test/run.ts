@@ -1,12 +1,15 @@
 /**
- * `npm test` runs every *.test.ts, or with --long every *.long.ts. The first long file that fails ends the run, unless
- * --keep-going is given. Their nodes and commands start from bundles, unless --unbundled is given.
+ * `npm test` runs the *.test.ts that fit its budget (quick-run.ts). With --all, and in CI, it runs all of them, and with
+ * words those that have one in their names.
+ *
+ * With --long it runs every *.long.ts. The first long file that fails ends the run, unless --keep-going is given.
+ * Their nodes and commands start from bundles, unless --unbundled is given.
  * With --shard=2/3, only the second of three even shares of the long tests runs (times.ts).
- * The short tests that slow.ts marks run with --all, in files that words select, and in CI.
  *
  * The list is made from the sources, so that compiled files of deleted tests do not run. A test that hangs is ended
  * after a time limit and named, and all processes that it started end with it.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -14,8 +17,9 @@ import { constants, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { namesBelow } from "./names-below.js";
+import { leftOutText, quickFiles } from "./quick-run.js";
 import type { FileTime } from "./run-files.js";
-import { filesOfShard, recordTimes, shardNamed } from "./times.js";
+import { filesOfShard, recordedTimes, recordTimes, shardNamed } from "./times.js";
 import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
 /**
@@ -99,13 +103,15 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
 const keepsGoing = process.argv.includes("--keep-going");
 const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));
+const runsAll = isLong || only.length > 0 || process.argv.includes("--all") || process.env.MURMUR_REQUIRE_ALL === "1";
 
 const suffix = isLong ? ".long.ts" : ".test.ts";
-const sources = ofShard(
+const candidates = ofShard(
   namesBelow(join(root, "test"))
     .filter((name) => name.endsWith(suffix) && (only.length === 0 || only.some((word) => name.includes(word))))
     .sort(),
 );
+const sources = runsAll ? candidates : quickFiles(candidates, recordedTimes());
 const missing = sources.map(compiled).find((file) => !existsSync(file));
 if (sources.length === 0 || missing !== undefined) {
   process.stderr.write(`no compiled test ${missing ?? `for ${only.join(" ")}`}: run npm run build\n`);
@@ -117,13 +123,12 @@ delete process.env.MURMUR_RECORD_TIMES;
 const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
 let isInterrupted = false;
-const runsAll = isLong || only.length > 0 || process.argv.includes("--all") || process.env.MURMUR_REQUIRE_ALL === "1";
-if (!runsAll) process.env.MURMUR_ONLY_QUICK = "1";
 process.env.MURMUR_TEST_NODE_FLAGS ??= NO_GC_THREADS;
 if (isLong && !process.argv.includes("--unbundled")) await useBundles();
 const ending = new AbortController();
 process.exitCode = isLong ? await runLong() : await runShort();
 ending.abort();
+if (!runsAll) process.stderr.write(leftOutText(candidates, sources));
 
 function ofShard(names: string[]): string[] {
   const word = process.argv.find((each) => each.startsWith("--shard"));

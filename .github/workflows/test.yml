@@ -1,4 +1,4 @@
-# The README's test command on each system, and on Linux all of .ci/run, divided among three machines.
+# All short tests on each system, and on Linux all of .ci/run, divided among three machines.
 name: test
 
 on:
@@ -28,7 +28,7 @@ jobs:
       - run: npm ci
       # build.mjs corrects a lock file that was saved without it, as update bots do. Commit that correction.
       - run: git diff --exit-code -- package-lock.json
-      - run: npm test
+      - run: npm test -- --all
 
   all:
     strategy:
