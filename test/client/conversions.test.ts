@@ -6,7 +6,7 @@ import { Contexts } from "../../src/client/buckets/contexts.js";
 import { RingView } from "../../src/client/cluster/ring-view.js";
 import { ordinaryResponse } from "../../src/client/connection/messages.js";
 import * as errors from "../../src/client/errors.js";
-import { failureOf } from "../../src/client/requests/retry.js";
+import { failureOf } from "../../src/client/requests/attempt-failure.js";
 import { decodeValue, encodeValue, parseServerTiming } from "../../src/client/values/values.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { partitionOf } from "../../src/core/ring/layout.js";

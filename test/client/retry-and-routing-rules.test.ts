@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { choose } from "../../src/client/cluster/nodes.js";
 import { CircuitBreaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
-import { backoffMs, backoffMsAfter, failureOfResponse, retryRuleFor } from "../../src/client/requests/retry.js";
+import { failureOfResponse } from "../../src/client/requests/attempt-failure.js";
+import { backoffMs, backoffMsAfter, retryRuleFor } from "../../src/client/requests/retry.js";
 
 const HIGHEST = { u32: () => 2 ** 32 - 1 };
 const LOWEST = { u32: () => 0 };
@@ -14,7 +15,7 @@ test("a failed request is repeated only if that is safe, and costs a token only 
     ["connection", false, false, "budget"],
     ["connection", true, false, "never"],
     ["draining", false, false, "free"],
-    ["unavailable", false, false, "owners"],
+    ["unavailable", false, false, "replicas"],
     ["unavailable", true, false, "never"],
     ["clock-skew", false, false, "budget"],
     ["overloaded", false, false, "budget"],

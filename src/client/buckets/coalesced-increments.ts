@@ -16,10 +16,11 @@ import {
   listenForAbort,
 } from "../checks/arguments.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "../errors.js";
+import type { AttemptFailure } from "../requests/attempt-failure.js";
 import { askAny, type JsonResponse } from "../requests/cluster-call.js";
 import type { Closable } from "../requests/deps.js";
 import { isPatient } from "../requests/operation.js";
-import { type AttemptFailure, retryRuleFor } from "../requests/retry.js";
+import { retryRuleFor } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "../types/batch-types.js";
 import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "../types/options.js";

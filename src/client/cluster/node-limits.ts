@@ -6,7 +6,7 @@
  */
 
 import type { ClientLimits } from "../limits.js";
-import type { ServerLimits } from "../requests/retry.js";
+import type { ServerLimits } from "../requests/attempt-failure.js";
 import type { ClientWorld } from "../time/world.js";
 import { BATCH_ITEMS_MAX } from "../types/batch-types.js";
 

@@ -17,7 +17,7 @@ import { warnOnce } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import { badResponse, type ErrorFacts, errorOf } from "../errors.js";
 import type { ClientLimits } from "../limits.js";
-import { failureOf } from "../requests/retry.js";
+import { failureOf } from "../requests/attempt-failure.js";
 import type { ClientWorld } from "../time/world.js";
 import { areOtherClusters, type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
 import { ClusterVote } from "./cluster-vote.js";

@@ -5,10 +5,10 @@ import { asBuffer, utf8 } from "../../util/bytes.js";
 import { checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, promised } from "../errors.js";
+import { type AttemptFailure, failureOfOldNode } from "../requests/attempt-failure.js";
 import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
 import { parsedResponse } from "../requests/cluster-call.js";
 import { begin } from "../requests/operation.js";
-import { type AttemptFailure, failureOfOldNode } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import type { PublishOptions, PublishResult } from "./types.js";
 

@@ -9,9 +9,9 @@ import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, ReceivedResponse } from "../connection/messages.js";
 import { OTHER_CLUSTER, ordinaryResponse } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
+import { failureOf } from "../requests/attempt-failure.js";
 import { parsedResponse } from "../requests/cluster-call.js";
 import { isForeignError } from "../requests/foreign-responses.js";
-import { failureOf } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { tooOld } from "./publish.js";
 

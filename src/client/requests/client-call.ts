@@ -6,7 +6,7 @@ import type { ClusterClock } from "../cluster/cluster-clock.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import type { Subject } from "../tracing/subject.js";
-import type { AttemptFailure } from "./retry.js";
+import type { AttemptFailure } from "./attempt-failure.js";
 
 export interface ClientCall {
   /** A `key` call goes to a replica of its one key. A `bulk` call is a batch or a page, which any node can serve. */
