@@ -6,7 +6,7 @@
 import type { ClusterConfig } from "./config/cluster.js";
 import type { Limits } from "./config/limits.js";
 import type { AskAllDeps } from "./coordinator/ask-all.js";
-import type { CoordinatorDeps } from "./coordinator/requests.js";
+import type { CoordinatorDeps } from "./coordinator/deps.js";
 import type { AnyLattice } from "./crdt/registry.js";
 import type { JobRunner } from "./jobs/runner.js";
 import type { MemberAbilities } from "./membership/member-abilities.js";

@@ -8,12 +8,13 @@
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
-import type { CoordinatorDeps, ProposerChoice } from "../coordinator/requests.js";
+import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import type { Slot } from "../crdt/agreement/slot.js";
 import type { Cancel } from "../ports.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";
+import type { LastProposers } from "./last-proposers.js";
 import { type PromisedBallot, type ProposalDeps, Proposer } from "./proposer.js";
 import { freesSlot, parkedAmong, parkedUntilMs, takesSlot } from "./transactions/parking.js";
 
@@ -37,7 +38,7 @@ const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
 const STOPPING = "this node is stopping";
 
 export interface AgreedCellsDeps extends ProposalDeps, Pick<CoordinatorDeps, "storedBytesOf"> {
-  readonly lastProposers: Pick<ProposerChoice, "isOutbid">;
+  readonly lastProposers: Pick<LastProposers, "isOutbid">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (callback: () => void) => void;
 }

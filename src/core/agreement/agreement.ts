@@ -12,20 +12,18 @@
  */
 
 import { RequestTime } from "../../util/request-time.js";
+import type { Agreement } from "../coordinator/deps.js";
+import { hereOf, locate, type RecordLocation } from "../coordinator/locate.js";
 import { type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../coordinator/quorum.js";
-import { QuorumRequest, type ReplicaCalls } from "../coordinator/quorum-request.js";
+import { QuorumRequest } from "../coordinator/quorum-request.js";
+import type { ReplicaCalls } from "../coordinator/replica-calls.js";
 import {
-  type Agreement,
-  type CoordinatorDeps,
   DATA_LOST_DETAIL,
   type Failure,
   type FailureKind,
   failureBeforeSending,
-  hereOf,
-  locate,
   type ReadOutcome,
   type ReadRequest,
-  type RecordLocation,
   type RestartOptions,
   refusalToBegin,
   type WriteOutcome,
@@ -43,6 +41,7 @@ import type { AgreedRequest, AgreementReply, AgreementResponse, ProposeReply } f
 import type { Refused } from "../rpc/messages.js";
 import { reasonOf, responseIn } from "./acceptor-replies.js";
 import type { AgreedCells } from "./agreed-cells.js";
+import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withAbleReplicas } from "./forwarded-proposal.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
@@ -60,7 +59,7 @@ export function proposeRead(
 }
 
 /** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
-export function settle(deps: CoordinatorDeps, cells: AgreedCells, storageKey: Uint8Array, timeoutMs: number): void {
+export function settle(deps: AgreedDeps, cells: AgreedCells, storageKey: Uint8Array, timeoutMs: number): void {
   proposeRead(cells, storageKey, timeoutMs, ({ state }) => {
     const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
     if (slot !== undefined) finish(deps, storageKey, slot, new RequestTime(deps.clock, timeoutMs), () => {});
@@ -68,13 +67,13 @@ export function settle(deps: CoordinatorDeps, cells: AgreedCells, storageKey: Ui
 }
 
 /** Where the coordinator's reads and writes of agreed buckets enter. */
-export const AGREEMENT: Agreement = { beginsRead: beginsAgreedRead, write: writeAgreed };
+export const AGREEMENT: Pick<NodeAgreement, keyof Agreement> = { beginsRead: beginsAgreedRead, write: writeAgreed };
 
 /**
  * Begins a linearizable read. Returns false if the read is refused, or if its level needs less than a majority of all
  * replicas, so that it may see an older value.
  */
-function beginsAgreedRead(deps: CoordinatorDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean {
+function beginsAgreedRead(deps: AgreedDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean {
   if (refusalToBegin(deps, request, deps.refusal()) !== undefined) return false;
   const place = locateAgreed(deps, request);
   const plan = planFor(request.level, place.replicas, hereOf(deps));
@@ -91,7 +90,7 @@ function beginsAgreedRead(deps: CoordinatorDeps, request: ReadRequest, done: (ou
 }
 
 /** Where a cell lies. Replicas that are not connected, or run an earlier release, count as down. */
-function locateAgreed(deps: CoordinatorDeps, address: Parameters<typeof locate>[1]): RecordLocation {
+function locateAgreed(deps: AgreedDeps, address: Parameters<typeof locate>[1]): RecordLocation {
   return withAbleReplicas(deps, locate(deps, address));
 }
 
@@ -102,7 +101,7 @@ interface AgreedReadRequest extends Omit<ReadRequest, "readRepair"> {
 
 /** Makes a linearizable read. The plan must require at least a majority of all replicas. */
 function readAgreed(
-  deps: CoordinatorDeps,
+  deps: AgreedDeps,
   request: AgreedReadRequest,
   place: RecordLocation,
   plan: Plan | NoPlan,
@@ -113,11 +112,12 @@ function readAgreed(
 }
 
 export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
+  declare protected readonly deps: AgreedDeps;
   private readonly responses: AgreementResponse[] = [];
   private readonly reasons = new Map<NodeId, string>();
 
   constructor(
-    deps: CoordinatorDeps,
+    deps: AgreedDeps,
     protected override readonly request: AgreedReadRequest,
     private readonly place: RecordLocation,
     plan: Plan,
@@ -207,7 +207,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 const VERSIONS_MAX = 8;
 
 /** Changes one cell; `done` is called exactly once. */
-export function writeAgreed(deps: CoordinatorDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
+export function writeAgreed(deps: AgreedDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { op, level } = request;
   const refusal = refusalToBegin(deps, request, deps.stampRefusal());
@@ -219,9 +219,9 @@ export function writeAgreed(deps: CoordinatorDeps, request: WriteRequest, done: 
     return refuse({ ...failureBeforeSending("timeout", level, UNSURE), mayHaveApplied: true });
   const located = locate(deps, request);
   const place = withAbleReplicas(deps, located);
-  const old = located.replicas.filter(({ node, alive }) => alive && deps.isBeforeAgreement(node));
+  const old = located.replicas.filter(({ node, alive }) => alive && deps.agreement.isBeforeAgreement(node));
   if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, earlierReleaseText(old)));
-  const tooEarly = op.kind === "put" && op.expiresAtMs !== undefined ? deps.expiryRefusal() : undefined;
+  const tooEarly = op.kind === "put" && op.expiresAtMs !== undefined ? deps.agreement.expiryRefusal() : undefined;
   if (tooEarly !== undefined) return refuse(failureBeforeSending("unavailable", level, tooEarly));
   const plan = planFor("QUORUM", place.replicas, hereOf(deps), place.otherLayoutReplicas);
   const badLevel = levelRefusal(deps, request, place.replicas);
@@ -248,11 +248,7 @@ function earlierReleaseText(old: readonly ReplicaNode[]): string {
 }
 
 /** Why a write may not have its level, if so: a majority of all replicas decides, and no other number. */
-function levelRefusal(
-  deps: CoordinatorDeps,
-  { level }: WriteRequest,
-  replicas: readonly ReplicaNode[],
-): string | undefined {
+function levelRefusal(deps: AgreedDeps, { level }: WriteRequest, replicas: readonly ReplicaNode[]): string | undefined {
   const here = hereOf(deps);
   const asked = planFor(level, replicas, here);
   // A local level promises not to wait for another datacenter, which holds only if all replicas are in this one.
@@ -271,7 +267,7 @@ class AgreedWrite {
   private waiter: SlotWaiter | undefined;
 
   constructor(
-    private readonly deps: CoordinatorDeps,
+    private readonly deps: AgreedDeps,
     private readonly request: WriteRequest,
     private readonly place: RecordLocation,
     private wanted: AgreedRequest,
@@ -323,7 +319,7 @@ class AgreedWrite {
   private get needsId(): boolean {
     const { id, op, condition } = this.wanted;
     if (id !== undefined || (op?.kind === "delete" && condition.kind === "always")) return false;
-    return this.deps.lastProposers.expectsTakeovers(bucketIn(this.place.storageKey));
+    return this.deps.agreement.lastProposers.expectsTakeovers(bucketIn(this.place.storageKey));
   }
 
   private waitFor(lock: Slot, version: Stamp): void {

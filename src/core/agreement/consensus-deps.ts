@@ -2,23 +2,23 @@
  * What all proposers and transactions of a node share, beyond the parts of any coordinator.
  */
 
-import type { CoordinatorDeps } from "../coordinator/requests.js";
 import type { DynamoCore } from "../dynamo-core.js";
+import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { IdPages } from "./id-pages.js";
 import { ResponseTimes } from "./response-times.js";
 import { RoundBatcher } from "./round-batching.js";
 
-interface ConsensusDeps extends CoordinatorDeps {
+interface ConsensusDeps extends AgreedDeps {
   readonly responseTimes: ResponseTimes;
   readonly idPages: IdPages;
 }
 
-export function consensusDepsOf(core: DynamoCore): ConsensusDeps {
+export function consensusDepsOf(core: DynamoCore, agreement: NodeAgreement): ConsensusDeps {
   const { single } = core.coordinators;
   const { call, topologyVersionOf: stepOf } = new RoundBatcher({
     ...single,
     shortensReplies: (node) => core.network.peers.can(node, "gathered-rounds"),
   });
   const idPages = new IdPages({ ...single, mayCut: () => core.memberAbilities.lacking("id-pages").length === 0 });
-  return { ...single, idPages, call, topologyVersionOf: stepOf, responseTimes: new ResponseTimes() };
+  return { ...single, agreement, idPages, call, topologyVersionOf: stepOf, responseTimes: new ResponseTimes() };
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Limits } from "../config/limits.js";
-import type { CoordinatorDeps } from "../coordinator/requests.js";
+import type { CoordinatorDeps } from "../coordinator/deps.js";
 import type { Clock, NodeId } from "../ports.js";
 import type { Accept, AgreementReply, Prepare, PreparedRecord, Proposal } from "../rpc/agreement-messages.js";
 import type { Refused, Request } from "../rpc/messages.js";

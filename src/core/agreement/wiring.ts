@@ -2,9 +2,10 @@
  * The wiring of agreed buckets: the proposer of their cells, transactions, and the background work of both.
  */
 
-import type { CoordinatorDeps } from "../coordinator/requests.js";
 import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
+import type { Peers } from "../membership/peers.js";
 import { AgreedCells } from "./agreed-cells.js";
+import type { NodeAgreement } from "./agreed-deps.js";
 import { AGREEMENT, proposeRead, settle } from "./agreement.js";
 import { AgreementJoin } from "./agreement-join.js";
 import { AgreementUpkeep } from "./agreement-upkeep.js";
@@ -25,40 +26,36 @@ import { Transactions } from "./transactions/transactions.js";
  */
 const SETTLE_TIMEOUTS = 5;
 
-/** What each coordinator carries for agreed buckets. It is made before the coordinators, and all the rest after them. */
-export interface AgreementHooks extends Pick<CoordinatorDeps, "agreement" | "completing" | "expiryRefusal"> {
-  readonly lastProposers: LastProposers;
-  readonly backupHold: BackupHold;
-}
-
-export interface AgreementDeps {
+export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "backupHold" | "expiryRefusal"> {
   readonly agreedCells: AgreedCells;
   readonly transactions: Transactions;
-  readonly lastProposers: LastProposers;
   readonly tickets: Tickets;
-  readonly backupHold: BackupHold;
   readonly join: AgreementJoin;
   readonly upkeep: AgreementUpkeep;
   readonly expirySweep: ExpirySweep;
   readonly closedBuckets: ClosedBuckets;
 }
 
-export function agreementHooksOf({ self, ring, isAlive, world, config, memberAbilities }: NodeBasics): AgreementHooks {
+/** This is made before the coordinators, which carry it, and all the rest of agreement after them. */
+export function nodeAgreementOf(node: NodeBasics, peers: Pick<Peers, "hasHad">): NodeAgreement {
+  const { self, ring, isAlive, world, config, memberAbilities } = node;
   const doAllFollow = () => memberAbilities.lacking("last-proposer").length === 0;
   return {
-    agreement: AGREEMENT,
+    ...AGREEMENT,
     lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock, doAllFollow }),
     backupHold: new BackupHold(world.clock, config.archive !== undefined),
     completing: new Set(),
+    isBeforeAgreement: (peer) => !peers.hasHad(peer, "agreement"),
     expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
   };
 }
 
-export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: AgreementHooks): AgreementDeps {
+export function openAgreement(core: DynamoCore, agreement: NodeAgreement): AgreementDeps {
+  const { backupHold, lastProposers, expiryRefusal } = agreement;
   const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
-  const single = consensusDepsOf(core);
-  const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random: world.random });
+  const single = consensusDepsOf(core, agreement);
+  const agreedCells = new AgreedCells({ ...single, lastProposers, call: withLateMerges(single), random: world.random });
   const background = {
     ...world,
     ...local,
@@ -90,6 +87,7 @@ export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: A
       core.memberAbilities.lacking("transactions"),
     ),
     backupHold,
+    expiryRefusal,
     join: new AgreementJoin(background, others, () => hybridClock.actor, hasAgreedBuckets),
     upkeep: new AgreementUpkeep(background, hasAgreedBuckets),
     expirySweep: new ExpirySweep({

@@ -3,7 +3,7 @@
  *
  * The plan (quorum.ts) says how many replicas are needed. That many are asked at once: the coordinator's own replica
  * first, because it costs no message, and then replicas that are not slow. If a response takes longer than usual, or
- * does not count, a spare replica is asked too (quorum-request.ts).
+ * does not count, a spare replica is asked too (quorum-request.ts, hedging.ts).
  *
  * The client gets its result when enough replicas are known to hold the merged state durably (read-repair.ts). Later
  * responses are still merged, and their replicas repaired, but the client does not wait for them.
@@ -18,20 +18,13 @@ import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
 import { bucketIn, keyIn, sortIn } from "../replica/storage-keys.js";
 import type { Entry, ReadReply, RecordResponse, Refused } from "../rpc/messages.js";
+import { type CoordinatorDeps, isAgreed } from "./deps.js";
+import { hereOf, locate, storageKeyOf } from "./locate.js";
 import { withConditionalReads } from "./packed/conditional-read.js";
 import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./requests.js";
-import {
-  type CoordinatorDeps,
-  DATA_LOST_DETAIL,
-  failureBeforeSending,
-  hereOf,
-  isAgreed,
-  locate,
-  refusalToBegin,
-  storageKeyOf,
-} from "./requests.js";
+import { DATA_LOST_DETAIL, failureBeforeSending, refusalToBegin } from "./requests.js";
 
 /** The merged state of a key, from the replicas that responded. */
 export type StateOutcome = (Repaired & MergedState) | Failed;

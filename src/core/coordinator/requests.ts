@@ -1,204 +1,33 @@
 /**
- * The coordinator is the node that receives a client's request and carries it out on the replicas of the key. Any node
- * can coordinate any request. This file has what read.ts and write.ts share: their dependencies, the requests, the
- * outcomes, and the lookup of a key's replicas.
+ * The requests that a coordinator takes, and their outcomes. The coordinator is the node that receives a client's
+ * request and carries it out on the replicas of the key (read.ts, write.ts). Any node can coordinate any request.
  *
  * A write has three possible outcomes: it happened, it did not happen, or nobody can know yet. A timeout is the third,
  * and the client is told "not applied" only if nothing was sent. Failures are returned as values, and never thrown.
  */
 
-import { NO_BYTES } from "../../util/bytes.js";
-import { tokenOf } from "../../util/hash.js";
-import type { TokenBucket } from "../../util/token-bucket.js";
 import type { Hedge } from "../config/cluster.js";
-import type { Level, Limits } from "../config/limits.js";
-import { agreed } from "../crdt/agreement/agreed.js";
+import type { Level } from "../config/limits.js";
 import { type Context, lastStampOf } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
 import { type ChangeId, type Op, withoutRemovals } from "../crdt/operation.js";
 import type { EditResponse } from "../crdt/redis/redis-value.js";
-import type { AnyLattice } from "../crdt/registry.js";
 import type { Seen } from "../crdt/seen.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
-import type { Ability, Cancel, Clock, Meter, NodeId } from "../ports.js";
-import type { EntryAges } from "../replica/entry-age.js";
-import type { HybridClock } from "../replica/hybrid-clock.js";
-import type { LostData } from "../replica/lost-data.js";
-import type { CollectionCache } from "../replica/packed/collection-cache.js";
-import type { Ownership } from "../replica/readiness.js";
-import { encodeStorageKey, orderedToken, partitionIn, placementIn } from "../replica/storage-keys.js";
-import type { Topology } from "../ring/topology.js";
+import type { NodeId } from "../ports.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { FurtherChange } from "../rpc/messages.js";
-import type { RpcCall } from "../rpc/rpc.js";
 import type { Caller } from "../rpc/ticket-messages.js";
 import type { Allowance } from "./allowance.js";
-import type { Copies } from "./batching/waiting-copies.js";
-import type { LostUpdates } from "./diagnostics/lost-updates.js";
-import type { Here, NoPlan, Plan, ReplicaNode } from "./quorum.js";
+import type { CoordinatorDeps } from "./deps.js";
+import type { NoPlan, Plan } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
-import type { Latencies } from "./replica-latency.js";
-import type { DeadCells } from "./rows/dead-cells.js";
-
-/** The replicas of each partition, and the placement of each bucket; see core/ring/ring.ts. */
-interface Ring extends Ownership {
-  readonly topologyVersion: number;
-  readonly topology: Pick<Topology, "aboveUs" | "step" | "drops">;
-  /** The sets of replicas that must hold a write; the first is the one that reads ask. */
-  writeReplicaSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
-  placementOf(bucket: string): number;
-  /** Nodes that can keep hints for a replica that is down, in an order that is fixed for each partition. */
-  hintCandidates(placement: number, partition: number): Iterable<NodeId>;
-  beforeTopology(listener: () => void): void;
-}
-
-/** Requests to buckets with `writes: agreed` leave read.ts and write.ts through this interface, for Paxos. */
-export interface Agreement {
-  /** Returns false if the read need not be linearizable, and takes the ordinary path. */
-  beginsRead(deps: CoordinatorDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean;
-  write(deps: CoordinatorDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
-}
-
-/** Which keys a step may take over: only those without a recent proposer, or also those between two transactions. */
-export type Takeover = "idle" | "unlocked";
-
-/** Who proposes the changes of agreed keys; see core/agreement/last-proposers.ts. */
-export interface ProposerChoice {
-  /** These replicas, in the order in which they are asked to propose. */
-  ordered(storageKey: Uint8Array, replicas: NodeId[], isSingleWrite: boolean, takeover?: Takeover): NodeId[];
-  /** Whether a higher ballot was sent, so that the promise of this one is worthless. */
-  isOutbid(storageKey: Uint8Array, ballot: Stamp): boolean;
-  /** Whether a write may meet a second proposer although no node fails. */
-  expectsTakeovers(bucket: string): boolean;
-}
-
-/** What transactions wait for while a backup holds them; see core/agreement/transactions/backup-hold.ts. */
-interface TransactionGate {
-  beforeAttempt(begin: (onEnd: () => void) => void): Cancel;
-  beforePhase(send: () => void): Cancel;
-}
-
-export interface CoordinatorDeps {
-  readonly self: NodeId;
-  readonly clock: Clock;
-  /** Sends a request to a replica. */
-  readonly call: RpcCall;
-  /** Sends the copies of a write that waits for no peer. Without it they go through `call`, as those of a batch do. */
-  readonly copies?: Copies | undefined;
-  /** `Rpc.hurry`, for a request that has no others to share its messages with. */
-  readonly hurry?: (() => void) | undefined;
-  /** The topology version of a node's latest response. */
-  readonly topologyVersionOf: (node: NodeId) => number;
-  readonly meter: Meter;
-  readonly limits: Limits;
-  readonly hybridClock: HybridClock;
-  readonly entryAges: EntryAges;
-  readonly collections: Pick<CollectionCache, "expected" | "stateOf">;
-  readonly latencies: Latencies;
-  /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
-  readonly budget: TokenBucket;
-  /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */
-  readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
-  readonly lostUpdates: LostUpdates;
-  readonly deadCells: DeadCells;
-  readonly agreement: Agreement;
-  readonly lastProposers: ProposerChoice;
-  readonly backupHold: TransactionGate;
-  /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
-  readonly completing: Set<string>;
-  readonly ring: Ring;
-  /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
-  readonly latticeOf: (bucket: string) => AnyLattice;
-  readonly isAlive: (node: NodeId) => boolean;
-  /** Whether a node is this one, or is connected and has named this ability. */
-  readonly can: (node: NodeId, ability: Ability) => boolean;
-  /** Partitions whose replicas all had their disks replaced at once: a missing key may have existed there. */
-  readonly lostData: Pick<LostData, "covers">;
-  /** Why this node's clock forbids it to coordinate now; undefined when it may. */
-  readonly refusal: () => string | undefined;
-  /** Why this node must not coordinate writes now, which it would have to stamp; undefined when it may. */
-  readonly stampRefusal: () => string | undefined;
-  /** The most by which the clocks of this node and its peers differ. */
-  readonly clockSpreadMs: () => number;
-  /** Whether this node's clock has jumped, so that a stamp above `timeUs` may have been made before that time. */
-  readonly hasClockJumpedSince: (timeUs: number) => boolean;
-  /** Whether reads have switched to the replicas of another layout since that time, or this node has restarted. */
-  readonly haveReplicasChangedSince: (timeUs: number) => boolean;
-  /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
-  readonly bucketRefusal: (bucket: string) => string | undefined;
-  /** Whether a node is of a release without consensus, which takes agreed buckets for ordinary ones. */
-  readonly isBeforeAgreement: (node: NodeId) => boolean;
-  /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
-  readonly expiryRefusal: () => string | undefined;
-  /** Whether a node counts as down because it stops, and still serves the requests that are running here. */
-  readonly isDraining?: (node: NodeId) => boolean;
-  /** The size of this node's copy of a record, or 0 if that cannot be told at once. */
-  readonly storedBytesOf?: (storageKey: Uint8Array) => number;
-  /** Runs a callback later in this turn of the node; see turn.ts. */
-  readonly later: (callback: () => void) => void;
-}
-
-/** A storage key or a position, and its replicas in preference order. */
-export interface RecordLocation {
-  readonly storageKey: Uint8Array;
-  /** The replicas that reads ask. */
-  readonly replicas: readonly ReplicaNode[];
-  /** While the record moves, its replicas in the other layout, where a write must meet its level too. */
-  readonly otherLayoutReplicas: readonly ReplicaNode[] | undefined;
-}
-
-type CellAddress = Pick<ReadRequest, "bucket" | "key" | "sort">;
-
-/** The storage key of a key or cell, and its replicas in preference order. */
-export function locate(deps: CoordinatorDeps, address: CellAddress, lateNode?: NodeId): RecordLocation {
-  return locateRecord(deps, storageKeyOf(deps, address), lateNode);
-}
-
-/** A *storage key* is the address of a record: placement, token, bucket, key and sort key. The key is hashed here. */
-export function storageKeyOf({ ring }: CoordinatorDeps, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
-  return encodeStorageKey({
-    placement: ring.placementOf(bucket),
-    token: orderedToken(tokenOf(key)),
-    bucket,
-    key,
-    sort,
-  });
-}
-
-/** The replicas of a record, or of a position. For `lateNode`, see `ReadRequest`. */
-export function locateRecord(deps: CoordinatorDeps, storageKey: Uint8Array, lateNode?: NodeId): RecordLocation {
-  const { ring } = deps;
-  const nowMs = deps.clock.nowMs();
-  const canHedge = deps.budget.canSpend;
-  const replicaOf = (node: NodeId) => ({
-    node,
-    datacenter: ring.datacenterOf(node),
-    alive: deps.isAlive(node),
-    avoided: node !== deps.self && (node === lateNode || deps.latencies.isAvoided(node, nowMs, canHedge)),
-  });
-
-  const [asked = [], other] = ring.writeReplicaSetsOf(
-    placementIn(storageKey),
-    partitionIn(storageKey, ring.partitions),
-  );
-  return { storageKey, replicas: asked.map(replicaOf), otherLayoutReplicas: other?.map(replicaOf) };
-}
-
-/** Whether a bucket has `writes: agreed`, so that its writes go through Paxos. */
-export function isAgreed(deps: Pick<CoordinatorDeps, "latticeOf">, bucket: string): boolean {
-  return deps.latticeOf(bucket).tag === agreed.tag;
-}
 
 /**
  * The most expiries that a range, a listing or an index query decides at once. Each costs a write, and between two
  * batches the request can respond with what it has before its deadline.
  */
 export const EXPIRIES_AT_ONCE_MAX = 100;
-
-/** This node and its datacenter, for `planFor`. */
-export function hereOf({ self, ring }: CoordinatorDeps): Here {
-  return { self, datacenter: ring.datacenterOf(self) };
-}
 
 type Counts = Pick<Plan | NoPlan, "required" | "alive">;
 
@@ -253,7 +82,7 @@ export interface ReadRequest extends Checked {
   readonly isInParts?: boolean | undefined;
   /** A node for which the client has waited in vain. Other replicas are asked first, to avoid a second wait. */
   readonly lateNode?: NodeId | undefined;
-  /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
+  /** How often the read has waited to begin again; see restarts.ts. */
   readonly restarts?: number;
   readonly known?: KnownStates | undefined;
   /** What the read's session has seen of the key; see sessions.ts. */

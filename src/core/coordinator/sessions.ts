@@ -19,18 +19,16 @@ import { type Context, contextUpTo, highestTimeUs, isEmptyContext, lastStampOf }
 import { hasValue, type View } from "../crdt/lattice.js";
 import { ALL_REPLICAS, hasAllSeen, joinSeen, type Seen } from "../crdt/seen.js";
 import type { NodeId } from "../ports.js";
+import type { CoordinatorDeps } from "./deps.js";
+import { hereOf, locate, type RecordLocation } from "./locate.js";
 import { type Plan, planFor } from "./quorum.js";
 import { outcomeOf, ReadPath, readState, type StateOutcome } from "./read.js";
 import {
-  type CoordinatorDeps,
   type FailureKind,
   failureBeforeSending,
-  hereOf,
-  locate,
   ownStampOf,
   type ReadOutcome,
   type ReadRequest,
-  type RecordLocation,
   type RestartOptions,
   refusalToBegin,
   type WriteOutcome,

@@ -24,17 +24,12 @@ import {
   type UpdateReply,
   type UpdateResult,
 } from "../rpc/messages.js";
+import type { CoordinatorDeps } from "./deps.js";
+import { hereOf } from "./locate.js";
 import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
-import type { ReplicaCalls } from "./quorum-request.js";
 import { readState } from "./read.js";
-import {
-  type CoordinatorDeps,
-  type FailureKind,
-  hereOf,
-  type MergedState,
-  ownStampOf,
-  type WriteRequest,
-} from "./requests.js";
+import type { ReplicaCalls } from "./replica-calls.js";
+import { type FailureKind, type MergedState, ownStampOf, type WriteRequest } from "./requests.js";
 
 interface UpdateHost {
   /** Called when a replica has made the change, and stored it. */

@@ -8,16 +8,11 @@
 
 import { bytesToMapKey, compareBytes, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
 import { batch } from "../coordinator/batching/batch.js";
+import { type CoordinatorDeps, isAgreed } from "../coordinator/deps.js";
+import { locate } from "../coordinator/locate.js";
 import { quorumOf } from "../coordinator/quorum.js";
 import { read } from "../coordinator/read.js";
-import {
-  type CoordinatorDeps,
-  type Failure,
-  isAgreed,
-  locate,
-  type ReadOutcome,
-  type ReadRequest,
-} from "../coordinator/requests.js";
+import type { Failure, ReadOutcome, ReadRequest } from "../coordinator/requests.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { containsRange, type SortRange } from "../crdt/rows/clear-mark.js";

@@ -7,7 +7,8 @@
 
 import { compareBytes, equalBytes } from "../../util/bytes.js";
 import type { RequestTime } from "../../util/request-time.js";
-import type { CoordinatorDeps, Failed } from "../coordinator/requests.js";
+import type { CoordinatorDeps } from "../coordinator/deps.js";
+import type { Failed } from "../coordinator/requests.js";
 import { range } from "../coordinator/rows/range.js";
 import type { View } from "../crdt/lattice.js";
 import { BEHIND_ALL_SORTS, type SortRange } from "../crdt/rows/clear-mark.js";

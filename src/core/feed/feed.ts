@@ -10,13 +10,8 @@
 import { NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import { type AllReplies, type AskAllDeps, askAll, IS_DOWN } from "../coordinator/ask-all.js";
-import {
-  type CoordinatorDeps,
-  type Failure,
-  type FailureKind,
-  failureBeforeSending,
-  refusalToBegin,
-} from "../coordinator/requests.js";
+import type { CoordinatorDeps } from "../coordinator/deps.js";
+import { type Failure, type FailureKind, failureBeforeSending, refusalToBegin } from "../coordinator/requests.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { isDropped, publicNameOf } from "../ring/generations.js";

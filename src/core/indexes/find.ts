@@ -19,13 +19,13 @@
 import { bytesToMapKey, compareBytes } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import { batch } from "../coordinator/batching/batch.js";
+import { isAgreed } from "../coordinator/deps.js";
+import { locate } from "../coordinator/locate.js";
 import {
   EXPIRIES_AT_ONCE_MAX,
   type Failed,
   type Failure,
   failureBeforeSending,
-  isAgreed,
-  locate,
   type ReadOutcome,
   type ReadRequest,
   refusalToBegin,

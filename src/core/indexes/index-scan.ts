@@ -8,15 +8,14 @@
  */
 
 import { bytesToMapKey, compareBytes, equalBytes, hasBit } from "../../util/bytes.js";
+import type { CoordinatorDeps } from "../coordinator/deps.js";
+import { hereOf, locateRecord } from "../coordinator/locate.js";
 import { type Group, type Plan, planFor, type ReplicaNode } from "../coordinator/quorum.js";
 import { QuorumRequest } from "../coordinator/quorum-request.js";
 import {
-  type CoordinatorDeps,
   type Failed,
   type FailureKind,
   failureBeforeSending,
-  hereOf,
-  locateRecord,
   type ReadRequest,
   type RestartOptions,
 } from "../coordinator/requests.js";

@@ -4,7 +4,9 @@
  */
 
 import { equalBytes } from "../../util/bytes.js";
-import { type CoordinatorDeps, locate, type ReadRequest } from "../coordinator/requests.js";
+import type { CoordinatorDeps } from "../coordinator/deps.js";
+import { locate } from "../coordinator/locate.js";
+import type { ReadRequest } from "../coordinator/requests.js";
 import type { Content } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Actor, Stamp } from "../crdt/stamp.js";

@@ -5,7 +5,7 @@ import { type Mutant, withFault } from "./mutant.js";
 const TALLY = "core/coordinator/quorum.js";
 const WRITE = "core/coordinator/write.js";
 const PLAN = "core/coordinator/quorum.js";
-const ASK = "core/coordinator/quorum-request.js";
+const ASK = "core/coordinator/replica-calls.js";
 const MENDING = "core/coordinator/read-repair.js";
 const RPC = "core/rpc/rpc.js";
 

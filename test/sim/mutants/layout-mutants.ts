@@ -65,7 +65,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
     defect: "a request counts the owners of an earlier step, though its frames carry the present one",
     edits: [
       {
-        file: "core/coordinator/quorum-request.js",
+        file: "core/coordinator/restarts.js",
         find: "this.deps.ring.topologyVersion !== this.topologyVersion",
         replace: "false",
       },

@@ -14,8 +14,8 @@
 import { AgreedRead, writeAgreed } from "../../../src/core/agreement/agreement.js";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Limits } from "../../../src/core/config/limits.js";
+import { hereOf, locate } from "../../../src/core/coordinator/locate.js";
 import { planFor, quorumOf } from "../../../src/core/coordinator/quorum.js";
-import { hereOf, locate } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Cancel, NodeId } from "../../../src/core/ports.js";
 import { stateOfRecord } from "../../../src/core/replica/storage-keys.js";

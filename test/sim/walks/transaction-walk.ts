@@ -144,7 +144,7 @@ class TransactionWalk implements WalkHost {
       if (!from.isRunning && happens(this.random, 0.5)) return;
       const receiver = this.nodeOf(to);
       if (request.kind === "prepare" || request.kind === "accept")
-        receiver.parts.lastProposers.observe(from.id, request);
+        receiver.parts.agreement.lastProposers.observe(from.id, request);
       receiver.handle(from.id, request, (reply) => this.travel(() => respond(reply)));
     };
     const isSlow = this.isAboutChecks && request.kind === "propose" && request.step?.kind === "decide";

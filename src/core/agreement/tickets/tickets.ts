@@ -7,7 +7,7 @@
  */
 
 import { TransientMap } from "../../../util/transient-map.js";
-import type { CoordinatorDeps } from "../../coordinator/requests.js";
+import type { CoordinatorDeps } from "../../coordinator/deps.js";
 import type { NodeId } from "../../ports.js";
 import type { MessageOf } from "../../rpc/messages.js";
 import type { Rpc } from "../../rpc/rpc.js";

@@ -3,7 +3,9 @@
  */
 
 import { RequestTime } from "../../../util/request-time.js";
-import { type CoordinatorDeps, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/requests.js";
+import type { CoordinatorDeps } from "../../coordinator/deps.js";
+import { locate } from "../../coordinator/locate.js";
+import type { WriteOutcome, WriteRequest } from "../../coordinator/requests.js";
 import { write } from "../../coordinator/write.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
 import { RequestTicket, ticketKeyOf } from "./request-ticket.js";

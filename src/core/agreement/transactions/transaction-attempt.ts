@@ -8,15 +8,10 @@
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
-import {
-  type CoordinatorDeps,
-  type Failed,
-  type Failure,
-  type FailureKind,
-  failureBeforeSending,
-} from "../../coordinator/requests.js";
+import { type Failed, type Failure, type FailureKind, failureBeforeSending } from "../../coordinator/requests.js";
 import type { Slot } from "../../crdt/agreement/slot.js";
 import type { Stamp } from "../../crdt/stamp.js";
+import type { AgreedDeps } from "../agreed-deps.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { Tickets } from "../tickets/tickets.js";
 import { slotOf } from "./transaction-change.js";
@@ -29,7 +24,7 @@ export interface Attempt {
   readonly onEnd: () => void;
 }
 
-export interface TransactionDeps extends CoordinatorDeps {
+export interface TransactionDeps extends AgreedDeps {
   /** The attempts of this node that may still send phases. */
   readonly attempts: Set<Attempt>;
   readonly tickets: Tickets;
@@ -57,7 +52,7 @@ export function beginAttempt(
     cancelWait();
     onFailed({ ok: false, failure: HELD });
   });
-  const cancelWait = deps.backupHold.beforeAttempt((release) => {
+  const cancelWait = deps.agreement.backupHold.beforeAttempt((release) => {
     cancelDeadline();
     deps.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined) {
@@ -79,7 +74,7 @@ export function beginAttempt(
 
 /** Sends a phase that needs the slot of its cell, again and again while that has a record or a younger lock. */
 export function sendWhenFree(
-  deps: CoordinatorDeps,
+  deps: AgreedDeps,
   order: PhaseOrder,
   since: Stamp,
   time: RequestTime,
@@ -98,7 +93,7 @@ export function sendWhenFree(
 
 /** Waits until the older locks that an attempt has met are gone. */
 export function awaitOlder(
-  deps: CoordinatorDeps,
+  deps: AgreedDeps,
   ends: readonly SlotEnd[],
   time: RequestTime,
   done: (failure: Failure | undefined) => void,
@@ -123,7 +118,7 @@ export function blockerIn(end: ProposalEnd): Slot | undefined {
 }
 
 /** Ends an attempt that can never commit. `locks` are the responses to its locks. */
-export function dropLocks(deps: CoordinatorDeps, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
+export function dropLocks(deps: AgreedDeps, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
   const storageKeys = locks.flatMap((end) => ("failure" in end || end.status === "done" ? [end.storageKey] : []));
   resolve(deps, { storageKeys, attempt: version, isCommitted: false }, cleanupTime(deps), onEnd);
 }

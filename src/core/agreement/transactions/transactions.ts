@@ -6,17 +6,10 @@
 import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
 import { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
+import { isAgreed } from "../../coordinator/deps.js";
+import { hereOf, locate, locateRecord } from "../../coordinator/locate.js";
 import { planFor } from "../../coordinator/quorum.js";
-import {
-  type Failed,
-  type Failure,
-  failureBeforeSending,
-  hereOf,
-  isAgreed,
-  locate,
-  locateRecord,
-  refusalToBegin,
-} from "../../coordinator/requests.js";
+import { type Failed, type Failure, failureBeforeSending, refusalToBegin } from "../../coordinator/requests.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import { publicNameOf } from "../../ring/generations.js";
@@ -64,7 +57,7 @@ export class Transactions {
 
   /** Whether this node has no phases left to send. They go on after a client has its response. */
   get isIdle(): boolean {
-    return this.deps.attempts.size === 0 && this.deps.completing.size === 0;
+    return this.deps.attempts.size === 0 && this.deps.agreement.completing.size === 0;
   }
 
   /** Reads several keys as they were at one moment; `done` is called exactly once. */

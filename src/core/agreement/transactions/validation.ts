@@ -9,11 +9,11 @@
 
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
-import type { CoordinatorDeps } from "../../coordinator/requests.js";
 import { NO_VERSION } from "../../crdt/agreement/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
 import type { Caller } from "../../rpc/ticket-messages.js";
+import type { AgreedDeps } from "../agreed-deps.js";
 import { holds } from "../agreed-rules.js";
 import { seenUsOf } from "../tickets/request-ticket.js";
 import type { Item, ItemEnd } from "./transaction.js";
@@ -39,7 +39,7 @@ export function starvingChecks(deps: TransactionDeps, items: readonly Item[], ca
 
 export class Validation {
   constructor(
-    private readonly deps: CoordinatorDeps,
+    private readonly deps: AgreedDeps,
     private readonly checks: readonly Item[],
     /** The version of the transaction's first attempt. */
     private readonly since: Stamp,

@@ -17,9 +17,9 @@ import { withFields } from "../../../util/with-fields.js";
 import { isEmptyContext } from "../../crdt/causal-context.js";
 import { bytesOfView } from "../../crdt/lattice.js";
 import { SLICE_WEIGHT, type Slicing, weightOf } from "../../jobs/background-queue.js";
+import type { CoordinatorDeps } from "../deps.js";
 import { read } from "../read.js";
 import {
-  type CoordinatorDeps,
   failureBeforeSending,
   type ReadOutcome,
   type ReadRequest,

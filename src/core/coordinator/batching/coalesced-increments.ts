@@ -24,9 +24,11 @@ import { ExactSum } from "../../../util/exact-sum.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { isEmptyContext } from "../../crdt/causal-context.js";
 import type { Cancel } from "../../ports.js";
+import { type CoordinatorDeps, isAgreed } from "../deps.js";
+import { hereOf, locate } from "../locate.js";
 import { planFor } from "../quorum.js";
 import type { WriteOutcome, WriteRequest } from "../requests.js";
-import { type CoordinatorDeps, type FailureKind, failureBeforeSending, hereOf, isAgreed, locate } from "../requests.js";
+import { type FailureKind, failureBeforeSending } from "../requests.js";
 import { write } from "../write.js";
 import { amountToSum, withSharedMessages } from "./batch.js";
 

@@ -12,8 +12,9 @@ import type { NodeId } from "../../ports.js";
 import type { Merge } from "../../rpc/messages.js";
 import type { Rpc, RpcCall } from "../../rpc/rpc.js";
 import { beforeOutputs } from "../../turn.js";
+import { type CoordinatorDeps, isAgreed } from "../deps.js";
 import { isLevelOne } from "../read.js";
-import { type CoordinatorDeps, isAgreed, type ReadRequest, type WriteRequest } from "../requests.js";
+import type { ReadRequest, WriteRequest } from "../requests.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 import { WaitingCopies } from "./waiting-copies.js";
 

@@ -39,15 +39,9 @@ import {
 } from "../../replica/storage-keys.js";
 import type { Allowance } from "../allowance.js";
 import { type BatchingDeps, type BatchOutcome, batch, withSharedMessages } from "../batching/batch.js";
+import { type CoordinatorDeps, isAgreed } from "../deps.js";
 import type { Checked } from "../requests.js";
-import {
-  type CoordinatorDeps,
-  EXPIRIES_AT_ONCE_MAX,
-  type Failed,
-  type Failure,
-  isAgreed,
-  refusalToBegin,
-} from "../requests.js";
+import { EXPIRIES_AT_ONCE_MAX, type Failed, type Failure, refusalToBegin } from "../requests.js";
 import { type Candidate, type JoinedPage, type ScanOutcome, scan } from "./scan.js";
 
 /** Where a page begins: after the cells of `key` up to `sort`, or at the first key of `token` if `key` is empty. */

@@ -11,16 +11,11 @@ import type { NodeId } from "../../ports.js";
 import { isPosition, isStorageKey } from "../../replica/storage-keys.js";
 import type { Refused, ScannedKey, ScanPage, ScanReply } from "../../rpc/messages.js";
 import type { Allowance } from "../allowance.js";
+import type { CoordinatorDeps } from "../deps.js";
+import { hereOf, locateRecord } from "../locate.js";
 import { countedResponses, planFor } from "../quorum.js";
 import { QuorumRequest } from "../quorum-request.js";
-import {
-  type CoordinatorDeps,
-  type Failed,
-  failureBeforeSending,
-  hereOf,
-  locateRecord,
-  type RestartOptions,
-} from "../requests.js";
+import { type Failed, failureBeforeSending, type RestartOptions } from "../requests.js";
 
 interface ScanRequest {
   readonly bucket: string;

@@ -6,7 +6,7 @@
 import { withFields } from "../../../util/with-fields.js";
 import type { OnReply, RecordResponse } from "../../rpc/messages.js";
 import type { RpcCall } from "../../rpc/rpc.js";
-import type { CoordinatorDeps } from "../requests.js";
+import type { CoordinatorDeps } from "../deps.js";
 
 /** The dependencies for one read of `storageKey`. They hold the compared state, which the cache may evict meanwhile. */
 export function withConditionalReads(deps: CoordinatorDeps, storageKey: Uint8Array): CoordinatorDeps {

@@ -22,17 +22,16 @@ import { BEHIND_ALL_SORTS, ClearMark, type SortRange } from "../../crdt/rows/cle
 import type { Stamp } from "../../crdt/stamp.js";
 import type { NodeId } from "../../ports.js";
 import type { MessageOf, Refused } from "../../rpc/messages.js";
+import type { CoordinatorDeps } from "../deps.js";
+import { hereOf, locate, locateRecord } from "../locate.js";
 import { countedResponses, planFor, readLevelBefore } from "../quorum.js";
-import { QuorumRequest, ReplicaCalls } from "../quorum-request.js";
+import { QuorumRequest } from "../quorum-request.js";
+import { ReplicaCalls } from "../replica-calls.js";
 import type { Checked } from "../requests.js";
 import {
-  type CoordinatorDeps,
   type Failed,
   type FailureKind,
   failureBeforeSending,
-  hereOf,
-  locate,
-  locateRecord,
   type ReadRequest,
   type RestartOptions,
   refusalToBegin,

@@ -40,18 +40,16 @@ import { ResponseAges } from "../../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, sortIn, withSortKey } from "../../replica/storage-keys.js";
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../../rpc/messages.js";
 import type { Allowance } from "../allowance.js";
+import type { CoordinatorDeps } from "../deps.js";
+import { hereOf, locate, locateRecord } from "../locate.js";
 import { countedResponses, type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../quorum.js";
 import { read } from "../read.js";
 import { type Repaired, RepairingRead } from "../read-repair.js";
 import type { Checked } from "../requests.js";
 import {
-  type CoordinatorDeps,
   EXPIRIES_AT_ONCE_MAX,
   type Failed,
   failureBeforeSending,
-  hereOf,
-  locate,
-  locateRecord,
   type MergedState,
   type ReplicaCall,
   type RestartOptions,

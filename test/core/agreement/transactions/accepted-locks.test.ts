@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { READING } from "../../../../src/core/agreement/forwarded-proposal.js";
-import { locate } from "../../../../src/core/coordinator/requests.js";
+import { locate } from "../../../../src/core/coordinator/locate.js";
 import { agreementKeyOf } from "../../../../src/core/replica/agreement/acceptor.js";
 import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { layoutFor } from "../../../../src/sim/topologies.js";

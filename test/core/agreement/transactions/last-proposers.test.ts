@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { acceptorsOf } from "../../../../src/core/agreement/proposer.js";
 import { keepersOf } from "../../../../src/core/agreement/tickets/request-ticket.js";
-import { locate } from "../../../../src/core/coordinator/requests.js";
+import { locate } from "../../../../src/core/coordinator/locate.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";

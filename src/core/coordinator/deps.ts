@@ -1,0 +1,100 @@
+/**
+ * The dependencies of a coordinator: all that reads and writes use of their node. core/node/wiring.ts creates them.
+ */
+
+import type { TokenBucket } from "../../util/token-bucket.js";
+import type { Limits } from "../config/limits.js";
+import { agreed } from "../crdt/agreement/agreed.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import type { Ability, Clock, Meter, NodeId } from "../ports.js";
+import type { EntryAges } from "../replica/entry-age.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { LostData } from "../replica/lost-data.js";
+import type { CollectionCache } from "../replica/packed/collection-cache.js";
+import type { Ownership } from "../replica/readiness.js";
+import type { Topology } from "../ring/topology.js";
+import type { RpcCall } from "../rpc/rpc.js";
+import type { Copies } from "./batching/waiting-copies.js";
+import type { LostUpdates } from "./diagnostics/lost-updates.js";
+import type { Latencies } from "./replica-latency.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "./requests.js";
+import type { DeadCells } from "./rows/dead-cells.js";
+
+/** The replicas of each partition, and the placement of each bucket; see core/ring/ring.ts. */
+interface Ring extends Ownership {
+  readonly topologyVersion: number;
+  readonly topology: Pick<Topology, "aboveUs" | "step" | "drops">;
+  /** The sets of replicas that must hold a write; the first is the one that reads ask. */
+  writeReplicaSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
+  placementOf(bucket: string): number;
+  /** Nodes that can keep hints for a replica that is down, in an order that is fixed for each partition. */
+  hintCandidates(placement: number, partition: number): Iterable<NodeId>;
+  beforeTopology(listener: () => void): void;
+}
+
+/** The dependencies that a coordinator passes to its own `agreement`, which finds its state in them again. */
+type DepsWith<Own> = CoordinatorDeps & { readonly agreement: Own };
+
+/** Requests to buckets with `writes: agreed` leave read.ts and write.ts through this interface, for Paxos. */
+export interface Agreement {
+  /** Returns false if the read need not be linearizable, and takes the ordinary path. */
+  beginsRead(deps: DepsWith<this>, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean;
+  write(deps: DepsWith<this>, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
+}
+
+export interface CoordinatorDeps {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  /** Sends a request to a replica. */
+  readonly call: RpcCall;
+  /** Sends the copies of a write that waits for no peer. Without it they go through `call`, as those of a batch do. */
+  readonly copies?: Copies | undefined;
+  /** `Rpc.hurry`, for a request that has no others to share its messages with. */
+  readonly hurry?: (() => void) | undefined;
+  /** The topology version of a node's latest response. */
+  readonly topologyVersionOf: (node: NodeId) => number;
+  readonly meter: Meter;
+  readonly limits: Limits;
+  readonly hybridClock: HybridClock;
+  readonly entryAges: EntryAges;
+  readonly collections: Pick<CollectionCache, "expected" | "stateOf">;
+  readonly latencies: Latencies;
+  /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
+  readonly budget: TokenBucket;
+  /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */
+  readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
+  readonly lostUpdates: LostUpdates;
+  readonly deadCells: DeadCells;
+  readonly agreement: Agreement;
+  readonly ring: Ring;
+  /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  readonly isAlive: (node: NodeId) => boolean;
+  /** Whether a node is this one, or is connected and has named this ability. */
+  readonly can: (node: NodeId, ability: Ability) => boolean;
+  /** Partitions whose replicas all had their disks replaced at once: a missing key may have existed there. */
+  readonly lostData: Pick<LostData, "covers">;
+  /** Why this node's clock forbids it to coordinate now; undefined when it may. */
+  readonly refusal: () => string | undefined;
+  /** Why this node must not coordinate writes now, which it would have to stamp; undefined when it may. */
+  readonly stampRefusal: () => string | undefined;
+  /** The most by which the clocks of this node and its peers differ. */
+  readonly clockSpreadMs: () => number;
+  /** Whether this node's clock has jumped, so that a stamp above `timeUs` may have been made before that time. */
+  readonly hasClockJumpedSince: (timeUs: number) => boolean;
+  /** Whether reads have switched to the replicas of another layout since that time, or this node has restarted. */
+  readonly haveReplicasChangedSince: (timeUs: number) => boolean;
+  /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
+  readonly bucketRefusal: (bucket: string) => string | undefined;
+  /** Whether a node counts as down because it stops, and still serves the requests that are running here. */
+  readonly isDraining?: (node: NodeId) => boolean;
+  /** The size of this node's copy of a record, or 0 if that cannot be told at once. */
+  readonly storedBytesOf?: (storageKey: Uint8Array) => number;
+  /** Runs a callback later in this turn of the node; see turn.ts. */
+  readonly later: (callback: () => void) => void;
+}
+
+/** Whether a bucket has `writes: agreed`, so that its writes go through Paxos. */
+export function isAgreed(deps: Pick<CoordinatorDeps, "latticeOf">, bucket: string): boolean {
+  return deps.latticeOf(bucket).tag === agreed.tag;
+}
