@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { agentFor } from "../src/client/connection/pool.js";
+import { agentFor } from "../src/client/connection/runtime.js";
 import { Forked } from "../src/testing/processes.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
 import type { TestNode } from "../src/testing/test-node.js";

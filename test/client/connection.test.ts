@@ -1,7 +1,7 @@
 /** The client's connections to a real HTTP server: they begin with HTTP, and change to frames. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { Agent, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { after, before, type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
@@ -152,4 +152,23 @@ test("a response that is too large, or a request, does not end those beside it",
   assert.equal(refused.kind === "response" && refused.status, 431);
   assert.equal(other.kind === "response" && other.status, 404);
   pool.destroy();
+});
+
+test("requests go on over HTTP where the connection for frames cannot even be opened", async (context) => {
+  const { createConnection } = Agent.prototype;
+  let refused = 0;
+  context.mock.method(
+    Agent.prototype,
+    "createConnection",
+    function (this: Agent, ...given: Parameters<typeof createConnection>) {
+      if (!("onread" in given[0])) return createConnection.apply(this, given);
+      refused++;
+      throw new TypeError("this runtime lacks an option");
+    },
+  );
+  const url = `http://127.0.0.1:${edge.server.port}`;
+  const pool = new Pool(url, { ...CLIENT_LIMITS, framesAfter: 1 }, assert.fail, () => []);
+  context.after(() => pool.destroy());
+  for (let round = 0; round < 5; round++) assert.equal(await isFramed(pool), false);
+  assert.ok(refused > 0);
 });

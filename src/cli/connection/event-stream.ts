@@ -2,7 +2,8 @@
  * Follows the events of a node, on a connection that is opened again when it breaks.
  */
 
-import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import type { ClientRequest, IncomingMessage } from "node:http";
+import { requestFor } from "../../client/connection/runtime.js";
 import { mayBeForCaller, parsedProblem } from "../../client/requests/foreign-responses.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
@@ -63,7 +64,7 @@ export class EventFollower {
     };
     const { url, expected } = this.target;
     const headers = { ...tokenHeaders(url), ...expected?.headersFor(url) };
-    const sent = request(`${url}/v1/events`, { agent: nodeAgent(url), timeout: SILENCE_MS_MAX, headers });
+    const sent = requestFor(url)(`${url}/v1/events`, { agent: nodeAgent(url), timeout: SILENCE_MS_MAX, headers });
     sent.on("timeout", () => lose({ reason: "silent", isResponse: false }));
     sent.on("error", (error: NodeJS.ErrnoException) => lose({ reason: reasonOf(error), isResponse: false }));
     sent.on("response", (response) => {

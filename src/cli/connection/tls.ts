@@ -5,7 +5,7 @@
 
 import { readFileSync } from "node:fs";
 import type { Agent, AgentOptions } from "node:http";
-import { agentFor } from "../../client/connection/pool.js";
+import { agentFor } from "../../client/connection/runtime.js";
 import { type ClusterConfig, isLocal, tlsFilesOf } from "../../core/config/cluster.js";
 import { isConnectError, tlsTrouble } from "../../util/network.js";
 import { usage } from "../exit.js";

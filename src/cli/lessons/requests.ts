@@ -3,9 +3,10 @@
  * node and try again, and so hide the faults that they want to show.
  */
 
-import { type Agent, request } from "node:http";
+import type { Agent } from "node:http";
 import { text } from "node:stream/consumers";
 import type { ProblemResponse } from "../../api/responses.js";
+import { requestFor } from "../../client/connection/runtime.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { needOf } from "../../util/trace.js";
 import type { Level, TracePicture } from "./shown.js";
@@ -49,7 +50,7 @@ export function senderWith(agent: Agent): Send {
         timeout: timeoutMs,
         headers: { Accept: "application/json", ...type, ...headers },
       };
-      const sent = request(`${url}${path}`, options, (response) => {
+      const sent = requestFor(url)(`${url}${path}`, options, (response) => {
         const told = ["murmur-context", "murmur-seen", "server-timing"].map((name) =>
           response.headers[name]?.toString(),
         );

@@ -27,7 +27,7 @@ export function openForDirectReads(open: (onread: OnReadOpts) => Socket): Socket
 
 /** Gives all further chunks of a socket to `onChunk`. */
 export function receiveFrom(socket: Socket, onChunk: OnChunk): void {
-  // Other runtimes may ignore the option.
+  // The socket may lack the option, or have earlier chunks in its stream.
   socket.on("data", onChunk);
   const receiver = receivers.get(socket);
   if (receiver === undefined) return;

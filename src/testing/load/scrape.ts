@@ -2,8 +2,7 @@
  * The reads and hedges of a whole cluster, from the metrics of its nodes. They count the requests of all programs.
  */
 
-import { get } from "node:http";
-import { Agent } from "node:https";
+import { agentFor, requestFor } from "../../client/connection/runtime.js";
 import type { LoadPlan } from "./plan.js";
 
 export interface HedgeCounts {
@@ -57,9 +56,9 @@ type Access = Pick<LoadPlan, "token" | "ca">;
 
 function fetchText(url: string, { token, ca }: Access): Promise<string> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const tls = url.startsWith("https:") ? { agent: new Agent({ ca }) } : {};
+  const agent = agentFor(url, ca);
   return new Promise((resolve, reject) => {
-    const request = get(url, { timeout: SCRAPE_MS_MAX, headers, ...tls }, (response) => {
+    const request = requestFor(url)(url, { timeout: SCRAPE_MS_MAX, headers, agent }, (response) => {
       if (response.statusCode !== 200) reject(new Error(`${url} answered ${response.statusCode}`));
       let text = "";
       response.setEncoding("utf8").on("data", (part: string) => {
@@ -68,6 +67,6 @@ function fetchText(url: string, { token, ca }: Access): Promise<string> {
       response.on("error", reject).on("end", () => resolve(text));
     });
     request.on("timeout", () => request.destroy(new Error(`${url} did not answer within ${SCRAPE_MS_MAX} ms`)));
-    request.on("error", reject);
+    request.on("error", reject).end();
   });
 }
