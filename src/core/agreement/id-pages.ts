@@ -14,9 +14,10 @@ import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
 import type { NodeId } from "../ports.js";
 import { storageKeyOfPage } from "../replica/agreement/page-records.js";
+import { allOf, areMajorities } from "./ballot-tally.js";
 import { type Cut, cutOf, hasIdsForPage, withoutExpiredPages, withPage } from "./page-cut.js";
 import { PageIndex } from "./page-index.js";
-import { acceptorsOf, allOf, areMajorities, type ProposalDeps } from "./proposer.js";
+import { acceptorsOf, type ProposalDeps } from "./proposer.js";
 
 /** The most ids in memory, at about 100 bytes each. Beyond that, the pages of other cells make room for those that are read. */
 const IDS_MAX = 1_000_000;
