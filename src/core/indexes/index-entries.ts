@@ -9,7 +9,7 @@
  * because a client may have been told that this one is written.
  */
 
-import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
@@ -23,8 +23,9 @@ import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
 import { bucketIn, encodeRecord, isSoundRecord, isStorageKey, SPACE, stateOfRecord } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
-import { jsonFor, termLength, termOf } from "./terms.js";
-import { type NoTuple, tuplesOf } from "./tuples.js";
+import { type EntryChanges, entryChangesOf, type Term, termsOf, type Value } from "./entry-changes.js";
+import { jsonFor, termLength } from "./terms.js";
+import type { NoTuple } from "./tuples.js";
 import type { CountChange } from "./value-counts.js";
 
 /** The storage keys of all indexes; `to` is the first key behind them. */
@@ -38,21 +39,6 @@ const EXPIRY_BYTES = 8;
 export interface KeptIndex extends Index {
   readonly bucket: string;
   readonly parsedFields: readonly IndexField[];
-}
-
-/** A stored value, parsed once for all indexes of its bucket. */
-export interface Value {
-  readonly json: unknown;
-  /** The size of the value. */
-  readonly bytes: number;
-  /** When the value expires, in milliseconds since 1970. It is infinite if the value never does. */
-  readonly expiresAtMs: number;
-}
-
-interface Term {
-  readonly bytes: Uint8Array;
-  /** When the last value with this term expires. */
-  expiresAtMs: number;
 }
 
 interface IndexEntriesDeps {
@@ -117,40 +103,33 @@ export class IndexEntries implements Deriver {
     if (!isStorageKey(storageKey)) return;
     const lattice = this.deps.latticeOf(bucket);
     const indexes = this.indexesOf(bucket);
-    const newValues = valuesIn(lattice, indexes, change.after);
-    const oldValues = valuesIn(lattice, indexes, change.before());
-    const otherValues = lattice.tag === agreed.tag ? this.valuesBeside(change) : NONE;
-    for (const index of indexes) {
-      const reasons: NoTuple[] = [];
-      const newTerms = termsOf(index, newValues, reasons);
-      if (!isAccepted) for (const reason of reasons) this.onNoTerm(index, reason);
-      const oldReasons: NoTuple[] = [];
-      const oldTerms = termsOf(index, oldValues, oldReasons);
-      if (!isAccepted && (oldValues.length !== newValues.length || oldReasons.length !== reasons.length)) {
-        const before = { indexed: oldValues.length - oldReasons.length, unindexed: oldReasons.length };
-        const after = { indexed: newValues.length - reasons.length, unindexed: reasons.length };
-        const counted = { index, storageKey, before, after };
-        this.pending.at(-1)?.changes.push(counted);
-        const record = this.deps.onCounted(index, counted);
-        if (record !== undefined) batch.push(record);
-      }
-      for (const [id, term] of newTerms) {
-        if (oldTerms.get(id)?.expiresAtMs === term.expiresAtMs) continue;
-        const entry = entryOf(index, term, storageKey);
-        // The record has been given its room already. The claim makes later records find that much less.
-        if (oldTerms.size < newTerms.size) this.deps.world.storage.claimRoom(entry.key.length + entry.value.length);
-        batch.push(entry);
-      }
-      // Nobody knows which entries are to go if a record cannot be read. One too many makes no response wrong.
-      if (change.isBeforeDamaged || otherValues === undefined) {
-        batch.push(...this.deps.onDoubt(index));
-        continue;
-      }
-      const kept = otherValues.length === 0 ? newTerms : new Map([...newTerms, ...termsOf(index, otherValues)]);
-      for (const [id, term] of oldTerms) {
-        if (!kept.has(id)) batch.push({ key: keyAt(index.number, term.bytes, storageKey), value: undefined });
-      }
+    const after = valuesIn(lattice, indexes, change.after);
+    const before = valuesIn(lattice, indexes, change.before());
+    const beside = lattice.tag === agreed.tag ? this.valuesBeside(change) : NONE;
+    const isDamaged = change.isBeforeDamaged || beside === undefined;
+    const values = { before, after, beside: beside ?? NONE, isDamaged, isAccepted };
+    for (const index of indexes) this.addWrites(index, storageKey, entryChangesOf(index.parsedFields, values), batch);
+  }
+
+  private addWrites(index: KeptIndex, storageKey: Uint8Array, changes: EntryChanges, batch: Write[]): void {
+    const { added, removed, needsRoom, unindexed, counts } = changes;
+    for (const reason of unindexed) this.onNoTerm(index, reason);
+    if (counts !== undefined) {
+      const counted = { index, storageKey, before: counts.before, after: counts.after };
+      this.pending.at(-1)?.changes.push(counted);
+      const record = this.deps.onCounted(index, counted);
+      if (record !== undefined) batch.push(record);
     }
+
+    for (const term of added) {
+      const entry = entryOf(index, term, storageKey);
+      // The record has been given its room already. The claim makes later records find that much less.
+      if (needsRoom) this.deps.world.storage.claimRoom(entry.key.length + entry.value.length);
+      batch.push(entry);
+    }
+
+    if (removed === "unknown") batch.push(...this.deps.onDoubt(index));
+    else for (const { bytes } of removed) batch.push({ key: keyAt(index.number, bytes, storageKey), value: undefined });
   }
 
   onCommitted(error: StorageError | undefined): void {
@@ -218,29 +197,9 @@ function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uin
   }
 }
 
-/** The terms of these values, by their bytes. For each value that has none, the reason is added to `reasons`. */
-function termsOf({ parsedFields }: KeptIndex, values: readonly Value[], reasons?: NoTuple[]): Map<string, Term> {
-  const terms = new Map<string, Term>();
-  for (const { json, expiresAtMs } of values) {
-    const tuples = tuplesOf(parsedFields, json);
-    if (typeof tuples === "string") {
-      reasons?.push(tuples);
-      continue;
-    }
-    for (const tuple of tuples) {
-      const bytes = termOf(parsedFields, tuple);
-      const id = bytesToMapKey(bytes);
-      const known = terms.get(id);
-      if (known === undefined) terms.set(id, { bytes, expiresAtMs });
-      else known.expiresAtMs = Math.max(known.expiresAtMs, expiresAtMs);
-    }
-  }
-  return terms;
-}
-
 /** The entries that a record with these values must have. */
 export function entriesOf(index: KeptIndex, storageKey: Uint8Array, values: readonly Value[]): StoreEntry[] {
-  return [...termsOf(index, values).values()].map((term) => entryOf(index, term, storageKey));
+  return [...termsOf(index.parsedFields, values).values()].map((term) => entryOf(index, term, storageKey));
 }
 
 function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, storageKey: Uint8Array): StoreEntry {

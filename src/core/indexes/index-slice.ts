@@ -26,6 +26,7 @@ import {
   TOKEN_MAX,
   TOKEN_OFFSET,
 } from "../replica/storage-keys.js";
+import type { Value } from "./entry-changes.js";
 import {
   entriesOf,
   type IndexEntries,
@@ -33,7 +34,6 @@ import {
   keyAt,
   PLACE_OFFSET,
   storageKeyOfPlace,
-  type Value,
 } from "./index-entries.js";
 import { tuplesOf } from "./tuples.js";
 import type { ValueCounts } from "./value-counts.js";
