@@ -8,10 +8,19 @@
 
 import { withFields } from "../../util/with-fields.js";
 import { type Agreed, NO_VERSION } from "../crdt/agreement/agreed.js";
-import { NO_CHANGES } from "../crdt/agreement/known-changes.js";
+import type { Delete, Put } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
-import { findId, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
+import {
+  type Found,
+  findId,
+  holds,
+  type Judgement,
+  type JudgingContext,
+  OLD_IDS_MAX,
+  UNTOUCHED,
+  written,
+} from "./agreed-rules.js";
 import { expireIfDue } from "./expire.js";
 import { restamped } from "./restamp.js";
 import { judgePhase, keptCalls } from "./transactions/transaction-change.js";
@@ -71,34 +80,81 @@ function hasMade({ op, step: phase, version }: Omit<Propose, "kind">, current: A
   return op !== undefined && phase === undefined && compareStamps(current?.version ?? NO_VERSION, version) === 0;
 }
 
-function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Judgement {
-  if (request.step !== undefined) return judgePhase(current ?? UNTOUCHED, request, request.step, moment);
-  const { version, op, upTo, condition, id } = request;
-  const present = current?.version ?? NO_VERSION;
-  const same = (status: ProposeReply["status"], made = present): Judgement => ({ kind: "same", status, version: made });
-  if (op !== undefined && compareStamps(present, version) === 0) return same("done");
-  const known = id === undefined ? undefined : findId(current ?? UNTOUCHED, "known", id, moment);
-  if (known !== undefined) return known === "other-body" ? same("id-reused") : same("done", known.version);
-  // The responses above are about the past. All others depend on the value, which the lock's transaction may have
+/** What a single read, put or delete meets in a cell. The first of these that applies counts. */
+export type Ruling =
+  /** The cell has the version of this change, so an earlier attempt has made it. */
+  | "made"
+  /** The cell knows the id of this change, so an earlier attempt has made it. */
+  | "repeated"
+  /** The cell knows the id from a change with another body. */
+  | "id-reused"
+  /** The change must wait for the transaction that has locked the cell. */
+  | "locked"
+  /** The cell has seen a higher fencing token. */
+  | "fenced"
+  /** The request's condition does not hold. */
+  | "unmet"
+  /** The request only reads, or is a delete that has nothing to do. */
+  | "no-change"
+  /** The cell's version is not below that of the change, which so needs a new one. */
+  | "overtaken"
+  | "write";
+
+/** `known` is what the cell knows under the request's id. */
+export function rulingOn(cell: Agreed, request: Omit<Propose, "kind">, known: Found): Ruling {
+  const { op, fence, condition, version } = request;
+  if (hasMade(request, cell)) return "made";
+  if (known !== undefined) return known === "other-body" ? "id-reused" : "repeated";
+
+  // The rulings above are about the past. All others depend on the value, which the lock's transaction may have
   // replaced.
-  if (op !== undefined && current?.slot?.kind === "lock") return same("locked");
-  const fence = request.fence ?? 0;
-  if (request.fence !== undefined && fence < (current?.fence ?? 0)) return same("fenced");
-  if (!holds(condition, current)) return same("unmet");
-  if (op === undefined) return same("done");
-  const isKept = current !== undefined && upTo !== undefined && compareStamps(present, upTo) > 0;
-  const isGone = current?.tombstone !== false;
-  const changesNothing = fence <= (current?.fence ?? 0) && id === undefined;
-  if (op.kind === "delete" && (isKept || (isGone && changesNothing))) return same("done");
+  if (op !== undefined && cell.slot?.kind === "lock") return "locked";
+  if (fence !== undefined && fence < cell.fence) return "fenced";
+  if (!holds(condition, cell)) return "unmet";
+  if (op === undefined || (op.kind === "delete" && isNeedlessDelete(cell, request))) return "no-change";
   // The time alone is the fencing token, so two versions never share it.
-  if (version.timeUs <= present.timeUs)
-    return judgeRestamped(current ?? UNTOUCHED, request, moment) ?? same("overtaken");
+  return version.timeUs <= cell.version.timeUs ? "overtaken" : "write";
+}
+
+/** Whether a delete must spare the present version, or finds no value and has no token or id to leave in the cell. */
+function isNeedlessDelete(cell: Agreed, { upTo, fence = 0, id }: Omit<Propose, "kind">): boolean {
+  const isSpared = upTo !== undefined && compareStamps(cell.version, upTo) > 0;
+  return isSpared || (cell.tombstone && fence <= cell.fence && id === undefined);
+}
+
+function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Judgement {
+  const cell = current ?? UNTOUCHED;
+  if (request.step !== undefined) return judgePhase(cell, request, request.step, moment);
+
+  const known = request.id === undefined ? undefined : findId(cell, "known", request.id, moment);
+  const ruling = rulingOn(cell, request, known);
+  switch (ruling) {
+    case "write":
+      return { kind: "next", state: stateAfter(cell, request, moment) };
+    case "overtaken":
+      return judgeRestamped(cell, request, moment) ?? same("overtaken", cell);
+    case "repeated":
+      return same("done", known as Exclude<Found, "other-body" | undefined>);
+    case "made":
+    case "no-change":
+      return same("done", cell);
+    default:
+      return same(ruling, cell);
+  }
+}
+
+function same(status: ProposeReply["status"], { version }: { readonly version: Stamp }): Judgement {
+  return { kind: "same", status, version };
+}
+
+/** The state that a put or a delete makes. */
+function stateAfter(cell: Agreed, request: Omit<Propose, "kind">, moment: JudgingContext): Agreed {
   const state = {
-    ...written(current ?? UNTOUCHED, op, version, fence),
+    ...written(cell, request.op as Put | Delete, request.version, request.fence ?? 0),
     stamp: moment.ballot,
-    known: knownAfter(current, request, moment),
+    known: knownAfter(cell, request, moment),
   };
-  return { kind: "next", state: state.calls === undefined ? state : { ...state, calls: keptCalls(state, moment) } };
+  return state.calls === undefined ? state : { ...state, calls: keptCalls(state, moment) };
 }
 
 /** Judges an overtaken change with a new version, if it may get one. */
@@ -113,9 +169,8 @@ function judgeRestamped(
   return verdict.kind === "next" ? { ...verdict, response: { status: "done", version } } : verdict;
 }
 
-function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: JudgingContext) {
+function knownAfter({ known }: Agreed, { id, version }: Omit<Propose, "kind">, moment: JudgingContext) {
   const { idKeptMs, keptIdsMax, requestDeadlineMsMax } = moment.limits;
-  const known = current?.known ?? NO_CHANGES;
   const isYoung = (untilMs: number) => untilMs - idKeptMs > moment.nowMs - requestDeadlineMsMax;
   const kept = known.without(
     (untilMs, index) => untilMs <= moment.nowMs || (index < known.count - OLD_IDS_MAX && !isYoung(untilMs)),

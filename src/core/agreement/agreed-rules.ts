@@ -38,7 +38,7 @@ export interface JudgingContext {
 
 /** The ids of single writes, or the names of transactions. */
 export type IdList = "known" | "calls";
-type Found = ReturnType<KnownChanges["find"]>;
+export type Found = ReturnType<KnownChanges["find"]>;
 
 /** The earlier change with this id, in the state or in its pages. */
 export function findId(state: Agreed, list: IdList, id: ChangeId, { pages }: JudgingContext): Found {

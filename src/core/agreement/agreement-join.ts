@@ -14,13 +14,14 @@
  * An old copy has records of its own. Where N-W+1 admitted acceptors know every decided state, it deletes these, and
  * asks again: they may have states that were deleted since, and whose tombstones are forgotten.
  *
- * A new node of a new cluster has forgotten nothing, and need not wait.
+ * A new node of a new cluster has forgotten nothing, and need not wait. join-stage.ts names all stages.
  *
  * The node is not ready meanwhile, so that its operator replaces no further disk. But a store that had all its records
  * before any bucket was agreed stays ready: the first such bucket must not take all nodes of a restored cluster out of
  * service.
  */
 
+import { unreachable } from "../../util/assert.js";
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { StepSize } from "../jobs/step-size.js";
 import { type Ability, type Cancel, type NodeId, StorageDamage } from "../ports.js";
@@ -49,6 +50,7 @@ import {
 import { isSameStage, type Topology } from "../ring/topology.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
+import { type JoinFacts, joinStageOf } from "./join-stage.js";
 
 export interface JoinDeps
   extends Pick<
@@ -82,13 +84,16 @@ export class AgreementJoin {
   private incarnation: bigint | undefined;
   /** A time above every ballot that the former store may have promised. */
   private floorUs = 0;
+  /** The peers that have raised their floors, and handed over their records. */
   private readonly synced = new Set<NodeId>();
+  /** Those of them that were admitted acceptors themselves. */
   private readonly ready = new Set<NodeId>();
   /** There are records from before this incarnation. */
   private hasOldRecords = false;
   /** The incarnation that was there before any bucket was agreed. Stored, because a restart may bring the first one. */
   private olderIncarnation: bigint;
-  private isAsking = false;
+  /** A peer is being asked, or old records are being deleted. */
+  private isBusy = false;
   private isStopped = false;
   private cancelTick: Cancel | undefined;
 
@@ -215,11 +220,37 @@ export class AgreementJoin {
   }
 
   private step(): void {
-    const { readiness, acceptorStatus, entryAges, isFirstStore, limits, storage } = this.deps;
+    const { readiness, acceptorStatus } = this.deps;
     const actor = this.actor();
     if (!this.isNeeded()) this.noteOlder(actor);
     // An old copy of a store may learn only from its peers that there are agreed buckets.
     else if (readiness.rebuilding > 0) this.noteOlder(NO_INCARNATION);
+    this.chooseFloor(actor);
+
+    const stage = joinStageOf(this.facts());
+    switch (stage) {
+      case "rebuilding":
+      case "busy":
+      case "owns-nothing":
+      case "not-needed":
+      case "awaiting-floor":
+        return;
+      case "nothing-forgotten":
+        return acceptorStatus.admit();
+      case "asking-peers":
+        return this.askNext();
+      case "deleting-old-records":
+        return this.deleteOldRecords(ALL_AGREEMENTS.from);
+      case "caught-up":
+        return this.finish();
+      default:
+        return unreachable(stage);
+    }
+  }
+
+  /** Begins the join with a new floor in each incarnation, and after the clock was wrong or has gone back. */
+  private chooseFloor(actor: bigint): void {
+    const { entryAges, limits, storage } = this.deps;
     // The former store took no ballots further ahead than `clockSkewMsMax`, by a clock that was off by no more.
     const aboveAllUs = entryAges.nowUs() + (limits.clockSkewMsMax + skewMsMax(limits)) * 1000;
     if (this.incarnation !== actor || aboveAllUs < this.floorUs) {
@@ -229,18 +260,24 @@ export class AgreementJoin {
       this.synced.clear();
       this.ready.clear();
     }
-    // Chosen by a wrong clock: again when that is right.
+    // A floor that a wrong clock has chosen is chosen again at the next step.
     if (entryAges.isClockOff) this.incarnation = undefined;
-    if (readiness.rebuilding > 0 || this.isAsking) return;
-    // A node that owns nothing may have lost its disk, and not know yet what it owns.
-    if (!this.ownsAny) return;
-    // A single node has promised nothing to anybody else.
-    if (this.others.length === 0) return acceptorStatus.admit();
-    if (isFirstStore()) return acceptorStatus.admit();
-    if (!this.isNeeded() || entryAges.isClockOff || entryAges.passedMs * 1000 < this.floorUs) return;
-    if (!this.isCovered()) this.askNext();
-    else if (this.hasOldRecords) this.deleteOldRecords(ALL_AGREEMENTS.from);
-    else this.finish();
+  }
+
+  private facts(): JoinFacts {
+    const { readiness, entryAges, isFirstStore } = this.deps;
+    return {
+      isRebuilding: readiness.rebuilding > 0,
+      isBusy: this.isBusy,
+      ownsAny: this.ownsAny,
+      isAlone: this.others.length === 0,
+      isFirstStore: isFirstStore(),
+      isNeeded: this.isNeeded(),
+      isClockOff: entryAges.isClockOff,
+      hasFloorPassed: entryAges.passedMs * 1000 >= this.floorUs,
+      isCovered: this.isCovered(),
+      hasOldRecords: this.hasOldRecords,
+    };
   }
 
   private noteOlder(incarnation: bigint): void {
@@ -263,7 +300,7 @@ export class AgreementJoin {
       this.ready.clear();
       return this.onProgress();
     }
-    this.isAsking = true;
+    this.isBusy = true;
     const known = keys.filter((key) => this.isKnownToAcceptors(storageKeyOfAgreement(key)));
     const deletes = known.map((key) => ({ key, value: undefined }));
     storage.commit(deletes, (error) => {
@@ -310,7 +347,7 @@ export class AgreementJoin {
     const { topologyVersion } = this.deps.ring;
     const incarnations = this.deps.incarnationsWith(node);
     const { floorUs } = this;
-    this.isAsking = true;
+    this.isBusy = true;
     this.ask(node, NO_BYTES, true, (isAdmitted) => {
       if (isAdmitted === undefined) return this.onAsked();
       this.deps.antiEntropy.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
@@ -324,7 +361,7 @@ export class AgreementJoin {
   }
 
   private onAsked(): void {
-    this.isAsking = false;
+    this.isBusy = false;
   }
 
   /** Only a try that has failed waits for the next tick. Otherwise each peer would add a second to the node's outage. */

@@ -64,9 +64,9 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: JUDGE,
-        find: "const { version, op, upTo, condition, id } = request;",
+        find: "const ruling = ",
         replace:
-          "const { op, upTo, condition, id } = request;\n    const version = compareStamps(current?.version ?? NO_VERSION, request.version) > 0 ? moment.ballot : request.version;",
+          "if (compareStamps(cell.version, request.version) > 0) request = { ...request, version: moment.ballot };\n    const ruling = ",
       },
     ],
   },
@@ -119,7 +119,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     defect: "an owner with a new disk takes part at once",
     walk: "agreement",
     killedBy: ["core/agreement/agreed.test", "takes part again after a minute"],
-    edits: [{ file: JOIN, find: "if (isFirstStore())", replace: "if (true)" }],
+    edits: [{ file: JOIN, find: "isFirstStore: isFirstStore()", replace: "isFirstStore: true" }],
   },
   {
     name: "floor-is-not-told",

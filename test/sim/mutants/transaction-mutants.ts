@@ -27,7 +27,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: "writes-pass-locks",
     defect: "a single write does not wait for a lock",
     walk: "transactions",
-    edits: [{ file: JUDGE, find: 'return same("locked");', replace: ";" }],
+    edits: [{ file: JUDGE, find: 'return "locked";', replace: ";" }],
   },
   {
     name: "reads-pass-locks",
