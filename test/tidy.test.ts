@@ -76,8 +76,43 @@ test("no callback in the core has a default, which would hide that its wiring wa
 });
 
 test("nothing is left for later, and nothing is switched off", () => {
-  assert.deepEqual(offendersOf(everything, /TODO|FIXME|XXX|@ts-ignore|@ts-expect-error|biome-ignore/), []);
+  assert.deepEqual(offendersOf(everything, /TODO|FIXME|XXX|@ts-ignore|@ts-expect-error/), []);
+  assert.deepEqual(offendersOf(everything, /biome-ignore(?! lint\/complexity\/noExcessiveCognitiveComplexity:)/), []);
   assert.deepEqual(offendersOf(everything, /\b(test|it|describe)\.(only|todo)\(/), []);
+});
+
+/**
+ * The functions that may exceed the linter's limit on cognitive complexity, by the first name in their line. Each has a
+ * comment that exempts it alone, which the linter refuses once the function is simple enough. This list only shrinks.
+ */
+const TOO_COMPLEX: readonly string[] = [
+  "bench/archive/archive.ts: rows",
+  "src/api/query.ts: parseQuery",
+  "src/cli/connection/cluster.ts: ask",
+  "src/cli/export/export.ts: exportBucket",
+  "src/cli/export/field-table.ts: cells",
+  "src/cli/import/import.ts: importFile",
+  "src/cli/import/json.ts: take",
+  "src/cli/stores/backup-list.ts: listBackups",
+  "src/cli/stores/backup.ts: backup",
+  "src/client/transactions/requests.ts: take",
+  "src/core/cluster-log/next-command.ts: awaited",
+  "src/core/crdt/packed/packed-merge.ts: walkBoth",
+  "src/server/layout/bucket-creation.ts: creation",
+  "src/sim/checkers/index-entries.ts: wrongEntryAt",
+  "src/sim/checkers/registers.ts: onValue",
+  "src/web/dashboard/key-value.ts: KeyValue",
+  "test/cluster/torture/torturer.ts: disturb",
+  "test/cluster/upgrade/releases.long.ts: test",
+  "test/core/coordinator/ids.test.ts: test",
+  "test/server/http/openapi.test.ts: asyncProperty",
+];
+
+test("no further function is exempt from the limit on complexity", () => {
+  const exempt = offendersOf(everything, /biome-ignore/).flatMap((file) =>
+    [...textOf(file).matchAll(/biome-ignore.*\s+(.*)/g)].map(([, line]) => `${file}: ${line?.match(/\w+(?=\(|:| =)/)}`),
+  );
+  assert.deepEqual(exempt.sort(), TOO_COMPLEX, "simplify a new function, and take a simplified one off the list");
 });
 
 /** The torture runs by the clock, because its faults last for a time. The other two are the tools of all tests. */

@@ -34,6 +34,7 @@ const LOADS: Record<string, (db: MurmurClient, count: number) => Promise<unknown
 
 export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Result> {
   const rounds = quick ? 1 : 3;
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   const rows = await closingAfter(async (keep) => {
     const { path } = keep(temporaryFolder());
     const clients = { off: await connect(keep, undefined), on: await connect(keep, { folder: join(path, "archive") }) };

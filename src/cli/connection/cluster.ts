@@ -108,6 +108,7 @@ export class Cluster {
   }
 
   /** The response of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   async ask(request: ClusterRequest): Promise<ClusterResponse> {
     const axios = loadAxios();
     const failures: string[] = [];

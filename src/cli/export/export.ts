@@ -31,6 +31,7 @@ interface ExportOptions extends ClusterOptions, AsOfOptions {
   readonly force?: boolean;
 }
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export async function exportBucket(name: string, options: ExportOptions): Promise<ExitCode> {
   const { output: path, resume = false, after, fromBackup } = options;
   if (resume && path === undefined)

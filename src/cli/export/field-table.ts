@@ -46,6 +46,7 @@ export class FieldTable {
         `the field ${shown(added)} is new since the export began; start again, or name fields with --columns`,
       );
 
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
     const cells = this.names.map((name) => {
       const json = this.named.includes(name) ? fieldIn(members, name) : members.get(name);
       if (json !== undefined) this.found.any.add(name);

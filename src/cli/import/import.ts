@@ -224,6 +224,7 @@ const BATCH_RECORDS = 128;
 const CHECKPOINT_EVERY_MS = 1000;
 const NAME_BYTES = 8;
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export async function importFile(file: string, options: ImportOptions): Promise<ExitCode> {
   const concurrency = checkOptions(options);
   const types = parseTypes(options.types, options.decimal);

@@ -97,6 +97,7 @@ class JsonSplitter {
 
   constructor(private readonly base: 0 | 1) {}
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   *take(chunk: Buffer): Generator<JsonText> {
     const bytes = Buffer.concat([this.rest, chunk]);
     let start = 0;

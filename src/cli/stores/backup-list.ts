@@ -12,6 +12,7 @@ import { type BackupOptions, backupsTable, folderAndNodes, reported, withRemedy 
 import { type Leftover, leftoversIn } from "./leftovers.js";
 import { forksText, NOT_READ, periodsTable, reportedFork, reportedPeriod } from "./time-advice.js";
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export function listBackups(first: string | undefined, words: readonly string[], options: BackupOptions): ExitCode {
   const [dir, ids] = folderAndNodes(first, words, options);
   const named = dir === undefined ? undefined : { dir, backups: withRemedy(dir, () => backupsIn(dir)) };

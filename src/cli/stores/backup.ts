@@ -50,6 +50,7 @@ const MIB = 1024 * 1024;
 const WAIT = "6h";
 const RETRY_MS = 250;
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export async function backup(
   dir: string | undefined,
   ids: readonly string[],

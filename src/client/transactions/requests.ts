@@ -172,6 +172,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
       const isSmall = keys.length <= SMALL_BATCH_ITEMS_MAX && shared.underWay.size <= FRAMED_CALLS_MAX;
       return { method: "POST", path: "/v1/transaction", headers: all, body: bytes, isSmall };
     };
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
     const take: ClientCall["take"] = (received, { url: node }, mayHaveApplied) => {
       const { status, body: bytes } = received;
       if (!mayHaveApplied) beginning?.correct(clockMsOf(received), shared.world.nowMs());

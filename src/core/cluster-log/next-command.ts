@@ -142,6 +142,7 @@ export function whyCancelWaits(
 /**
  * The nodes that keep the change from going on. After a change, these are the nodes with records still to hand over.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export function awaited({ topology }: ClusterState, reports: ProgressReports): Awaited[] {
   const { phase, old, new: next, leaving, dead } = topology;
   const reportOf = (node: NodeId) => presentReport(topology, reports, node);

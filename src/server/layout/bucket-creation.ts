@@ -18,6 +18,7 @@ import { conflict } from "./deciding.js";
 /**
  * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export function creation(
   edge: Edge,
   view: ClusterView,

@@ -19,6 +19,7 @@ const NO_LIMIT = Number.POSITIVE_INFINITY;
  * What is wrong with the indexes of a running node whose records are sound: one is not built, or an entry is missing,
  * too many or has another expiry. Returns undefined if nothing is.
  */
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export function wrongEntryAt(cluster: SimCluster, node: NodeId): string | undefined {
   const statuses = cluster.member(node).indexStatus();
   const unbuilt = statuses.find(({ isBuilt }) => !isBuilt);

@@ -345,6 +345,7 @@ export class Checker {
     }
   }
 
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   private onValue(opStart: OperationStart, stamp: Stamp, id: string, value: string): void {
     const { values, deletedMs, attempted, expiring } = this.historyOf(opStart.key);
     // The stamp that a delete has returned may turn out to be that of a value which had expired by then.

@@ -33,6 +33,7 @@ const OUTDATED =
 const GONE = "The value was deleted or has expired since you read it, so your change was not made.";
 const OUTLIVED = "What you had seen is deleted, but a newer value was written meanwhile, and has stayed.";
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export function KeyValue(props: KeyValueProps): VNode {
   const { settings, stored, nowMs, onChanged } = props;
   const [mode, setMode] = useState<"shown" | "edited" | "deleted">("shown");

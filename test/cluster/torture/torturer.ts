@@ -104,6 +104,7 @@ export class Torturer {
   }
 
   /** Network faults, for as long as the episode lasts. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   private async disturb(kind: Kind, { ids, forMs, seed }: Episode): Promise<void> {
     const { network } = this.cluster;
     const random = new SeededRandom(seed);

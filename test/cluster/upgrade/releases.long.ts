@@ -164,6 +164,7 @@ for (const release of RELEASES) {
       }
     });
 
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
     test("its nodes are upgraded one by one under load, with their data and their clients", async (context) => {
       const { cluster, nodes, working, single } = await startOld(context, release);
       const programs = [...working, single];

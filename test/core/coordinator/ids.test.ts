@@ -288,6 +288,7 @@ test("no id is removed while one owner is down", () => {
   assert.equal(countAt(cluster, "n1"), 40);
 });
 
+// biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 test("a counter in use stays exact while its ids are removed and owners restart", SLOW, () => {
   for (let seed = 0; seed < 3; seed++) {
     const cluster = clusterOf("counter", `in use ${seed}`, { limits: FORGETFUL, commitMs: 5 });

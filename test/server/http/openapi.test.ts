@@ -72,6 +72,7 @@ test("every legal query parameter is accepted by the description, and by the nod
     return fc.tuple(fc.constant(operation), fc.record(values, { requiredKeys: [] }));
   });
   await fc.assert(
+    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
     fc.asyncProperty(requests, async ([operation, values]) => {
       const name = OPERATIONS[operation];
       const [method, template] = name.split(" ") as [string, string];

@@ -60,6 +60,7 @@ class Comparison<State extends WithContext, Entry extends Named> {
   }
 
   /** Takes entries until one side has no more. */
+  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   private walkBoth(): void {
     const { ours, theirs } = this;
     const table = joinTables(ours.list.table, theirs.list.table);
