@@ -11,6 +11,7 @@
  * A holder may still be stopped for longer than the `ttl`, and go on without knowing. So only a resource that refuses lower
  * fencing tokens than it has seen is safe.
  */
+
 import { once } from "node:events";
 import { hostname } from "node:os";
 import { parseDurationMs, TIMER_MS_MAX } from "../../util/text.js";
@@ -18,6 +19,7 @@ import { listenForAbort } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, ClosedError, closedError, MurmurError } from "../errors.js";
 import { isTransient } from "../requests/retry.js";
+import { callersContext } from "../time/callers-context.js";
 import { atMost, outageMs, pause } from "../time/waiting.js";
 import type { ClientWorld } from "../time/world.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "../types/options.js";
@@ -170,6 +172,7 @@ class HeldLock implements Lock {
   /** Ends the waiting for the lock. */
   readonly waiting = new AbortController();
   private readonly lost = new AbortController();
+  private readonly inHoldersContext = callersContext();
   private onEnded: () => void = ignore;
   /** Resolves when there is nothing to give back any more: the lock was released, or is lost. */
   readonly ended = new Promise<void>((resolve) => {
@@ -253,7 +256,7 @@ class HeldLock implements Lock {
   close(): void {
     this.waiting.abort(closedError());
     this.cancel();
-    if (!this.isReleased) this.lost.abort(this.lostError("ends, because its client is closed"));
+    if (!this.isReleased) this.fireSignal("ends, because its client is closed");
   }
 
   renew(): Promise<void> {
@@ -323,8 +326,12 @@ class HeldLock implements Lock {
 
   private lose(why: string): void {
     this.cancel();
-    this.lost.abort(this.lostError(why));
+    this.fireSignal(why);
     this.onEnded();
+  }
+
+  private fireSignal(why: string): void {
+    this.inHoldersContext(() => this.lost.abort(this.lostError(why)));
   }
 
   private lostError(why: string): MurmurError {

@@ -94,7 +94,7 @@ export class SharedReader implements FeedReader {
     for (const watch of this.watches) {
       try {
         if (watch.options.onError === undefined) warnOfOutage(this.bucket, lastedMs, error);
-        else watch.options.onError(error);
+        else watch.inContext(() => watch.options.onError?.(error));
       } catch (thrown) {
         watch.fail(thrown);
       }

@@ -11,6 +11,7 @@ import { checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
+import { callersContext, type InContext } from "../time/callers-context.js";
 import { closable } from "../time/closable.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
@@ -25,6 +26,7 @@ export function watchKey<Value>(
   key: string,
   options: WatchOptions,
 ): AsyncGenerator<WatchedChange<Value>, void, undefined> {
+  const inContext = callersContext();
   return closable(options, (signal) => {
     checkOptions("watch", options, AT_QUORUM);
     const { sort, timeoutMs, merge, onError } = options;
@@ -32,7 +34,7 @@ export function watchKey<Value>(
     if (sort !== undefined) checkKey(sort, "sort key");
     if (merge !== undefined && merge !== "never") throw badRequest('watch: merge takes only "never"');
     const copy = { sort, signal, timeoutMs, merge, onError } satisfies EveryField<WatchOptions>;
-    return new KeyWatch(shared, bucket, key, copy).run<Value>();
+    return new KeyWatch(shared, bucket, key, copy, inContext).run<Value>();
   });
 }
 
@@ -51,6 +53,7 @@ class KeyWatch implements Watch {
     private readonly bucket: string,
     readonly key: string,
     readonly options: WatchOptions,
+    readonly inContext: InContext,
   ) {
     this.reads = new WatchReads(shared, bucket, key, options);
   }

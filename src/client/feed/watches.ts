@@ -1,8 +1,10 @@
 /**
  * What the watches of a client share: one reader of the feed for each bucket, and a limit on their concurrent reads.
  */
+
 import type { ChangeResponse } from "../../api/responses.js";
 import { listenForAbort } from "../checks/arguments.js";
+import type { InContext } from "../time/callers-context.js";
 import { abortable } from "../time/waiting.js";
 import type { Abort } from "../types/options.js";
 import type { WatchOptions } from "./types.js";
@@ -14,6 +16,7 @@ const SLOTS_MAX = 64;
 export interface Watch {
   readonly key: string;
   readonly options: WatchOptions;
+  readonly inContext: InContext;
   /** The key may have another state now: after this change of it, or for any reason if there is none. */
   onChange(change?: ChangeResponse): void;
   fail(reason: unknown): void;

@@ -1,6 +1,7 @@
 /**
  * The subscriptions of a client. All share one stream. When it ends, they move to another node, and are told of the gap.
  */
+
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { checkedTimeout, checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
@@ -9,12 +10,14 @@ import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutEr
 import { saysHealthy } from "../requests/foreign-responses.js";
 import { backoffMs } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
+import { callersContext, type InContext } from "../time/callers-context.js";
 import { type Received, Stream } from "./stream.js";
 import type { MessageListener, SubscribeOptions, Subscription } from "./types.js";
 
 interface Listening {
   readonly listener: MessageListener;
   readonly options: SubscribeOptions;
+  readonly inContext: InContext;
   /** Ends the call of `subscribe`; undefined when it has ended. */
   settle: ((error?: MurmurError) => void) | undefined;
 }
@@ -67,7 +70,7 @@ export class Subscriptions {
         unsubscribe();
         reject(error);
       };
-      const listening: Listening = { listener, options, settle };
+      const listening: Listening = { listener, options, inContext: callersContext(), settle };
       const cancelDeadline = this.deps.world.after(timeoutMs, () => {
         const detail = `no subscription within ${timeoutMs} ms`;
         settle(this.lastError ?? new TimeoutError({ code: "timeout", detail }));
@@ -174,9 +177,9 @@ export class Subscriptions {
     this.suspected.delete(query);
     if (error !== undefined && isMoving) this.tryLater();
     if (isAdded && error === undefined) this.effective.add(query);
-    for (const { settle, options } of isAdded ? all : []) {
+    for (const { settle, options, inContext } of isAdded ? all : []) {
       if (settle !== undefined) settle(error);
-      else callSafely(() => (error === undefined ? options.onGap?.() : options.onError?.(error)));
+      else callSafely(inContext, () => (error === undefined ? options.onGap?.() : options.onError?.(error)));
     }
   }
 
@@ -241,9 +244,9 @@ export class Subscriptions {
     this.deps.learner.refreshSoon();
     this.tryLater();
     const isLasting = ["unauthorized", "bad-request", "other-cluster"].includes(error.code);
-    for (const { settle, options } of this.all()) {
+    for (const { settle, options, inContext } of this.all()) {
       if (settle !== undefined && isLasting) settle(error);
-      if (settle === undefined && !wasEffective) callSafely(() => options.onError?.(error));
+      if (settle === undefined && !wasEffective) callSafely(inContext, () => options.onError?.(error));
     }
   }
 
@@ -262,22 +265,25 @@ export class Subscriptions {
     // A listener may add another one, which is for later messages.
     for (const listening of [...(all ?? [])]) {
       const message = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
-      if (all?.has(listening)) callSafely(() => listening.listener(message, channel));
+      if (all?.has(listening)) callSafely(listening.inContext, () => listening.listener(message, channel));
     }
   }
 
   private onGap(): void {
-    for (const { settle, options } of this.all()) if (settle === undefined) callSafely(() => options.onGap?.());
+    for (const { settle, options, inContext } of this.all())
+      if (settle === undefined) callSafely(inContext, () => options.onGap?.());
   }
 }
 
 /** An error of the caller's function is an uncaught exception, as in any listener, but the other listeners go on. */
-function callSafely(call: () => void): void {
-  try {
-    call();
-  } catch (error) {
-    queueMicrotask(() => {
-      throw error;
-    });
-  }
+function callSafely(inContext: InContext, call: () => void): void {
+  inContext(() => {
+    try {
+      call();
+    } catch (error) {
+      queueMicrotask(() => {
+        throw error;
+      });
+    }
+  });
 }

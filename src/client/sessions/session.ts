@@ -14,6 +14,7 @@ import { checkBucketOptions, checkOptions } from "../checks/option-checks.js";
 import { BadRequestError, badRequest } from "../errors.js";
 import type { InSession } from "../requests/key-request.js";
 import type { ClientDeps } from "../shared.js";
+import { callersContext, type InContext } from "../time/callers-context.js";
 import type { Address } from "../types/address.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { Consistency, SchemaOptions } from "../types/options.js";
@@ -43,6 +44,8 @@ export class ClientSession implements WritesSession {
   private readonly seenKeys: SeenKeys;
   private readonly cookieOfWrites: CookieOfWrites;
   private readonly remembersOnlyWrites: boolean;
+  /** Only a session with a callback needs the context of its caller. */
+  private readonly inContext: InContext | undefined;
 
   constructor(
     shared: ClientDeps,
@@ -55,6 +58,7 @@ export class ClientSession implements WritesSession {
     if (remember !== "all" && remember !== "writes")
       throw badRequest(`session: remember takes 'all' or 'writes', not ${shown(remember)}`);
     this.remembersOnlyWrites = remember === "writes";
+    this.inContext = options.onReset && callersContext();
 
     // A session of writes inherits the client's write level only if that level is a quorum.
     const inheritsWriteLevel = !this.remembersOnlyWrites || isQuorum(shared.levels.write);
@@ -154,7 +158,7 @@ export class ClientSession implements WritesSession {
       if (isQuorumWrite) this.cookieOfWrites.onWritten(address);
       if (askedLevel === undefined)
         warnIfLowered(shared, address.bucket, isWrite ? "write" : "read", isQuorumWrite ? "QUORUM" : "ONE");
-      if (isReset) this.options.onReset?.({ ...address, sort: address.sort });
+      if (isReset) this.inContext?.(() => this.options.onReset?.({ ...address, sort: address.sort }));
     });
   };
 }

@@ -1,11 +1,13 @@
 /**
  * Publishes the calls of all clients on `node:diagnostics_channel`.
  */
+
 import { channel } from "node:diagnostics_channel";
 import { asBuffer } from "../../util/bytes.js";
 import type { BucketLevels } from "../cluster/ring-view.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
+import { callersContext } from "../time/callers-context.js";
 import { type Subject, subjectOf } from "./subject.js";
 import type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction } from "./types.js";
 
@@ -45,6 +47,7 @@ interface TraceDeps {
 
 export class CallTrace {
   readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
+  private readonly inContext = callersContext();
 
   /** `request` is that of the first attempt. */
   constructor(deps: TraceDeps, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {
@@ -70,7 +73,8 @@ export class CallTrace {
     const isFirst = call.attempts.length === 0;
     const laterKind = isHedge ? "hedge" : "retry";
     call.attempts.push({ kind: isFirst ? "first" : laterKind, node });
-    (isFirst ? CALL_START : CALL_RESEND).publish(call);
+    if (isFirst) CALL_START.publish(call);
+    else this.inContext(() => CALL_RESEND.publish(call));
   }
 
   /** Adds the ids that subscribers have given to the call. */
@@ -91,7 +95,7 @@ export class CallTrace {
 
   private end(outcome: TracedOutcome): void {
     this.call.outcome = outcome;
-    CALL_END.publish(this.call);
+    this.inContext(() => CALL_END.publish(this.call));
   }
 }
 
