@@ -41,3 +41,53 @@ test("a signal ends one wait, and an outage ends all", async () => {
   await assert.rejects(first, { code: "timeout" });
   assert.deepEqual(await Promise.all(others.map(soon)), [true, true]);
 });
+
+/** Makes calls that have all read the stock, and wanted to write it. Each further read or write takes one round. */
+async function burst(count: number, stillWrites: (call: number, commits: number) => boolean, mayRunEarly = true) {
+  const deps = newParts();
+  const committed: number[] = [];
+  let rounds = 0;
+  const roundTrip = async () => {
+    const round = rounds + 1;
+    await new Promise((end) => setImmediate(end));
+    rounds = Math.max(rounds, round);
+  };
+  const perform = async (ticket: CallTicket, call: number) => {
+    for (let runs = 1; runs <= count; runs++) {
+      const isFresh = await ticket.beforeWrite(STOCK, STOCK, mayRunEarly);
+      if (isFresh) await roundTrip();
+      if (isFresh && stillWrites(call, committed.length)) {
+        committed.push(call);
+        ticket.onCommitted();
+        return runs;
+      }
+      await ticket.beforeNextRun(runs);
+      await roundTrip();
+      if (!stillWrites(call, committed.length)) return runs + 1;
+    }
+    return count;
+  };
+  const calls = Array.from({ length: count }, (_, call) => withTicket(deps, {}, (ticket) => perform(ticket, call)));
+  const runsMax = Math.max(...(await Promise.all(calls)));
+  return { rounds, runsMax, committed };
+}
+
+test("calls that end without a write do not wait for each other, whichever client has used up the stock", async () => {
+  for (const stock of [3, 0]) {
+    const { rounds, committed } = await burst(400, (_call, commits) => commits < stock);
+    assert.equal(committed.length, stock);
+    assert.ok(rounds <= 10, `${rounds} rounds`);
+  }
+});
+
+test("writers among such calls keep their order, and run only a few times", async () => {
+  // Each call has a twin, and the second one has nothing to do once the first has written.
+  const isDue = (call: number, commits: number) => call >> 1 >= commits;
+  const { committed, runsMax } = await burst(200, isDue);
+  assert.deepEqual(
+    committed,
+    Array.from({ length: 100 }, (_, pair) => 2 * pair),
+  );
+  assert.ok(runsMax <= 6, `${runsMax} runs`);
+  assert.equal((await burst(200, isDue, false)).runsMax, 2);
+});

@@ -4,6 +4,9 @@
  * The keys are known only when a function has run, so a call takes its place before its first write, and keeps it to
  * its end. If a call before it has changed what it read, it runs again without a request. So the nodes see one call of
  * this client at a time, and queue it with those of other clients (core/agreement/tickets/).
+ *
+ * If the first call ends without a write, as at a limit that is reached, those behind it will probably do so too. They
+ * then make an *early run*: all at once, and without losing their places.
  */
 import { type LatchedKey, Latches } from "../../util/latches.js";
 import { idempotencyKeyOf } from "../checks/arguments.js";
@@ -20,6 +23,8 @@ import { FunctionScope } from "./function-scope.js";
 const RUN_SLACK_MS = 1000;
 /** The most milliseconds that the header `Murmur-Call` takes. */
 const HEADER_MS_MAX = 999_999_999;
+/** After each early run that still wants to write, a call waits for this many times more calls that end without one. */
+const EARLY_RUN_BACKOFF = 4;
 
 interface UsedKey extends LatchedKey {
   readonly isRead: boolean;
@@ -29,7 +34,10 @@ interface UsedKey extends LatchedKey {
 interface Place {
   readonly keys: readonly UsedKey[];
   isOutdated: boolean;
-  wake: (isFirst: boolean) => void;
+  standing: "behind" | "first" | "dismissed";
+  /** How many more calls must end without a write before this one runs early. */
+  endsUntilEarlyRun: number;
+  wake: () => void;
 }
 
 export class CallQueue extends Latches<Place> {}
@@ -50,7 +58,7 @@ export async function withTicket<Result>(
     if (error instanceof MurmurError && isTransient(error)) ticket.dismissOthers();
     throw error;
   } finally {
-    ticket.leave();
+    ticket.end();
   }
 }
 
@@ -58,6 +66,9 @@ export class CallTicket {
   /** A call in the function of another must not wait for that one. */
   private readonly isNested = FunctionScope.around().length > 0;
   private place: Place | undefined;
+  /** The call has got past the queue, and has committed nothing so far. */
+  private hasUnusedTicket = false;
+  private earlyRuns = 0;
   private written: readonly LatchedKey[] = [];
   private name: string | undefined;
   private firstSentMs: number | undefined;
@@ -74,21 +85,43 @@ export class CallTicket {
     this.runBeganMs = deps.world.nowMs();
   }
 
-  /** Waits to be first. Returns false if the write would be refused, because this client has changed what was read. */
-  async beforeWrite(read: readonly TransactionKey[], written: readonly TransactionKey[]): Promise<boolean> {
+  /**
+   * Waits to be first. Returns false if the function should run again: because this client has changed what was read, or
+   * for an early run.
+   */
+  async beforeWrite(
+    read: readonly TransactionKey[],
+    written: readonly TransactionKey[],
+    mayRunEarly = true,
+  ): Promise<boolean> {
     const keys = usedKeys(read, written);
     this.cancelLapse?.();
     this.runMs = this.deps.world.nowMs() - this.runBeganMs;
     this.written = keys.filter(({ isShared }) => !isShared);
     this.advice = "now";
-    if (this.place !== undefined || this.isNested) return true;
-    const place: Place = { keys, isOutdated: false, wake: () => {} };
-    this.place = place;
-    if (!this.deps.callQueue.add(place) && !(await this.wait(place))) {
-      this.place = undefined;
-      return true;
+    if (this.hasUnusedTicket || this.isNested) return true;
+
+    this.place ??= this.takePlace(keys);
+    const { place } = this;
+    if (place.standing === "behind") await this.wait(place, mayRunEarly);
+    switch (place.standing) {
+      case "first":
+        this.hasUnusedTicket = true;
+        return !place.isOutdated;
+      case "behind":
+        this.earlyRuns++;
+        place.isOutdated = false;
+        return false;
+      case "dismissed":
+        this.place = undefined;
+        return true;
     }
-    return !place.isOutdated;
+  }
+
+  private takePlace(keys: readonly UsedKey[]): Place {
+    const place: Place = { keys, isOutdated: false, standing: "behind", endsUntilEarlyRun: Infinity, wake: () => {} };
+    if (this.deps.callQueue.add(place)) place.standing = "first";
+    return place;
   }
 
   /** Gives a request the header by which the nodes recognize this call in its next run, and notes their advice. */
@@ -122,10 +155,8 @@ export class CallTicket {
   }
 
   onCommitted(): void {
-    const names = new Set(this.written.map(({ name }) => name));
-    for (const other of this.deps.callQueue.waitingFor(this.written)) {
-      other.isOutdated ||= other.keys.some(({ name, isRead }) => isRead && names.has(name));
-    }
+    this.hasUnusedTicket = false;
+    for (const other of this.waitingReadersOf(this.written)) other.isOutdated = true;
   }
 
   /** Unless this call is first in the queue, a random wait lets one client after the other try. */
@@ -136,7 +167,9 @@ export class CallTicket {
     this.written = [];
     this.runBeganMs = world.nowMs();
     this.cancelLapse?.();
-    this.cancelLapse = world.after(RUN_SLACK_MS + 2 * this.runMs, () => this.dismissOthers());
+    this.cancelLapse = world.after(RUN_SLACK_MS + 2 * this.runMs, () =>
+      this.place?.standing === "first" ? this.dismissOthers() : this.leave(),
+    );
   }
 
   /** Leaves the queue, and lets all calls that wait for its keys go ahead at once. */
@@ -144,21 +177,42 @@ export class CallTicket {
     this.leave(this.deps.callQueue.waitingFor(this.place?.keys ?? []));
   }
 
-  leave(dismissed: readonly Place[] = []): void {
+  /** Leaves the queue for good. If this call was first and has written nothing, the readers of its keys run early. */
+  end(): void {
+    const keys = this.hasUnusedTicket ? this.place?.keys : undefined;
+    this.leave();
+    if (keys === undefined) return;
+    for (const other of this.waitingReadersOf(keys)) if (--other.endsUntilEarlyRun === 0) other.wake();
+  }
+
+  private waitingReadersOf(keys: readonly LatchedKey[]): Place[] {
+    const names = new Set(keys.map(({ name }) => name));
+    const hasRead = (other: Place) => other.keys.some(({ name, isRead }) => isRead && names.has(name));
+    return this.deps.callQueue.waitingFor(keys).filter(hasRead);
+  }
+
+  private leave(dismissed: readonly Place[] = []): void {
     const { place } = this;
     this.cancelLapse?.();
     this.place = undefined;
+    this.hasUnusedTicket = false;
     if (place === undefined) return;
-    for (const other of dismissed) other.wake(false);
-    for (const next of this.deps.callQueue.remove([place, ...dismissed])) next.wake(true);
+    for (const other of dismissed) wakeAs("dismissed", other);
+    for (const next of this.deps.callQueue.remove([place, ...dismissed])) wakeAs("first", next);
   }
 
-  private wait(place: Place): Promise<boolean> {
+  private wait(place: Place, mayRunEarly: boolean): Promise<void> {
+    place.endsUntilEarlyRun = mayRunEarly ? EARLY_RUN_BACKOFF ** this.earlyRuns : Infinity;
     return abortable(this.signal, (end) => {
       place.wake = end;
       return () => {};
     });
   }
+}
+
+function wakeAs(standing: Place["standing"], place: Place): void {
+  place.standing = standing;
+  place.wake();
 }
 
 function usedKeys(read: readonly TransactionKey[], written: readonly TransactionKey[]): UsedKey[] {

@@ -32,6 +32,8 @@ import type {
 } from "./types.js";
 
 const RUNS_MAX = 100;
+/** So many of its last runs are kept for the time when a call is first in the queue, and not spent on early runs. */
+const RUNS_RESERVED = 3;
 /** How long a commit waits for requests that the function has left under way. They may belong to a loop that never ends. */
 const STRAY_REQUESTS_MS_MAX = 1000;
 
@@ -61,7 +63,7 @@ async function runUntilCommitted<Result>(
     let expected: readonly TransactionKey[] = [];
     for (;;) {
       const runs = ++count.runs;
-      const run = new Run(shared, { timeoutMs, signal }, ticket, runs >= runsMax);
+      const run = new Run(shared, { timeoutMs, signal }, ticket, runsMax - runs);
       // If the outcome of the commit is unknown, this throws, and the function does not run again.
       const outcome = await run.perform(work, expected);
       if (outcome?.status === "rejected") throw outcome.reason;
@@ -102,7 +104,7 @@ class Run implements Transaction {
     private readonly shared: ClientDeps,
     private readonly bounds: CallBounds,
     private readonly ticket: CallTicket,
-    private readonly isLast: boolean,
+    private readonly runsLeft: number,
   ) {
     // The function must see its own write outside the transaction, also of a key that was fetched before it began.
     this.scope = new FunctionScope(shared, (covers) => {
@@ -242,9 +244,11 @@ class Run implements Transaction {
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
     const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
     const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
-    const { shared, bounds, ticket, isLast } = this;
+    const { shared, bounds, ticket, runsLeft } = this;
+    const isLast = runsLeft <= 0;
+    const mayRunEarly = runsLeft > RUNS_RESERVED;
     // That a run is outdated is a guess, which must not end the call.
-    if (writes.length > 0 && !(await ticket.beforeWrite(this.keysRead(), writes)) && !isLast) return false;
+    if (writes.length > 0 && !(await ticket.beforeWrite(this.keysRead(), writes, mayRunEarly)) && !isLast) return false;
     const queued = { ...bounds, callTicket: ticket };
     const committed = commit(shared, { writes, checks }, queued);
     // This transaction may itself run in the function of another.
