@@ -7,6 +7,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { pipeline } from "node:stream";
 import { after, before, type Mock, type TestContext, test } from "node:test";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
+import { ClusterVote } from "../../src/client/cluster/cluster-vote.js";
 import { KnownNodes } from "../../src/client/cluster/nodes.js";
 import type { ClusterFacts } from "../../src/client/cluster/ring-view.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
@@ -280,6 +281,25 @@ test("silent addresses do not stop the first write, and their late votes correct
   for (const { open } of silent) open();
   await eventually(() => /the majority of the given addresses belongs to/.test(warnings()));
   for (let count = 0; count < 5; count++) assert.equal(await write(), "ours");
+});
+
+test("with a pinned name, a short call goes by the majority after a quarter of its timeout", async (context) => {
+  const silent = [await silentAddress(context, twin), await silentAddress(context, twin)];
+  const responding = await Promise.all([twin, ours, ours].map(({ url }) => Gateway.start(context, url)));
+  const world = new SimWorld();
+  const nodes = [...responding, ...silent].map(({ url }) => url);
+  const options = { nodes, cluster: "test", onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } };
+  const { db } = clientOf(context, options, world);
+  const { mock } = context.mock.method(ClusterVote.prototype, "cast");
+  const put = (key: string) => db.bucket("b").put(key, 1, { timeoutMs: 1900 });
+
+  const first = put("first of a short call");
+  await eventually(() => responding.every(({ url }) => mock.calls.some((call) => call.arguments[0] === url)));
+  await world.passing(1900 / 4, first);
+  await put("second of a short call");
+  assert.equal(world.nowMs(), 1900 / 4);
+  for (const key of ["first", "second"]) assert.ok(await ours.db.bucket("b").exists(`${key} of a short call`));
+  for (const { open } of silent) open();
 });
 
 for (const stallMs of [1000, 10_000]) {

@@ -27,6 +27,8 @@ import type { ClusterFacts } from "./ring-view.js";
 const VOTE_MS = 500;
 /** The wait is divided into steps, so that a stall of this process uses up one step and not the whole time. */
 const VOTE_STEPS = 5;
+/** If the client knows the name of its cluster, a call spends at most this share of its timeout on that wait. */
+const VOTE_SHARE_OF_TIMEOUT = 1 / 4;
 
 /** The addresses that the client knows: see nodes.ts. */
 interface Addresses {
@@ -70,6 +72,8 @@ export class OwnCluster {
   needsVote: boolean;
   private readonly votes: ClusterVote;
   private voting: Promise<ErrorFacts | undefined> | undefined;
+  /** When the first address of the latest vote has responded with the pinned name. */
+  private firstPinnedVoteMs: Promise<number> | undefined;
   private hasVoted = false;
   /** Whether the choice of the cluster is final, so that further votes do not count. */
   private isConfirmed: boolean;
@@ -145,6 +149,25 @@ export class OwnCluster {
   }
 
   /**
+   * The vote as a call with this timeout waits for it. With a pinned name, the call may go by the majority so far. The
+   * vote goes on for the calls that have more time.
+   */
+  voteWithin(timeoutMs: number): Promise<ErrorFacts | undefined> {
+    const vote = this.vote();
+    const waitMs = VOTE_SHARE_OF_TIMEOUT * timeoutMs;
+    if (this.firstPinnedVoteMs === undefined || waitMs >= VOTE_MS) return vote;
+    return Promise.race([vote, this.firstPinnedVoteMs.then((firstMs) => this.interimResult(firstMs + waitMs))]);
+  }
+
+  private async interimResult(dueMs: number): Promise<ErrorFacts | undefined> {
+    const leftMs = dueMs - this.world.nowMs();
+    await new Promise<void>((end) => (leftMs > 0 ? afterSteps(this.world, leftMs, end) : this.world.soon(end)));
+    this.hasVoted = true;
+    this.countVotes();
+    return this.tie;
+  }
+
+  /**
    * Checks all given addresses, which casts their votes. Calls `onEnd` once: when a majority agrees, when all checks
    * have ended, or `VOTE_MS` after the first response.
    */
@@ -158,10 +181,12 @@ export class OwnCluster {
       onEnd();
     };
 
-    const endAfter = (steps: number) => {
-      const next = () => (steps > 1 ? endAfter(steps - 1) : this.world.soon(end));
-      cancelWait = this.world.afterIdle(VOTE_MS / VOTE_STEPS, next);
-    };
+    let onPinnedVote: (nowMs: number) => void;
+    this.firstPinnedVoteMs =
+      this.pin &&
+      new Promise((resolve) => {
+        onPinnedVote = resolve;
+      });
 
     const collect = async (endpoint: Endpoint) => {
       const deadlineMs = this.world.nowMs() + this.limits.refreshTimeoutMs;
@@ -170,7 +195,8 @@ export class OwnCluster {
       if (!isOver && this.isUnreachable(endpoint) && this.world.nowMs() >= deadlineMs) await this.check(endpoint);
       if (this.isConfirmed) end();
       const isFirstResponse = !this.isUnreachable(endpoint) && cancelWait === undefined;
-      if (!isOver && isFirstResponse) endAfter(VOTE_STEPS);
+      if (!isOver && isFirstResponse) cancelWait = afterSteps(this.world, VOTE_MS, end);
+      if (this.pin && this.findingsOf(endpoint).identity?.name === this.pin.name) onPinnedVote(this.world.nowMs());
     };
     void Promise.all(this.addresses.given.map(collect)).then(end);
   }
@@ -393,6 +419,16 @@ export class OwnCluster {
     this.findings.set(endpoint, findings);
     return findings;
   }
+}
+
+/** Waits in `VOTE_STEPS` steps, and then for the responses that have arrived. Returns a function that cancels the steps. */
+function afterSteps(world: ClientWorld, waitMs: number, onEnd: () => void): () => void {
+  let cancel: () => void;
+  const wait = (steps: number) => {
+    cancel = world.afterIdle(waitMs / VOTE_STEPS, () => (steps > 1 ? wait(steps - 1) : world.soon(onEnd)));
+  };
+  wait(VOTE_STEPS);
+  return () => cancel();
 }
 
 /** Resolves with the first `true`, so that a silent address delays nothing. */
