@@ -52,7 +52,7 @@ export class Outbox {
   async change(key, decide) {
     let context;
     let latest;
-    const order = await this.orders.update(key, async ({ state, events } = { events: [] }) => {
+    const order = await updateOrKeep(this.orders, key, async ({ state, events } = { events: [] }) => {
       const next = await decide(state);
       latest = next === undefined ? state : next.state;
       context = undefined;
@@ -112,8 +112,26 @@ const IDS_MAX = 1000;
 
 /** Applies an event to a key of an agreed bucket, once. `apply` gets the state, and returns the next one. */
 export async function applyOnce(bucket, key, event, apply) {
-  await bucket.update(key, ({ state, seen } = { seen: [] }) => {
+  await updateOrKeep(bucket, key, ({ state, seen } = { seen: [] }) => {
     if (seen.includes(event.id)) return undefined;
     return { state: apply(state, event), seen: [...seen, event.id].slice(-IDS_MAX) };
   });
+}
+
+/**
+ * An update whose function may find nothing left to do. If its attempt to create the key hangs at a node, `update` then
+ * rejects, because that attempt could succeed after a delete. These keys are not deleted, so it cannot.
+ */
+async function updateOrKeep(bucket, key, change) {
+  let isKept = false;
+  try {
+    return await bucket.update(key, async (value) => {
+      const next = await change(value);
+      isKept = next === undefined;
+      return next;
+    });
+  } catch (error) {
+    if (isKept && error.code === "precondition-failed") return undefined;
+    throw error;
+  }
 }

@@ -34,14 +34,15 @@ let cluster: TestCluster;
 let db: MurmurClient;
 
 /** Imports a file of a page, with all its declarations, but without the demonstration that follows them. */
-function load(name: string) {
+function load(name: string, server = "") {
   const urlOf = (_: string, number: string) => cluster.node(`n${number}`).url;
   const [declarations = ""] = (CODE.get(name) as string).split(/^(?:await |for |const .* = await )/m);
   const code = declarations
     .replace(/^(?=const |function |async function )/gm, "export ")
+    .replace("./db.mjs", `./${server}db.mjs`)
     .replace(/http:\/\/127\.0\.0\.1:810(\d)/g, urlOf);
-  writeFileSync(join(folder, name), code);
-  return import(pathToFileURL(join(folder, name)).href);
+  writeFileSync(join(folder, server + name), code);
+  return import(pathToFileURL(join(folder, server + name)).href);
 }
 
 /** Repeats a call that the cluster has failed, as the page tells its readers to. */
@@ -275,6 +276,37 @@ test("players who have a score make a better one while a node hangs, and no call
 
   for (const { value } of await scores.getMany(players.map((player) => `chess/${player}`)))
     assert.equal(value.points, 20);
+});
+
+test("three servers compete for new keys as a node begins to hang, and no call is refused", async (context) => {
+  const { applyOnce } = await import(new URL("../../examples/outbox.js", import.meta.url).href);
+  const servers: Functions[] = [];
+  for (const server of ["a-", "b-", "c-"]) {
+    const files = ["db.mjs", "limiter.mjs", "followers.mjs", "stock.mjs"];
+    const functions: Functions = {};
+    for (const file of files) Object.assign(functions, await load(file, server));
+    context.after(() => functions.db.close());
+    servers.push(functions);
+  }
+  // These nodes take seconds to notice the hang, and on a busy machine that may use up the time of a call.
+  const unlessTimeout = (error: MurmurError) => (error.code === "timeout" ? undefined : Promise.reject(error));
+  const atAll = (call: (server: Functions) => Promise<unknown>) =>
+    Promise.all(servers.map((server) => call(server).catch(unlessTimeout)));
+  const compete = async (key: string) => {
+    const [allowed] = await Promise.all([
+      atAll(({ allow }) => allow(key, 1)),
+      atAll(({ stock }) => applyOnce(stock, key, { id: "event" }, () => 1)),
+      atAll(({ follow }) => follow("fan", key)),
+    ]);
+    const countOf = (result: boolean) => allowed.filter((each) => each === result).length;
+    assert.ok(countOf(true) <= 1 && countOf(false) <= 2, String(allowed));
+  };
+  const round = (name: string) => Promise.all(Array.from({ length: 12 }, (_, index) => compete(`${name} ${index}`)));
+  await round("before the hang");
+  context.after(() => cluster.heal());
+
+  await cluster.pause("n1");
+  await round("during the hang");
 });
 
 for (const [fault, node] of [
