@@ -1,9 +1,11 @@
 /** Schemas, reads of many keys, expiry in reads and writes, and checks of existence, with a real node in this process. */
+
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
 import * as v from "valibot";
 import { z } from "zod";
 import { type Bucket, MurmurClient, type Schema } from "../../src/client/client.js";
+import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { CONTEXT, FakeCluster, LONG_MS, problem, reply } from "./fake-cluster.js";
@@ -144,6 +146,94 @@ async function paged<Item>(page: (after: string | null) => Promise<readonly [rea
   }
   assert.fail("the pages do not end");
 }
+
+test("after leaves out the sort key that it names, also when a URL has dropped the end of a next", async () => {
+  const rows = db.bucket("daily-cells");
+  for (const sort of ["a", "b", "b\0", "c", "d"]) await rows.put("chat", 1, { sort });
+  const sortsOf = (cells: readonly { sort: string }[]) => cells.map(({ sort }) => sort);
+  const range = async (options: object) => sortsOf((await rows.range("chat", options)).cells);
+  const { next } = await rows.range("chat", { limit: 2 });
+
+  for (const after of ["b", next, new URL(`http://localhost/?after=${next}`).searchParams.get("after")]) {
+    assert.deepEqual(await range({ after, from: "b" }), ["b\0", "c", "d"]);
+    assert.deepEqual(sortsOf(await all(rows.eachCell("chat", { after, limit: 1 }))), ["b\0", "c", "d"]);
+  }
+  assert.deepEqual(await range({ after: "d" }), []);
+  assert.deepEqual(await range({ after: "b", reverse: true }), ["a"]);
+});
+
+test("no cell is skipped where a node of an earlier release ends its page at a damaged one", async (context) => {
+  const cluster = await FakeCluster.start(1);
+  const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS });
+  context.after(() => client.close().then(() => cluster.stop()));
+  let onlyTombstones = false;
+  cluster.node("n1").instead = (_asked, response) => {
+    const from = new URL(`http://localhost${response.req.url}`).searchParams.get("from") ?? "";
+    const [sort, next = null] = ["a", "b", "c"].filter((each) => each >= from);
+    if (onlyTombstones) return from ? problem(response, 504, "timeout") : reply(response, 200, { cells: [], next });
+    return reply(response, 200, { cells: [{ sort, value: "", contentType: "text/plain", context: CONTEXT }], next });
+  };
+  const rows = client.bucket("rows");
+
+  const onePerPage = await paged((after) =>
+    rows.range("k", { after, limit: 1 }).then(({ cells, next }) => [cells, next]),
+  );
+  for (const cells of [onePerPage, (await rows.range("k")).cells, await all(rows.eachCell("k"))])
+    assert.equal(cells.map(({ sort }) => sort).join(""), "abc");
+
+  onlyTombstones = true;
+  await assert.rejects(rows.range("k"), { code: "timeout", detail: /the cell "b" was not read/ });
+});
+
+test("an empty after asks for the first page of keys, entries and queries, but resumes no export", async () => {
+  await shop.put("first-page", { price: 4711 });
+  const byPrice = shop.index("byPrice");
+  await eventually(() => byPrice.find().then(Boolean, () => false));
+  const overHttp = (path: string) => (options: { after: string }) =>
+    fetch(`${node.url}/v1/buckets/shop/${path}?${new URLSearchParams(options)}`).then((response) => response.text());
+  const listings: ((options: { after: string }) => Promise<unknown>)[] = [
+    (options) => shop.keys(options),
+    (options) => all(shop.eachKey(options)),
+    (options) => all(shop.entries(options)),
+    (options) => byPrice.find(options),
+    (options) => all(byPrice.each(options)),
+    overHttp("keys"),
+    overHttp("indexes/byPrice"),
+  ];
+  for (const list of listings) assert.match(JSON.stringify(await list({ after: "" })), /first-page/);
+
+  const run = (...words: string[]) => murmur([...words, "--after", "", "--node", node.url]);
+  assert.match(String((await run("keys", "shop")).stdout), /first-page/);
+  assert.match(String((await run("find", "shop", "byPrice")).stdout), /first-page/);
+  assert.match((await run("export", "shop")).stderr, /--after is empty/);
+  await shop.delete("first-page");
+});
+
+test("entries with single yields all that comes before a key with siblings", async () => {
+  const carts = db.bucket("daily-carts");
+  for (const key of "abc") await carts.put(`single-${key}`, 1);
+  const keys = await all(carts.eachKey({ prefix: "single-" }));
+  await carts.put(keys[2] as string, 2);
+
+  const entries = carts.entries({ prefix: "single-", single: true });
+  for (const key of keys.slice(0, 2)) assert.equal((await entries.next()).value?.key, key);
+  await assert.rejects(entries.next(), { code: "siblings" });
+});
+
+test("update warns of a function that changes its argument and returns nothing", async (context) => {
+  const { mock } = context.mock.method(process, "emitWarning", () => {});
+  const daily = db.bucket<{ n: number }>("daily");
+  await daily.put("in-place", { n: 1 });
+  await daily.update("in-place", () => undefined);
+  await daily.update("in-place", (value) => value && Object.assign(value, { n: 2 }));
+  assert.equal(mock.callCount(), 0);
+
+  await daily.update("in-place", (value) => {
+    if (value) value.n++;
+  });
+  assert.match(String(mock.calls[0]?.arguments[0]), /^update in the bucket daily: .* return the value/);
+  assert.deepEqual((await daily.get("in-place")).value, { n: 2 });
+});
 
 test("range, eachCell and deleteCells go on after the next of a page, and keep their bounds", async () => {
   const rows = db.bucket("daily-cells");

@@ -32,6 +32,8 @@ export function textOfPosition({ page, cell }: ExportPosition): string | undefin
 }
 
 export function positionOfText(text: string | undefined): ExportPosition {
+  // A node would begin at the first key, and the rest of an export would repeat its beginning.
+  if (text === "") throw usage("--after is empty: give the position that an export has printed, or leave it out");
   if (text === undefined || !text.includes(SEPARATOR)) return { page: text, cell: undefined };
   const [page, ...parts] = text.split(SEPARATOR);
   const [key, sort] = parts.map((part) => textOf(Buffer.from(part, "base64url")));

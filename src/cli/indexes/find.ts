@@ -34,7 +34,7 @@ export async function find(
     items: "items",
     limitName: "listKeysMax",
     limit: options.limit,
-    from: options.after,
+    from: options.after || undefined,
     request: (after, limit) => ({ method: "GET", path, query: { limit, after, reverse, r, timeout } }),
     lineOf: (item) => (json ? jsonLine({ bucket, ...item }) : lineOf(item)),
     resumeOption: (next) => `--after ${shellWord(next)}`,

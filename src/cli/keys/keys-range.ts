@@ -27,7 +27,7 @@ interface ListOptions extends KeyOptions {
 }
 
 export async function list(name: string, options: ListOptions): Promise<ExitCode> {
-  if (options.after !== undefined || !isBucketName(name)) return listBucket(await bucketNamed(name, options), options);
+  if (options.after || !isBucketName(name)) return listBucket(await bucketNamed(name, options), options);
   checkBucket(name);
   // A bucket that has keys comes before a table of its name, so most listings need not ask for the tables.
   return listBucket(name, options, async () => {
@@ -44,7 +44,7 @@ async function listBucket(bucket: string, options: ListOptions, onNothing = asyn
     items: "keys",
     limitName: "listKeysMax",
     limit,
-    from: options.after,
+    from: options.after || undefined,
     request: (after, limit) => ({ method: "GET", path, query: { limit, after, prefix, r, timeout } }),
     lineOf: (key) => (json ? jsonLine({ bucket, key }) : isBeforeZero ? keyBeforeZero(key) : keyLine(key)),
     linesOf64(keys64) {

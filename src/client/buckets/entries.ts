@@ -19,6 +19,7 @@ type Entries<Value> = AsyncGenerator<Entry<Value>, void, undefined>;
 interface EntryPage<Value> {
   readonly entries: readonly Entry<Value>[];
   readonly next: string | undefined;
+  readonly node: string;
 }
 
 export function entriesOf<Value>(shared: ClientDeps, bucket: string, options: EntriesOptions): Entries<Value> {
@@ -39,7 +40,12 @@ async function* allEntries<Value>(
     const rest = { prefix, after, limit, consistency, r, timeoutMs, single, signal };
     const page = await askForEntries<Value>(shared, bucket, rest);
     if (page === undefined) return yield* listAndRead(shared, bucket, rest, last);
-    for (const entry of untilAborted(page.entries, signal)) yield entry;
+    for (const entry of untilAborted(page.entries, signal)) {
+      // The entries before this one are yielded first, so the size of a page does not decide which of them a caller gets.
+      if (single === true && entry.siblings.length > 1)
+        throw new SiblingsError(entry.siblings, entry.context, page.node);
+      yield entry;
+    }
     last = page.entries.at(-1) ?? last;
     after = page.next;
   } while (after !== undefined);
@@ -64,12 +70,9 @@ async function askForEntries<Value>(
       continue;
     }
     shared.contexts.onSeen({ bucket, key, sort }, context);
-    const entry = entryOf<Value>(key, item, type);
-    if (options.single === true && entry.siblings.length > 1)
-      throw new SiblingsError(entry.siblings, context, response.from.url);
-    entries.push(entry);
+    entries.push(entryOf<Value>(key, item, type));
   }
-  return { entries, next: next ?? undefined };
+  return { entries, next: next ?? undefined, node: response.from.url };
 }
 
 function unlessOfOldNode(error: unknown): undefined {

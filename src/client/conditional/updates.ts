@@ -1,7 +1,10 @@
 /**
  * `update`: reads a key, runs the caller's function, and writes the result under a condition, until that succeeds.
  */
+
+import { asBuffer } from "../../util/bytes.js";
 import { idempotencyKeyOf } from "../checks/arguments.js";
+import { warnOnce } from "../checks/option-checks.js";
 import { errorOf, MurmurError } from "../errors.js";
 import type { CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
@@ -69,8 +72,12 @@ export class Update<Value> {
       const scope = new FunctionScope(deps);
       try {
         scope.noteRead(address);
+        const contentBefore = mutableContentOf(read.value);
         const next = await scope.run(async () => change(read.value));
-        if (next === undefined) return undefined;
+        if (next === undefined) {
+          if (mutableContentOf(read.value) !== contentBefore) warnOfLostChange(address.bucket);
+          return undefined;
+        }
         const written = await this.write(next, read, ticket);
         if (written !== undefined) {
           ticket.onCommitted();
@@ -147,4 +154,23 @@ export class Update<Value> {
     if (outcome === undefined) throw error;
     return undecided.value;
   }
+}
+
+/** A text that differs after the value was changed in place. */
+function mutableContentOf(value: unknown): string | undefined {
+  if (typeof value !== "object") return undefined;
+  if (ArrayBuffer.isView(value)) return asBuffer(value as Uint8Array).toString("latin1");
+  try {
+    return JSON.stringify(value);
+  } catch {
+    // The function has added something that is no JSON, which is a change too.
+    return undefined;
+  }
+}
+
+function warnOfLostChange(bucket: string): void {
+  warnOnce(
+    `update in the bucket ${bucket}: the function has changed its argument but returned undefined, so nothing is written`,
+    () => "; return the value to store it",
+  );
 }

@@ -410,6 +410,8 @@ export interface DeleteCellsOptions extends CellSelection {
 
 /** Options of `range` and `eachCell`. */
 export interface RangeOptions extends DeleteCellsOptions {
+  /** The `next` of the previous page, or a sort key, which is left out. `null` and undefined ask for the first page. */
+  readonly after?: string | null | undefined;
   /** Begin with the last cell. `from` stays the lower bound and `to` the upper one. */
   readonly reverse?: boolean | undefined;
   /** Reject with a SiblingsError when a cell has more than one value. */

@@ -374,7 +374,9 @@ export class RangeReader {
   private firstCells({ from, to }: Span, size: SliceSize): ReadCells {
     const { entries, next, gapFrom } = readSlice(this.deps.world.storage, from, to, size);
     const { cells, stoppedAt } = this.soundCells(entries);
-    const damagedFrom = stoppedAt ?? gapFrom;
+    // The page ends behind its last sound cell, because a client takes a bare sort key for one that it has read.
+    const lastSound = entries[cells.length - 1];
+    const damagedFrom = stoppedAt && lastSound ? positionAfter(lastSound.key) : (stoppedAt ?? gapFrom);
     return { records: entries, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
   }
 

@@ -48,8 +48,8 @@ function begin(call: HttpCall<string>): Problem | undefined {
   const { exchange, edge, response, address: bucket, queryText } = call;
   const query = edge.unknownBucket(bucket) ?? parseQuery("list", queryText, edge.bucket(bucket), exchange.limits);
   if (query instanceof Problem) return query;
-  const after = query.after === undefined ? undefined : readPageToken(bucket, query.after);
-  if (query.after !== undefined && after === undefined) {
+  const after = query.after ? readPageToken(bucket, query.after) : undefined;
+  if (query.after && after === undefined) {
     return badParameter("after", " takes the next of a page of this bucket, unchanged");
   }
   const { level, timeoutMs, keysMax, hedge, prefix } = query;

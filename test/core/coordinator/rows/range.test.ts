@@ -296,6 +296,15 @@ test("a range ends before a cell that no owner can read, and the next range fail
   assert.equal(failureOf(cluster.range("n1", requestOf({ from: next }))).kind, "failed");
 });
 
+test("the next before a cell with a wrong checksum is the position behind the last sound cell", () => {
+  const cluster = clusterOf();
+  put(cluster, "n1", ["a", "b", "c"]);
+  cluster.run(100);
+  for (const id of cluster.ids) cluster.disk(id).flip(rowOfCell(cluster, "b"), 200);
+  const { next } = pageOf(cluster.range("n1", requestOf({})));
+  assert.equal(Buffer.from(next ?? []).toString(), "a\0");
+});
+
 test("a cell exactly where the shortest page ends belongs to the next page, because one owner has not looked at it", () => {
   const cluster = clusterOf();
   const first = "b";
