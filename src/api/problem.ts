@@ -105,11 +105,6 @@ export function overloaded(detail: string): Problem {
  */
 export const RETRY_AFTER = ["Retry-After", "1"];
 
-/** The end of the refusal of a header or field that only agreed buckets support. */
-export const ONLY_AGREED =
-  "is for keys of a bucket with `writes: agreed`: elsewhere two replicas could decide differently. " +
-  "A bucket that has held a key cannot become one, so make a new one: `murmur bucket create NAME --writes agreed`";
-
 /** The remedy for a call that needs a bucket of another type. Most often nobody has created the bucket at all. */
 export function howToCreate(type: string, isOfCells = false): string {
   const [options, flags] = isOfCells

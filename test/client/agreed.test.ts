@@ -165,7 +165,10 @@ test("other buckets refuse these calls, in words of the caller", async () => {
     node.instead = ({ method }, response) => method !== "GET" && problem(response, 409, "type-mismatch", { detail });
   }
   const users = db.bucket("users");
-  const refused = { code: "type-mismatch", detail: "this call is for keys of a bucket with `writes: agreed`" };
+  const refused = {
+    code: "type-mismatch",
+    detail: "a conditional write is for keys of a bucket with `writes: agreed`",
+  };
   await assert.rejects(
     users.update("ada", () => 1),
     refused,

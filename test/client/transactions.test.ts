@@ -205,7 +205,7 @@ describe("transactions on a node", () => {
     const address = { bucket, key: "never" };
     const write = { ...address, value: "MQ==" };
     const mistakes: [object, RegExp][] = [
-      [{ writes: [write, { ...write, bucket: "plain" }] }, /writes\[1\]: the bucket "plain" is not agreed/],
+      [{ writes: [write, { ...write, bucket: "plain" }] }, /writes\[1\]: .*the bucket "plain" is not agreed/],
       [{ writes: [{ ...write, ifAbsend: true }] }, /writes\[0\]: unknown field "ifAbsend"; did you mean ifAbsent/],
       [{ writes: [{ ...write, context: "" }] }, /unknown field "context"/],
       [{ writes: [write], check: [] }, /did you mean checks/],

@@ -83,7 +83,7 @@ async function lockFailureOf(error: MurmurError, { expected }: Cluster): Promise
   const { exitCode, message } = commandFailureOf(error);
   return new CommandFailure(
     error.code === "lock-lost" ? EXIT.lockLost : exitCode,
-    `${message}; the command was not run`,
+    `${message.replace("a conditional write", "murmur lock")}; the command was not run`,
   );
 }
 

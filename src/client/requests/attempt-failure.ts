@@ -89,8 +89,8 @@ export function failureOfResponse(
 const CALLERS_NAMES: ReadonlyMap<string, string> = new Map([
   ["r", "consistency"],
   ["w", "consistency"],
-  ["If-Match", "this call"],
-  ["If-None-Match", "this call"],
+  ["If-Match", "a conditional write"],
+  ["If-None-Match", "a conditional write"],
 ]);
 
 function inWordsOfCallers(detail: string, { parameter = "" }: ProblemSubject): string {

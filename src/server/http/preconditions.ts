@@ -7,8 +7,8 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import { base64Decoded } from "../../api/address.js";
-import { badRequest, ONLY_AGREED, Problem } from "../../api/problem.js";
-import type { BucketConfig } from "../../core/config/cluster.js";
+import { type BucketKind, notAgreed } from "../../api/not-agreed.js";
+import { badRequest, type Problem } from "../../api/problem.js";
 import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
@@ -46,12 +46,19 @@ const OF_WRITES = {
   "if-unmodified-since": "If-Unmodified-Since",
 };
 
+/** The name of a header that gives a write a condition, if there is one. */
+export function conditionHeaderIn(headers: IncomingHttpHeaders): string | undefined {
+  return Object.entries(OF_WRITES).find(([name]) => headers[name] !== undefined)?.[1];
+}
+
 /** Refuses a write that is to be made only under a condition, where there is no agreement on writes. */
-export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem | undefined {
-  const given = Object.entries(OF_WRITES).find(([name]) => headers[name] !== undefined);
-  if (given === undefined) return undefined;
-  const [, parameter] = given;
-  return new Problem("type-mismatch", `${parameter} ${ONLY_AGREED}`).about({ parameter });
+export function conditionalWriteRefusal(
+  headers: IncomingHttpHeaders,
+  bucket: BucketKind,
+  name: string,
+): Problem | undefined {
+  const parameter = conditionHeaderIn(headers);
+  return parameter === undefined ? undefined : notAgreed(parameter, bucket, name).about({ parameter });
 }
 
 /**
@@ -61,11 +68,11 @@ export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem |
 export function conditionOf(
   headers: IncomingHttpHeaders,
   owner: ContextKey,
-  { isAgreed }: Pick<BucketConfig, "isAgreed">,
+  bucket: BucketKind,
 ): Condition | undefined | Problem {
   const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = headers;
   if (match === undefined && noneMatch === undefined && since === undefined) return undefined;
-  if (isAgreed !== true) return conditionalWriteRefusal(headers);
+  if (bucket.isAgreed !== true) return conditionalWriteRefusal(headers, bucket, owner.bucket);
   if (since !== undefined) return badRequest("If-Unmodified-Since: values have no dates; send If-Match with an ETag");
   if (match !== undefined && noneMatch !== undefined)
     return badRequest("a write takes If-Match or If-None-Match, not both");
@@ -81,15 +88,15 @@ export function conditionOf(
 export function conditionOfItem(
   { ifAbsent, ifVersion }: Readonly<Record<string, unknown>>,
   owner: ContextKey,
-  { isAgreed }: Pick<BucketConfig, "isAgreed">,
+  bucket: BucketKind,
   place: string,
 ): Condition | undefined | Problem {
   const isAbsent = ifAbsent === true;
   if (!isAbsent && ifAbsent !== undefined && ifAbsent !== null && ifAbsent !== false)
     return badRequest(`${place}.ifAbsent: takes true or false`);
   if (!isAbsent && ifVersion === undefined) return undefined;
-  if (isAgreed !== true)
-    return new Problem("type-mismatch", `${place}.${isAbsent ? "ifAbsent" : "ifVersion"} ${ONLY_AGREED}`);
+  if (bucket.isAgreed !== true)
+    return notAgreed(`${place}.${isAbsent ? "ifAbsent" : "ifVersion"}`, bucket, owner.bucket);
   if (isAbsent && ifVersion !== undefined) return badRequest(`${place}: takes ifAbsent or ifVersion, not both`);
   if (isAbsent) return { kind: "absent" };
   if (typeof ifVersion !== "string")

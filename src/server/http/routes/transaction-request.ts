@@ -8,7 +8,8 @@
 import { createHash } from "node:crypto";
 import { isBucketName } from "../../../api/address.js";
 import { TRANSACTION_ITEM_FIELDS } from "../../../api/bodies.js";
-import { Problem, quoted } from "../../../api/problem.js";
+import { notAgreed } from "../../../api/not-agreed.js";
+import { Problem } from "../../../api/problem.js";
 import {
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,
@@ -119,8 +120,7 @@ function checkAgreed(edge: Edge, bucket: string, place: string): void {
   const unknown = edge.unknownBucket(bucket);
   if (unknown !== undefined) throw refuseWith(unknown);
   if (edge.bucket(bucket).isAgreed) return;
-  const detail = `${place}: the bucket ${quoted(bucket)} is not agreed; transactions are for buckets with \`writes: agreed\`, so make a new one: \`murmur bucket create NAME --writes agreed\``;
-  throw refuseWith(new Problem("type-mismatch", detail));
+  throw refuseWith(notAgreed(`${place}: a transaction`, edge.bucket(bucket), bucket));
 }
 
 function writeOf(parser: BatchParser, { ifExists, ...item }: Fields, place: string, index: number): TransactionWrite {

@@ -30,7 +30,7 @@ import { ttlFromOf } from "../expiry.js";
 import { attemptOf, idKeyOf } from "../headers.js";
 import { responseText } from "../json-values.js";
 import { typeRefusal } from "../operations.js";
-import { conditionalWriteRefusal } from "../preconditions.js";
+import { conditionHeaderIn } from "../preconditions.js";
 import { bodyEncodingRefusal, withItems } from "../server/body.js";
 import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
@@ -96,7 +96,7 @@ function begin(call: HttpCall<true>): Problem | undefined {
 }
 
 function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
-  if (conditionalWriteRefusal(headers) !== undefined) {
+  if (conditionHeaderIn(headers) !== undefined) {
     return badRequest("a transaction has no conditions in its headers: give each item its own ifAbsent or ifVersion");
   }
   return bodyEncodingRefusal(headers) ?? typeRefusal(headers, "a transaction");
