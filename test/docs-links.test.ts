@@ -110,6 +110,18 @@ test("every source file that a page names exists", () => {
   assert.deepEqual(gone, []);
 });
 
+test("every source file that a comment names exists", () => {
+  const endings = new Set(
+    FILES.flatMap((file) => file.split("/").map((_, from, parts) => parts.slice(from).join("/"))),
+  );
+  const gone = FILES.filter((file) => file.endsWith(".ts")).flatMap((file) => {
+    const comments = textOf(file).match(/^ *(\/\*\*|\*|\/\/) .*/gm) ?? [];
+    const names = comments.join("\n").match(/(?<=[ (`])\w[\w./-]*\.ts\b/g) ?? [];
+    return names.filter((name) => !endings.has(name)).map((name) => `${file}: ${name}`);
+  });
+  assert.deepEqual(gone, []);
+});
+
 test("every word behind `npm test --` selects a test", () => {
   const idle = PAGES.flatMap((page) =>
     [...textOf(page).matchAll(/npm (?:run )?test(:long)? -- ([\w/ -]+)/g)].flatMap(([, long, words = ""]) => {

@@ -4,7 +4,7 @@
  *
  * Two nodes hold every key. The rows of the first are written into its file in the order in which clients would write
  * them (growing-store.ts), and the second gets its own by the measured refill. The first counts as a restored one, so it
- * pushes its rows one by one. From a ready peer they would be fetched in pages: bulk/refill.ts compares the two ways.
+ * pushes its rows one by one. From a ready peer they would be fetched in pages.
  */
 import { execFile } from "node:child_process";
 import { mkdirSync, rmSync, statfsSync } from "node:fs";

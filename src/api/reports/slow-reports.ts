@@ -1,5 +1,5 @@
 /**
- * The reports about slow requests: see slow/slow-log.ts.
+ * The reports about slow requests: see server/edge/slow-log.ts.
  */
 import { z } from "zod";
 import { count, flag, number, report, type TypeOf, text, texts } from "./fields.js";

@@ -1,5 +1,6 @@
 /**
- * `murmur shelf list` and `murmur shelf discard`. Each node has its own shelf (core/repair/buckets/shelf.ts), so all are asked.
+ * `murmur shelf list` and `murmur shelf discard`. Each node has its own shelf (core/repair/buckets/shelf.ts), so all
+ * are asked.
  */
 import type { DiscardedRecords, ShelfReport } from "../../api/reports/shelf-reports.js";
 import { checkBucket } from "../arguments.js";

@@ -1,7 +1,7 @@
 /**
- * Upkeep of agreements (core/replica/agreement/acceptor.ts): raises the floor of this store behind the clocks, and deletes the records
- * below it. If an accepted state is still not known to be decided then, its proposer went away half-way: this node settles
- * it.
+ * Upkeep of agreements (core/replica/agreement/acceptor.ts): raises the floor of this store behind the clocks, and
+ * deletes the records below it. If an accepted state is still not known to be decided then, its proposer went away
+ * half-way: this node settles it.
  */
 
 import { jitter } from "../../util/seeded-random.js";

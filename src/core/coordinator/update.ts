@@ -52,8 +52,8 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
  *
  * If a replica replies that it did nothing, the next one is asked. A silent replica may have made the change. Then no
  * other is asked, because a change that is made twice counts twice, and the client is told that the outcome is unknown.
- * A change with an id (core/crdt/idempotency/idempotency.ts) counts once even if two replicas make it, so there the next replica is
- * asked as well, unless the change removes whatever its replica has.
+ * A change with an id (core/crdt/idempotency/idempotency.ts) counts once even if two replicas make it, so there the
+ * next replica is asked as well, unless the change removes whatever its replica has.
  *
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica
  * knows. For these a quorum is read first (read.ts), and the merged state is sent along. The same is done if the

@@ -3,6 +3,9 @@
  * vectors", 2012; Almeida and others, "Scalable and accurate causality tracking for eventually consistent stores",
  * 2014).
  *
+ * These are our vector clocks (Dynamo 4.4). `includes` compares two of them, and `covers` compares one with a single
+ * change. A merge of siblings drops each value that the other side covers and no longer has (dot-store.ts).
+ *
  * The stamp of a change is also called its dot. A context has two parts, for example:
  *
  *   vector   a:70 b:40   all changes of actor a up to time 70, and all of actor b up to 40

@@ -1,7 +1,7 @@
 /**
  * Siblings: a key keeps all its concurrent values, until a write that has read them replaces them (dotted version
  * vector sets: Preguiça and others, "Dotted version vectors", 2012; Almeida and others, 2014, with clock times for
- * counters).
+ * counters). They do the job of Dynamo's vector clocks, and causal-context.ts compares them.
  *
  * A client reads all values and one context. Its next write with that context
  * supersedes exactly these values. Each value has the dot of its own write, and

@@ -129,7 +129,7 @@ export class Journal {
     return storage.scan(journalKey(feed, position + 1), journalKey(feed, durable.position + 1), rowsMax);
   }
 
-  /** The scan that `rowsAfter` makes, for reading ahead. */
+  /** The scan that `storedAfter` makes, for reading ahead. */
   readAfter(position: number, rowsMax: number): Read {
     const { feed } = this;
     return {

@@ -1,5 +1,5 @@
 /**
- * Carries questions for reports to peers, and their responses back. What is asked and reported is in http/survey/.
+ * Carries questions for reports to peers, and their responses back. What is asked and reported is in server/survey/.
  */
 
 import type { Peers } from "../membership/peers.js";

@@ -1,5 +1,5 @@
 /**
- * Record repair: single records that need the state of the other replicas. `readOthers` reads it, and `RowRepair`
+ * Record repair: single records that need the state of the other replicas. `readOthers` reads it, and `RecordRepair`
  * replaces damaged records with it.
  */
 

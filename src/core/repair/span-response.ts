@@ -43,7 +43,7 @@ export function serveSpan(
   });
 }
 
-/** Groups segments into parts. A part ends with the segment that gives it `rowsPerPart` records. */
+/** Groups segments into parts. A part ends with the segment that gives it `recordsPerPart` records. */
 function partsOf(span: Span, segments: readonly Segment[], recordsPerPart: number): SpanPart[] {
   const parts: SpanPart[] = [];
   let first = 0;

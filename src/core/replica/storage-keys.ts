@@ -45,7 +45,7 @@ export const SPACE = {
 export const ALL_RECORDS = { from: Uint8Array.of(SPACE.records), to: Uint8Array.of(SPACE.records + 1) };
 
 const DIGEST_SEED = 0x6d75726d;
-/** The buffer of `rowDigest`, which is reused for each record. */
+/** The buffer of `recordDigest`, which is reused for each record. */
 const expectedDigest = new Uint8Array(DIGEST_BYTES);
 export const TOKEN_OFFSET = 2;
 export const TOKEN_BITS = 64;

@@ -256,7 +256,8 @@ export class Tombstones {
 
 /**
  * Judges the state in a record whose checksum is not verified. Returns undefined if the state is malformed. Some parts
- * of a state are decoded only when they are read (crdt/agreement/known-changes.ts), so `judge` may be the first to notice that.
+ * of a state are decoded only when they are read (crdt/agreement/known-changes.ts), so `judge` may be the first to
+ * notice that.
  */
 function judgeUnchecked<T>(lattice: AnyLattice, record: Uint8Array, judge: (state: unknown) => T): T | undefined {
   try {

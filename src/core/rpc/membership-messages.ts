@@ -62,7 +62,10 @@ export const MEMBERSHIP_MESSAGES = {
     table: bytes,
   }),
 
-  /** Compares the access tokens of two nodes (core/repair/access-tokens/token-exchange.ts). A revocation must arrive whatever the load. */
+  /**
+   * Compares the access tokens of two nodes (core/repair/access-tokens/token-exchange.ts). A revocation must arrive
+   * whatever the load.
+   */
   "sync-tokens": message({ code: 30, ...MEMBERSHIP, lane: "small", reply: "sync-tokens-reply" }).of({
     /** The digest of the sender's whole table of tokens. */
     digest,

@@ -1,6 +1,6 @@
 /**
- * The slot of an agreed cell: what an unfinished transaction has left there. coordinator/transaction-change.ts has the
- * rules.
+ * The slot of an agreed cell: what an unfinished transaction has left there. The rules are in
+ * core/agreement/transactions/transaction-change.ts.
  */
 import { MalformedBytes, type Reader, textOf, utf8, type Writer } from "../../../util/bytes.js";
 import type { Content } from "../lattice.js";

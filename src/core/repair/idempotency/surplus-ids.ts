@@ -2,8 +2,8 @@
  * Lets a busy key forget the ids beyond `keptIdsMax` at once. Tombstone collection would come hours later.
  *
  * One vote of all replicas is enough here. A tombstone needs two because it leaves nothing behind that could stop a
- * late state, whereas forgotten ids leave their floor (core/crdt/idempotency/idempotency.ts). For the same reason the layout may be
- * changing. test/core/crdt/idempotency/forgetting-model.long.ts checks this.
+ * late state, whereas forgotten ids leave their floor (core/crdt/idempotency/idempotency.ts). For the same reason the
+ * layout may be changing. test/core/crdt/idempotency/forgetting-model.long.ts checks this.
  *
  * Nothing is searched or stored: a replica notices such a key when it reads or writes it. Several replicas may lead at
  * once.

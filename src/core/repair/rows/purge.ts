@@ -1,8 +1,8 @@
 /**
  * The purge: deletes the cells that a mark covers, so that a cleared range costs later reads nothing.
  *
- * It needs no vote, because the mark stands in for the cells that are gone (core/replica/rows/marks.ts). The purge notes on
- * disk are its queue. Each step takes some of them in their order, and deletes a slice of cells for each.
+ * It needs no vote, because the mark stands in for the cells that are gone (core/replica/rows/marks.ts). The purge
+ * notes on disk are its queue. Each step takes some of them in their order, and deletes a slice of cells for each.
  *
  * A step waits for its commit and for the throttle, and clients may write any number of cells meanwhile. So steps grow
  * by what is written while the purge is under way, or busy queues would outrun it.
