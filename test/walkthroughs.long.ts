@@ -13,7 +13,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -22,13 +22,15 @@ import type { ClusterConfig } from "../src/core/config/cluster.js";
 import { computeLayout, type Layout, partitionOf } from "../src/core/ring/layout.js";
 import { layoutSpecOf } from "../src/core/ring/ring.js";
 import { loadClusterFile } from "../src/server/cluster-file/cluster-file.js";
+import { freePorts, releasePorts } from "../src/testing/processes.js";
 import type { ClusterOptions, TestCluster } from "../src/testing/start-cluster.js";
 import { tokenOf } from "../src/util/hash.js";
+import { murmur, start, temporaryFolder } from "./cli/harness.js";
 import { eventually } from "./eventually.js";
 import { pageText } from "./pages.js";
-import { COMMAND_MS_MAX, DETECTS_FAILURES_SLOWLY } from "./patience.js";
+import { COMMAND_MS_MAX, DETECTS_FAILURES_SLOWLY, PATIENT, withPace } from "./patience.js";
 import { startCluster } from "./patient-cluster.js";
-import { MAIN_FILE, ProcessCluster } from "./process-cluster.js";
+import { MAIN_FILE } from "./process-cluster.js";
 import { WALKTHROUGHS } from "./samples.js";
 
 const STEP = /^<!-- (\w+)(?:: (\S+))? -->\n```\w*\n(.*?)^```$/gms;
@@ -114,24 +116,51 @@ for (const page of WALKTHROUGHS) {
   });
 }
 
-test("the README's read at QUORUM succeeds with a node down, that at ALL fails, and no update is lost", async (context) => {
-  const all = [...pageText("README.md").matchAll(STEP)];
-  const { nodes, cluster: name, replication } = parse(all.find(([, action]) => action === "file")?.[3] ?? "");
-  // Only nodes that run as `murmur node` obey `murmur drain`.
-  const cluster = await ProcessCluster.create({ nodes: nodes.length });
-  context.after(() => cluster.close());
-  cluster.writeFile(cluster.file, { cluster: name, replication });
-  await cluster.startAll();
-  const reader = new Reader(cluster.file);
-  context.after(() => reader.leave());
+/** Saves a cluster file, runs `murmur up` until all its nodes are ready, calls `use`, and presses Ctrl-C. */
+async function whileUp(file: string, text: string, use: () => Promise<void>): Promise<void> {
+  writeFileSync(file, withPace(text, PATIENT));
+  const up = start(["up", "--json"], {}, dirname(file));
+  let output = "";
+  up.process.stdout?.on("data", (chunk: string) => {
+    output += chunk;
+  });
+  try {
+    const areReady = () => output.split("\n").length > parse(text).nodes.length;
+    await eventually(() => areReady() || up.process.exitCode !== null, COMMAND_MS_MAX);
+    if (!areReady()) assert.fail((await up.ended).stderr);
+    await eventually(
+      () => murmur(["get", "users", "ada", "--consistency", "ALL", "--config", file]),
+      ({ stderr }) => /not found/.test(stderr),
+    );
+    await use();
+  } finally {
+    up.process.kill("SIGINT");
+    await up.ended;
+  }
+}
+
+test("the README's cluster.yaml runs after npm start, reads at QUORUM but not at ALL with a node down, and loses no update", async (context) => {
+  const ports = await freePorts(10);
+  context.after(() => releasePorts(ports));
+  const onFreePorts = (text: string) =>
+    text.replace(/\b([89])10([1-5])\b/g, (_, kind, node) => String(ports[Number(node) - 1 + (kind === "9" ? 5 : 0)]));
+  const all = [...onFreePorts(pageText("README.md")).matchAll(STEP)];
+  const codeOf = (wanted: string) => all.find(([, action]) => action === wanted)?.[3] ?? "";
   const steps = all.filter(([, action = ""]) => ["run", "fails", "output"].includes(action));
   assert.ok(steps.some(([, action]) => action === "fails"));
-  const sample = all.find(([, action]) => action === "sample")?.[3] ?? "";
-  await reader.follow("program", "hello.mjs", sample.replace("http://127.0.0.1:8101", cluster.url("n1")));
-  for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
+  const file = join(temporaryFolder(), "cluster.yaml");
+  const reader = new Reader(file);
+  context.after(() => reader.leave());
 
-  const { out } = await cluster.command(["conflicts", "--json"]);
-  assert.deepEqual(JSON.parse(out).conflicts, []);
+  await whileUp(file, onFreePorts(pageText("cluster.yaml")), () =>
+    reader.follow("program", "hello.mjs", codeOf("sample")),
+  );
+  await whileUp(file, codeOf("file"), async () => {
+    await reader.follow("program", "hello.mjs", codeOf("sample"));
+    for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
+    const { stdout } = await murmur(["conflicts", "--json", "--config", file]);
+    assert.deepEqual(JSON.parse(stdout).conflicts, []);
+  });
 });
 
 test("the node that the README stops is a replica of its key in the cluster of npm start too", () => {

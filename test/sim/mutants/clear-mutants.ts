@@ -1,4 +1,6 @@
-/** Defects of clears: one for each rule of core/replica/rows/marks.ts and each step of core/coordinator/rows/clear.ts. */
+/**
+ * Defects of clears: one for each rule of core/replica/rows/marks.ts and each step of core/coordinator/rows/clear.ts.
+ */
 import type { Script } from "../../../src/sim/script/script.js";
 import type { DirectedMutant, Mutant } from "./mutant.js";
 

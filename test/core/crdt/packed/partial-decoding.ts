@@ -1,6 +1,6 @@
 /**
- * Checks that partial decoding (src/core/crdt/packed/partial-decoding.ts) gives the same results as whole decoding, byte for
- * byte. The laws and the histories of each type call these checks with all their random states.
+ * Checks that partial decoding (src/core/crdt/packed/partial-decoding.ts) gives the same results as whole decoding,
+ * byte for byte. The laws and the histories of each type call these checks with all their random states.
  */
 import assert from "node:assert/strict";
 import { withIds } from "../../../../src/core/crdt/idempotency/idempotency.js";

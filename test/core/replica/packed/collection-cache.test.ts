@@ -1,4 +1,7 @@
-/** What the cache of large collections counts. core/coordinator/packed/conditional-read.test.ts has the reads through it. */
+/**
+ * What the cache of large collections counts. core/coordinator/packed/conditional-read.test.ts has the reads through
+ * it.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
