@@ -7,6 +7,7 @@ import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:ht
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { agentFor } from "../src/client/connection/runtime.js";
+import { isStartupReport } from "../src/testing/node-messages.js";
 import { Forked } from "../src/testing/processes.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
 import type { TestNode } from "../src/testing/test-node.js";
@@ -150,7 +151,7 @@ export class ProcessCluster {
   /** Starts a second process as node `id`, with another cluster file or folder. Returns why it does not start. */
   async refusalOf(id: string, file: string, more: readonly string[] = []): Promise<string> {
     const forked = new Forked(MAIN_FILE, ["node", id, "--config", file, ...more]);
-    const report = await forked.firstMessage<{ type: string; message?: string }>();
+    const report = await forked.firstMessage<{ type: string; message?: string }>(isStartupReport);
     await forked.kill();
     if (report?.type === "ready") throw new Error(`${id} has started`);
     return report?.message ?? forked.lastLines;

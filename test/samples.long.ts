@@ -1,11 +1,12 @@
 /** Runs the samples in README.md and docs/ as they stand there: commands with a shell, code with its own language. */
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
+import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import type { ClusterConfig } from "../src/core/config/cluster.js";
 import { loadClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { freePorts } from "../src/testing/processes.js";
@@ -81,6 +82,23 @@ for (const [name, code] of [...samples()].filter(([name]) => isShort(name))) {
     assert.equal(code_, 0, said);
   });
 }
+
+test("the samples for a global set-up reset their cluster", async () => {
+  for (const name of ["global-setup.mjs", "reset-cluster.cjs"])
+    writeFileSync(join(folder, name), samples().get(name) as string);
+  const suite = `import { MurmurClient } from "murmurdb/client";
+    import setup from "./global-setup.mjs";
+    import { resetCluster } from "./reset-cluster.cjs";
+    await setup();
+    const orders = new MurmurClient({ nodes: process.env.TEST_NODES.split(","), timeoutMs: 30_000 }).bucket("orders");
+    await orders.put("17", "tea");
+    await resetCluster();
+    console.log((await orders.keys()).keys);`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", suite], {
+    cwd: folder,
+  });
+  assert.equal(stdout, "[]\n");
+});
 
 test("each export of the package has a sample", () => {
   const { exports } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));

@@ -74,6 +74,8 @@ export interface StartOptions {
   readonly bootId?: string;
   /** Wraps the transport, for tests of network faults. */
   readonly wrapTransport?: (transport: Transport, clock: Clock, random: Random) => Transport;
+  /** Gets the function with which `murmurdb/testing` empties a bucket. It is unsafe beside nodes of other releases. */
+  readonly offerReset?: (emptyBucket: (bucket: string) => Promise<string | undefined>) => void;
 }
 
 export interface RunningNode {
@@ -374,6 +376,7 @@ class Starting {
       wallMs: () => clock.wallMs(),
       topologyVersion: () => localNode.ring.topologyVersion,
     });
+    this.options.offerReset?.(http.emptyBucket);
     http.listen((error) => {
       if (error !== undefined) return this.fail(error.message);
       this.stopServing = runOnce((onDrained) => http.drain(onDrained));

@@ -15,7 +15,7 @@ export class CleanupProcess {
     const argv = folder === undefined ? [] : [folder];
     this.forked = new Forked(join(processFiles.folder, "cleanup-process.js"), argv, { detached: true });
     this.forked.unref();
-    this.listening = this.forked.firstMessage();
+    this.listening = this.forked.firstMessage((message) => message === "listening");
   }
 
   /** Sets the processes to kill when the test ends, and further folders to delete. */

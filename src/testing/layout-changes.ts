@@ -4,6 +4,7 @@
 import type { IndexesReport } from "../api/reports/index-reports.js";
 import type { LayoutReport } from "../api/reports/layout-reports.js";
 import type { ClusterStatus } from "../api/reports/reports.js";
+import { directRequest } from "./direct-request.js";
 import { untilNone } from "./processes.js";
 
 export interface Operator {
@@ -12,6 +13,8 @@ export interface Operator {
   readonly token: string | undefined;
   readonly timeoutMs: number;
   lastLines(): string;
+  /** Lets that node empty a bucket. Returns why that is not possible now. */
+  empty(bucket: string): Promise<string | undefined>;
 }
 
 /**
@@ -62,11 +65,15 @@ export async function ask<Report = LayoutReport>(operator: Operator, method: str
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   let report: Report | undefined;
   const missing = async () => {
-    const response = await fetch(url + path, { method, headers, signal: AbortSignal.timeout(timeoutMs) });
-    const received = (await response.json()) as Report & { readonly detail: string };
-    if (response.status === 503) return [received.detail];
-    if (!response.ok) throw new Error(received.detail);
-    report = received;
+    const { status, body } = await directRequest<Report & { detail: string }>(url, {
+      method,
+      path,
+      headers,
+      timeoutMs,
+    });
+    if (status === 503) return [body.detail];
+    if (status >= 300) throw new Error(body.detail);
+    report = body;
     return [];
   };
   await untilNone(timeoutMs, missing, lastLines);

@@ -4,6 +4,7 @@
  */
 import type { ClusterConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
+import { hasTag, type IsOwn } from "../server/system/own-messages.js";
 import type { Faults } from "./fault-transport.js";
 
 /** The first message to a node's process. */
@@ -35,6 +36,8 @@ export type Command =
   | { readonly kind: "fault"; readonly faults: Faults }
   /** Asks for the views of this node. */
   | { readonly kind: "look" }
+  /** Empties a bucket in the whole cluster. */
+  | { readonly kind: "empty"; readonly bucket: string }
   /** Finishes all requests and ends the process. This end is the confirmation. */
   | { readonly kind: "drain" };
 
@@ -44,4 +47,15 @@ export type Numbered = Command & { readonly number: number };
 export type NodeMessage =
   | { readonly kind: "ready" }
   | { readonly kind: "failed"; readonly message: string }
-  | { readonly kind: "done"; readonly number: number; readonly views?: readonly View[] };
+  | Confirmation;
+
+export interface Confirmation {
+  readonly kind: "done";
+  readonly number: number;
+  readonly views?: readonly View[];
+  /** Why the command was not carried out. */
+  readonly refusal?: string | undefined;
+}
+
+/** Knows the messages with which `murmur node` ends its start: see cli/run/startup-report.ts. */
+export const isStartupReport: IsOwn = hasTag("type", ["started", "ready", "failed"]);

@@ -12,6 +12,9 @@ import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.
 
 type ClusterFileModule = typeof import("../server/cluster-file/cluster-file.js");
 
+/** The node offers this at each of its starts, and so before the first command. */
+let emptyBucket: (bucket: string) => Promise<string | undefined>;
+
 function send(message: NodeMessage): void {
   // Errors are ignored: when the channel has just closed, "disconnect" ends this process.
   process.send?.(message, undefined, undefined, () => {});
@@ -33,6 +36,9 @@ function begin({ version, faults, token, ...start }: StartMessage): void {
   startNode(
     {
       ...options,
+      offerReset: (offered) => {
+        emptyBucket = offered;
+      },
       wrapTransport: (inner, clock, random) => {
         transport = new FaultTransport(inner, clock, random, config.limits.peerQueueBytesMax);
         transport.faults = faults;
@@ -60,6 +66,8 @@ function execute(command: Numbered, running: RunningNode, transport: FaultTransp
   } else if (kind === "look") {
     const withSilence = (view: View): View => ({ ...view, unansweredMs: running.unansweredMs(view.node) });
     look(running.httpUrl, token, (views) => send({ kind: "done", number, views: views.map(withSilence) }));
+  } else if (kind === "empty") {
+    void emptyBucket(command.bucket).then((refusal) => send({ kind: "done", number, refusal }));
   } else {
     running.stop(() => process.exit(0));
   }

@@ -12,11 +12,9 @@ import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { finished, type Readable } from "node:stream";
-import { clearTimeout, setTimeout } from "node:timers";
-import { setTimeout as wait } from "node:timers/promises";
-import type { Command, NodeMessage, Numbered, View } from "./node-messages.js";
-
-// Timers come from the modules of Node.js, because test runners may replace the global ones by fakes.
+import { clearTimeout, setTimeout } from "../client/time/real-timers.js";
+import { hasTag, type IsOwn, nextOwnMessage, onOwnMessage } from "../server/system/own-messages.js";
+import type { Command, Confirmation, Numbered } from "./node-messages.js";
 
 /** The wait between two checks of `untilNone`. */
 const REPEAT_MS = 10;
@@ -55,7 +53,7 @@ export async function untilNone(
     while (!isOver) {
       complaints = await ask();
       if (complaints.length === 0) return;
-      await wait(REPEAT_MS);
+      await new Promise((resolve) => setTimeout(resolve, REPEAT_MS));
     }
   };
   try {
@@ -103,12 +101,14 @@ export class Forked {
   private readonly child: ChildProcess;
   private commandsSent = 0;
   /** For each command that the process has not confirmed yet, by its number, the function that ends the wait. */
-  private readonly unconfirmed = new Map<number, (views: readonly View[]) => void>();
+  private readonly unconfirmed = new Map<number, (confirmation: Confirmation) => void>();
 
   constructor(file: string, argv: readonly string[], options: ForkOptions = {}) {
-    const { NODE_OPTIONS: _options, NODE_V8_COVERAGE: _coverage, ...inherited } = process.env;
+    // In watch mode the child would report its modules, and crash if it loads one after this process has ended.
+    const { WATCH_REPORT_DEPENDENCIES: _watch, ...unwatched } = process.env;
+    const { NODE_OPTIONS: _options, NODE_V8_COVERAGE: _coverage, ...inherited } = unwatched;
     this.child = fork(file, argv, {
-      env: { ...(options.inheritsSettings ? process.env : inherited), ...options.env },
+      env: { ...(options.inheritsSettings ? unwatched : inherited), ...options.env },
       execArgv: options.inheritsSettings ? process.execArgv : (process.env.MURMUR_TEST_NODE_FLAGS?.match(/\S+/g) ?? []),
       detached: options.detached ?? false,
       serialization: "advanced",
@@ -119,9 +119,8 @@ export class Forked {
       if (this.lines.length > LINES_KEPT) this.lines.shift();
       options.onLine?.(line);
     });
-    this.child.on("message", (message: NodeMessage) => {
-      if (message?.kind !== "done") return;
-      this.unconfirmed.get(message.number)?.(message.views ?? []);
+    onOwnMessage(this.child, hasTag("kind", ["done"]), (message: Confirmation) => {
+      this.unconfirmed.get(message.number)?.(message);
       this.unconfirmed.delete(message.number);
     });
     this.ended = new Promise<string>((resolve) => {
@@ -150,14 +149,14 @@ export class Forked {
     return this.lines.join("\n");
   }
 
-  /** The first message of the process; undefined if it ended without one. */
-  firstMessage<Message>(): Promise<Message | undefined> {
-    const message = new Promise<Message>((resolve) => this.child.once("message", (first) => resolve(first as Message)));
-    return Promise.race([message, this.ended.then(() => undefined)]);
+  /** The first such message from now on; undefined if the process ends without one. */
+  firstMessage<Message>(isOwn: IsOwn): Promise<Message | undefined> {
+    return Promise.race([this.nextMessage<Message>(isOwn), this.ended.then(() => undefined)]);
   }
 
-  onMessage(receiver: (message: unknown) => void): void {
-    this.child.on("message", receiver);
+  /** Like `firstMessage`, but stays pending if the process ends. */
+  nextMessage<Message>(isOwn: IsOwn): Promise<Message> {
+    return nextOwnMessage(this.child, isOwn);
   }
 
   send(message: object): void {
@@ -165,14 +164,14 @@ export class Forked {
   }
 
   /**
-   * Sends a command to the process of a node. Resolves when the node has confirmed it, with the views that it has sent,
-   * or with none when the process has ended.
+   * Sends a command to the process of a node. Resolves when the node has confirmed it, or with undefined when
+   * the process has ended.
    */
-  command(command: Command): Promise<readonly View[]> {
+  command(command: Command): Promise<Confirmation | undefined> {
     const number = ++this.commandsSent;
-    const confirmed = new Promise<readonly View[]>((resolve) => this.unconfirmed.set(number, resolve));
+    const confirmed = new Promise<Confirmation>((resolve) => this.unconfirmed.set(number, resolve));
     this.send({ ...command, number } satisfies Numbered);
-    return Promise.race([confirmed, this.ended.then(() => [])]);
+    return Promise.race([confirmed, this.ended.then(() => undefined)]);
   }
 
   /** Asks a node to stop in order. On Windows every signal kills at once, but a node also stops when its channel closes. */

@@ -5,9 +5,10 @@
  * can stop nodes, cut their connections and slow them down. `stop` removes everything; if a test forgets it or is
  * killed, this happens by itself.
  */
+import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { locateProcessFiles } from "./processes.js";
 
 export * from "./start.js";
 
-locateProcessFiles(fileURLToPath(new URL(".", import.meta.url)));
+locateProcessFiles(dirname(fileURLToPath(import.meta.url)));

@@ -322,7 +322,8 @@ export class TestCluster implements AsyncDisposable {
     const node = this.testNodes.find((each) => each.state === "running" && !others.includes(each));
     if (node === undefined) throw new Error("this needs a running node that stays");
     const lastLines = () => this.testNodes.map((each) => each.lastLines).join("\n");
-    return { url: node.url, token: this.shared.token, timeoutMs: this.timeoutMs, lastLines };
+    const empty = (bucket: string) => node.empty(bucket);
+    return { url: node.url, token: this.shared.token, timeoutMs: this.timeoutMs, lastLines, empty };
   }
 
   /** Writes the cluster file again, perhaps with one more node. */

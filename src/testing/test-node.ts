@@ -6,8 +6,16 @@ import { join } from "node:path";
 import { inspect } from "node:util";
 import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
+import { hasTag } from "../server/system/own-messages.js";
 import { type Faults, NO_FAULTS, type Slowness } from "./fault-transport.js";
-import type { Command, NodeMessage, StartMessage, View } from "./node-messages.js";
+import {
+  type Command,
+  type Confirmation,
+  isStartupReport,
+  type NodeMessage,
+  type StartMessage,
+  type View,
+} from "./node-messages.js";
 import { Forked, processFiles, within } from "./processes.js";
 
 /** A node of the cluster, as tests see it. */
@@ -45,6 +53,11 @@ export interface Shared extends Pick<StartMessage, "token"> {
   readonly onLine: (line: string) => void;
   /** Called when a process has begun or ended. */
   readonly onPid: () => void;
+}
+
+/** A node may also be launched as `murmur node`. */
+function endsStart(message: unknown): boolean {
+  return hasTag("kind", ["ready", "failed"])(message) || isStartupReport(message);
 }
 
 export class TestNode implements ClusterNode {
@@ -124,7 +137,7 @@ export class TestNode implements ClusterNode {
     forked.send({ ...message, ...changes });
     try {
       const complaint = () => `${this.id} does not get ready`;
-      const first = await within(this.shared.timeoutMs, forked.firstMessage<NodeMessage>(), complaint);
+      const first = await within(this.shared.timeoutMs, forked.firstMessage<NodeMessage>(endsStart), complaint);
       if (first === undefined) throw new Error(`${this.id} ended while it started: ${await forked.ended}`);
       if ("message" in first) throw new Error(`${this.id} cannot start: ${first.message}`);
     } catch (error) {
@@ -196,8 +209,15 @@ export class TestNode implements ClusterNode {
   }
 
   /** What this node says of all nodes; empty if it ends before it responds. */
-  look(): Promise<readonly View[]> {
-    return this.ask({ kind: "look" });
+  async look(): Promise<readonly View[]> {
+    return (await this.ask({ kind: "look" }))?.views ?? [];
+  }
+
+  /** Empties a bucket in the whole cluster. Returns why that is not possible now. */
+  async empty(bucket: string): Promise<string | undefined> {
+    const confirmation = await this.ask({ kind: "empty", bucket });
+    if (confirmation === undefined) throw new Error(`${this.id} has ended during the reset\n${this.lastLines}`);
+    return confirmation.refusal;
   }
 
   private get faults(): Faults {
@@ -207,7 +227,7 @@ export class TestNode implements ClusterNode {
     return { cutTo: [...cutTo], cutFrom: [...cutFrom], slowness, distance };
   }
 
-  private async ask(command: Command): Promise<readonly View[]> {
+  private async ask(command: Command): Promise<Confirmation | undefined> {
     const confirmed = (this.forked as Forked).command(command);
     const complaint = () => `${this.id} does not confirm a command`;
     return within(this.shared.timeoutMs, confirmed, complaint, () => this.lastLines);

@@ -12,7 +12,7 @@ test("a process that is stopped by closing its channel is seen to end, with its 
   const file = join(temporaryFolder(), "child.cjs");
   writeFileSync(file, 'process.on("disconnect", () => console.error("stopped")).send("ready");');
   const child = new Forked(file, []);
-  await child.firstMessage();
+  await child.firstMessage((message) => message === "ready");
   const { platform } = process;
   Object.defineProperty(process, "platform", { value: "win32" });
   try {

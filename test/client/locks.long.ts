@@ -5,6 +5,7 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
+import { hasField } from "../../src/server/system/own-messages.js";
 import { Forked } from "../../src/testing/processes.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { TIMER_MS_MAX } from "../../src/util/text.js";
@@ -34,13 +35,13 @@ test("the late write of a holder that was stopped for longer than its ttl is ref
   const locks = db.bucket("locks");
   const jobs = db.bucket("jobs");
   try {
-    const first = await holder.firstMessage<HolderReport>();
+    const first = await holder.firstMessage<HolderReport>(hasField("token"));
     assert.ok(first !== undefined, holder.lastLines);
     holder.signal("SIGSTOP");
     const held = await locks.lock("daily", { ttl: "10s" });
     assert.ok(held.token > first.token);
     await jobs.put("report", "in time", { fence: held.token });
-    const last = holder.firstMessage<HolderReport>();
+    const last = holder.firstMessage<HolderReport>(hasField("token"));
     holder.send({ goOn: true });
     holder.signal("SIGCONT");
     const { token } = first;

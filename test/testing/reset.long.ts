@@ -1,9 +1,14 @@
 /** `cluster.reset()`, between the tests of a suite that keeps its cluster and its clients. */
 import assert from "node:assert/strict";
+import http from "node:http";
+import { syncBuiltinESMExports } from "node:module";
 import { test } from "node:test";
+import timers from "node:timers";
+import timerPromises from "node:timers/promises";
 import { CreateTableCommand, DynamoDBClient, PutItemCommand, ScanCommand } from "@aws-sdk/client-dynamodb";
 import { Redis } from "ioredis";
 import { MurmurClient } from "../../src/client/client.js";
+import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 
@@ -69,10 +74,8 @@ test("a reset ends all faults, and leaves buckets of every origin empty, with th
     }
   }
 
-  // A reset creates the undeclared bucket, which changes the origin of its type.
-  const definitions = async () => (await db.listBuckets()).filter(({ name }) => name !== "undeclared");
   await suitesTest(1);
-  const before = await definitions();
+  const before = await db.listBuckets();
   await cluster.reset();
   await suitesTest(2);
 
@@ -80,5 +83,82 @@ test("a reset ends all faults, and leaves buckets of every origin empty, with th
   await cluster.pause("n3");
   await cluster.reset();
   await suitesTest(3);
-  assert.deepEqual(await definitions(), before);
+  assert.deepEqual(await db.listBuckets(), before);
+});
+
+test("a reset changes only the contents of buckets", async (context) => {
+  const cluster = await startCluster({ buckets: { declared: { feed: true }, switched: {} } });
+  const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+  context.after(() => db.close());
+  context.after(() => cluster.stop());
+
+  await context.test("the readers of all feeds go on, and locks are free", async () => {
+    await db.createBucket("created", { feed: true });
+    await db.createBucket("agreed", { feed: true, writes: "agreed" });
+    await db.createBucket("locks", { writes: "agreed" });
+    await db.bucket("written").put("first", 0);
+    for (const name of ["switched", "written"]) await db.alterBucket(name, { feed: true });
+    const names = ["declared", "created", "agreed", "switched", "written"];
+    const mirrors = names.map(() => new Set<string>());
+    const follow = async (name: string, index: number) => {
+      for await (const change of db.bucket(name).changes({ after: "start" })) {
+        if (change.kind === "reset") mirrors[index]?.clear();
+        if (change.kind !== "put") continue;
+        mirrors[index]?.add(change.key);
+        if (change.key === "last") return;
+      }
+    };
+    const holders: MurmurClient[] = [];
+    const runSuite = async () => {
+      for (const key of ["first", "second", "last"]) {
+        if (key !== "first") await cluster.reset();
+        const holder = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+        holders.push(holder);
+        await holder.bucket("locks").lock("job", { ttl: "1h", waitMs: 0 });
+        await Promise.all(names.map((name) => db.bucket(name).put(key, 1)));
+        await eventually(() => mirrors.every((mirror) => mirror.has(key) && mirror.size === 1));
+      }
+    };
+    await Promise.all([...names.map(follow), runSuite()]);
+    for (const holder of holders) await holder.close();
+  });
+
+  await context.test("a bucket that was only written to can still be created, or dropped", async () => {
+    for (const name of ["expiring", "retyped", "dropped"]) await db.bucket(name).put("ada", 1);
+    await cluster.reset();
+    for (const name of ["expiring", "dropped"]) await db.bucket(name).put("ada", 2);
+
+    await db.createBucket("expiring", { ttl: "1h" });
+    assert.equal((await db.bucket("expiring").get("ada", { consistency: "ALL" })).value, 2);
+    await db.createBucket("retyped", { type: "counter" });
+    assert.equal((await db.bucket("retyped").add("ada", 5)).value, 5);
+    await db.dropBucket("dropped");
+    await assert.rejects(db.bucket("dropped").get("ada"), { code: "bucket-dropped" });
+  });
+});
+
+test("a cluster starts and is reset without anything that tests replace", async (context) => {
+  const replacing = async <Result>(work: () => Promise<Result>): Promise<Result> => {
+    const refuse = () => assert.fail("a mock was called");
+    for (const name of ["fetch", "setTimeout", "URL"] as const) context.mock.method(globalThis, name, refuse);
+    context.mock.method(http, "request", refuse);
+    context.mock.method(timers, "setTimeout", refuse);
+    context.mock.method(timerPromises, "setTimeout", refuse);
+    syncBuiltinESMExports();
+    return work().finally(() => {
+      context.mock.restoreAll();
+      syncBuiltinESMExports();
+    });
+  };
+  const cluster = await replacing(() => startCluster({ nodes: 1, buckets: { orders: { feed: true } } }));
+  context.after(() => cluster.stop());
+  const options = { nodes: cluster.urls, timeoutMs: PATIENCE_MS };
+  const writer = new MurmurClient(options);
+  await writer.bucket("orders").put("17", "tea");
+  await writer.close();
+
+  await replacing(() => cluster.reset());
+  const reader = new MurmurClient(options);
+  context.after(() => reader.close());
+  assert.deepEqual((await reader.bucket("orders").keys()).keys, []);
 });

@@ -3,7 +3,9 @@
  * When `murmur up` is killed, the IPC channel closes, and the node stops by itself.
  */
 import { fileURLToPath } from "node:url";
+import { hasTag } from "../../server/system/own-messages.js";
 import type { Faults } from "../../testing/fault-transport.js";
+import { isStartupReport } from "../../testing/node-messages.js";
 import { Forked } from "../../testing/processes.js";
 import { type ReadyReport, STARTED_BY_UP, type StartupReport } from "./startup-report.js";
 
@@ -116,17 +118,13 @@ export class NodeProcess {
       this.endListener(ending);
       return ending;
     });
-    const started = child.firstMessage<StartupReport>().then(async (report): Promise<StartupReport> => {
+    const started = child.firstMessage<StartupReport>(isStartupReport).then(async (report): Promise<StartupReport> => {
       if (report === undefined)
         return { type: "failed", message: `${await ended}: ${child.lastLines.split("\n").at(-1)}` };
       if (report.type !== "failed" && !child.hasEnded) this.state = "running";
       return report;
     });
-    const ready = new Promise<ReadyReport>((resolve) =>
-      child.onMessage((message) => {
-        if ((message as StartupReport).type === "ready") resolve(message as ReadyReport);
-      }),
-    );
+    const ready = child.nextMessage<ReadyReport>(hasTag("type", ["ready"]));
     return { child, started, ready, ended };
   }
 }

@@ -138,10 +138,10 @@ async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterC
 
 /** Sends a message to the process that started this one, and waits until it is sent. */
 function report(message: StartupReport, options: NodeOptions): Promise<void> {
-  if (process.send === undefined || !process.connected) {
-    if (options.json) printJson(message);
-    return Promise.resolve();
-  }
+  const hasChannel = process.send !== undefined && process.connected;
+  // The channel of `node --watch` leads to nobody who reads the report.
+  if (options.json && (!hasChannel || process.env.WATCH_REPORT_DEPENDENCIES !== undefined)) printJson(message);
+  if (!hasChannel) return Promise.resolve();
   return new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()));
 }
 

@@ -6,6 +6,7 @@
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { constants } from "node:os";
+import { hasField, onOwnMessage } from "../../server/system/own-messages.js";
 import { invocation } from "../invocation.js";
 import type { Settings } from "./settings.js";
 
@@ -56,7 +57,7 @@ export class Runner {
         resolve();
       });
     });
-    child.on("message", (result: RunResult) => this.onResult(result));
+    onOwnMessage(child, hasField("exitCode"), (result: RunResult) => this.onResult(result));
     return new Promise((resolve, reject) => {
       this.onResult = resolve;
       child.on("error", (error) => {

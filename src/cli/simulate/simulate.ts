@@ -8,6 +8,7 @@
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
+import { hasField, onOwnMessage } from "../../server/system/own-messages.js";
 import { Checks } from "../../sim/checkers/checks.js";
 import { PROBES } from "../../sim/probes.js";
 import { drawScript } from "../../sim/script/draw.js";
@@ -108,7 +109,7 @@ async function inWorkers(
         workerData: { once },
       });
       const assignNext = () => (next < first + count ? worker.postMessage(next++) : worker.terminate());
-      worker.on("message", (result: RunResult) => {
+      onOwnMessage(worker, hasField("traceHash"), (result: RunResult) => {
         onResult(result);
         assignNext();
       });

@@ -20,9 +20,16 @@ export type DropCommand =
       readonly placement: number;
       /** Whether the cluster file has the bucket, so that it keeps its placement, and the features that the file asks for. */
       readonly isDeclared: boolean;
+      /**
+       * The bucket keeps its settings and all its features. Releases before 0.8.0 would ignore this, and no ability keeps
+       * them out. So only the reset of a test cluster may set it, whose nodes all run the same release.
+       */
+      readonly onlyEmpties?: true;
     }
   | { readonly kind: "fence-buckets"; readonly aboveUs: ReadonlyMap<string, number> }
   | { readonly kind: "forget-buckets"; readonly stored: readonly string[] };
+
+export type DropBucket = Extract<DropCommand, { kind: "drop-bucket" }>;
 
 /** So many disposable names are remembered as dropped. */
 export const DISPOSED_MAX = 1000;
@@ -55,42 +62,51 @@ function copyOf({ generations, closed }: Drops = NO_DROPS) {
   return { generations: new Map(generations), closed: new Map(closed) };
 }
 
-function withoutBucket(
-  state: ClusterState,
-  { name, isAgreed, placement, isDeclared }: Extract<DropCommand, { kind: "drop-bucket" }>,
-  atMs: number,
-): Partial<ClusterState> {
+function withoutBucket(state: ClusterState, command: DropBucket, atMs: number): Partial<ClusterState> {
+  const { name, isAgreed, placement, onlyEmpties } = command;
   // Nodes take requests from the topology versions beside their own. One that has not heard of the drop must be
   // refused.
   const topologyVersion = state.topology.step + 2;
-  const buckets = new Map(state.buckets);
-  const settings = buckets.get(name)?.settings;
-  if (isDeclared && settings !== undefined) buckets.set(name, { settings, placement, isFromFile: true });
-  else buckets.delete(name);
+  const buckets = onlyEmpties ? state.buckets : withoutDefinition(state, command);
   const drops = copyOf(state.topology.drops);
   const { generations } = drops;
   if (isAgreed) drops.closed.set(storedNameOf(drops, name), { placement, isFenced: false });
-  const next: Generation = { ...generations.get(name), step: topologyVersion };
+  const { isEmptied: _, ...former }: Partial<Generation> = generations.get(name) ?? {};
+  const next: Generation = { ...former, step: topologyVersion, ...(onlyEmpties && { isEmptied: true }) };
   generations.delete(name);
   generations.set(name, next);
   const disposed = [...generations].filter(([each, { isDisposable }]) => isDisposable && !buckets.has(each));
   for (const [each] of disposed.slice(0, -DISPOSED_MAX)) generations.delete(each);
-  const changes = featureChanges(state.topology, name, isDeclared);
+  const changes = featureChanges(state.topology, command);
   const topology = changes.length === 0 ? state.topology : altered(state.topology, changes, atMs);
   return { buckets, topology: { ...topology, step: topologyVersion, drops } };
 }
 
+function withoutDefinition(state: ClusterState, { name, placement, isDeclared }: DropBucket): ClusterState["buckets"] {
+  const buckets = new Map(state.buckets);
+  const settings = buckets.get(name)?.settings;
+  if (isDeclared && settings !== undefined) buckets.set(name, { settings, placement, isFromFile: true });
+  else buckets.delete(name);
+  return buckets;
+}
+
 /**
  * Ends the feed and the indexes. Those of the files begin again at once, since the leader would wait for all members.
+ * So do all of a bucket that is only emptied.
  */
-function featureChanges({ features }: Topology, bucket: string, isDeclared: boolean): FeatureChange[] {
+function featureChanges(
+  { features }: Topology,
+  { name: bucket, isDeclared, onlyEmpties }: DropBucket,
+): FeatureChange[] {
   const { feed, indexes = [] } = features?.get(bucket) ?? {};
   const changes: FeatureChange[] = feed === undefined ? [] : [{ kind: "feed-off", bucket }];
   if (isDeclared && feed?.isDeclared) changes.push({ kind: "feed-on", bucket, isDeclared });
+  else if (onlyEmpties && feed !== undefined) changes.push({ kind: "feed-on", bucket });
   for (const index of indexes) {
     const { name, fields } = index;
     changes.push({ kind: "drop-index", bucket, name });
     if (isDeclared && index.isDeclared) changes.push({ kind: "create-index", bucket, name, fields, isDeclared });
+    else if (onlyEmpties) changes.push({ kind: "create-index", bucket, name, fields });
   }
   return changes;
 }

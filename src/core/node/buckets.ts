@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../util/assert.js";
-import type { DropCommand } from "../cluster-log/drop.js";
+import type { DropBucket } from "../cluster-log/drop.js";
 import { isEndedByDrop } from "../cluster-log/drop-history.js";
 import { type ClusterState, type Command, kindOfRecords } from "../cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
@@ -25,6 +25,7 @@ import {
   isDropped,
   isForgotten,
   isUnknownGeneration,
+  needsDefinition,
   publicNameOf,
   storedNameOf,
 } from "../ring/generations.js";
@@ -52,7 +53,7 @@ export interface Buckets {
   readonly definitionRefusal: (name: string) => string | undefined;
   /** The command that creates a bucket which has records here since its drop, and which nothing declares any more. */
   readonly keepingCommand: () => Command | undefined;
-  readonly dropCommand: (name: string) => DropCommand;
+  readonly dropCommand: (name: string) => DropBucket;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** The same for clients' requests, which a closed generation refuses too. */
@@ -164,7 +165,7 @@ function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
 function isVacant(deps: BucketsDeps, name: string): boolean {
   const { config, ring, logged, notes, peerSettings } = deps;
   const { drops } = ring.topology;
-  if (drops?.generations.has(name) !== true || config.buckets.has(name)) return false;
+  if (!needsDefinition(drops, name) || config.buckets.has(name)) return false;
   if (notes().has(storedNameOf(drops, name))) return false;
   return logged(name) === undefined || (!peerSettings?.isDeclaredAtPeer(name) && hasHeardMajority(deps));
 }
@@ -176,7 +177,7 @@ function keepingCommand(deps: BucketsDeps): Command | undefined {
   for (const [bucket, note] of notes()) {
     const name = publicNameOf(bucket);
     // A bucket whose records do not fit the defaults is pinned, and so among those of the configuration.
-    if (name === bucket || config.buckets.has(name) || bucket !== storedNameOf(drops, name)) continue;
+    if (!needsDefinition(drops, name) || config.buckets.has(name) || bucket !== storedNameOf(drops, name)) continue;
 
     // A silent member may have a line. That does no harm if the line which the log has seen fits these records.
     const entry = logged(name);
@@ -188,7 +189,7 @@ function keepingCommand(deps: BucketsDeps): Command | undefined {
   return undefined;
 }
 
-function dropCommand(deps: BucketsDeps, name: string): DropCommand {
+function dropCommand(deps: BucketsDeps, name: string): DropBucket {
   const { config, live, ring, logged, peerSettings } = deps;
   const { isAgreed } = config.buckets.get(name) ?? config.defaults;
   const entry = logged(name);

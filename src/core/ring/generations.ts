@@ -14,6 +14,8 @@ export interface Generation {
   readonly aboveUs?: number | undefined;
   /** Set if the name never had records without a number. They are then known as dropped even without this entry. */
   readonly isDisposable?: true | undefined;
+  /** Set if the bucket was only emptied, so that it needs neither a line nor a creation to go on. */
+  readonly isEmptied?: true | undefined;
 }
 
 /** A dropped generation in which the outcomes of transactions may still lie. */
@@ -40,6 +42,12 @@ const SEPARATOR = "#";
 export function storedNameOf(drops: Drops | undefined, bucket: string): string {
   const generation = drops?.generations.get(bucket);
   return generation === undefined ? bucket : bucket + SEPARATOR + generation.step;
+}
+
+/** Whether a name no longer gets the default settings: it is a bucket only while it is declared or created. */
+export function needsDefinition(drops: Drops | undefined, bucket: string): boolean {
+  const generation = drops?.generations.get(bucket);
+  return generation !== undefined && !generation.isEmptied;
 }
 
 export function publicNameOf(stored: string): string {

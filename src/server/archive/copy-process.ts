@@ -6,6 +6,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import type { Cancel } from "../../core/ports.js";
 import { messageOf } from "../../util/text.js";
 import { LateFile } from "../system/late-file.js";
+import { hasTag, type IsOwn, onOwnMessage } from "../system/own-messages.js";
 import type { CopyMessage, CopyOrder, CopyOutcome } from "./own-copy.js";
 
 export interface CopyListener {
@@ -18,6 +19,8 @@ const PROCESS_URL = new URL("./self-backup-process.js", import.meta.url);
 const PROCESS_FILE = new LateFile(PROCESS_URL);
 /** The process gets this time to release its snapshot, which SIGKILL alone may fail to do. */
 const KILL_AFTER_MS = 10_000;
+
+export const isCopyMessage: IsOwn = hasTag("kind", ["progress", "copied", "refused", "failed"]);
 
 /** Starts a copy. The result ends it early. */
 export function copyInProcess(order: CopyOrder, listener: CopyListener): Cancel {
@@ -43,7 +46,7 @@ export function copyInProcess(order: CopyOrder, listener: CopyListener): Cancel 
     });
     child.on("error", (error) => onGone(`the process that copies the store cannot start: ${messageOf(error)}`));
     child.on("exit", (code, signal) => onGone(`the process that copies the store has ended with ${signal ?? code}`));
-    child.on("message", (message: CopyMessage) => {
+    onOwnMessage(child, isCopyMessage, (message: CopyMessage) => {
       if (isOver) return;
       if (message.kind === "progress") return listener.onProgress();
       outcome ??= message;

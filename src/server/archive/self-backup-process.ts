@@ -6,13 +6,15 @@ import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { messageOf } from "../../util/text.js";
+import { onOwnMessage } from "../system/own-messages.js";
+import { isCopyMessage } from "./copy-process.js";
 import type { CopyMessage, CopyOrder } from "./own-copy.js";
 
 let copy: { readonly worker: Worker; readonly dataDir: string } | undefined;
 
 function begin(order: CopyOrder): void {
   const worker = new Worker(new URL("./own-copy-worker.js", import.meta.url), { workerData: order });
-  worker.on("message", send);
+  onOwnMessage(worker, isCopyMessage, send);
   worker.on("error", (error) => send({ kind: "failed", reason: messageOf(error) }));
   copy = { worker, dataDir: order.dataDir };
 }

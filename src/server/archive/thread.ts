@@ -2,10 +2,11 @@
  * Sends one file at a time to the archive's thread, and starts that thread again if it has ended.
  */
 import type { Worker } from "node:worker_threads";
+import { hasField } from "../system/own-messages.js";
 import { ThreadFile } from "../system/threads.js";
 import type { FolderOptions, WriteRequest, WriteResponse } from "./folder.js";
 
-const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), hasField("written"));
 const HUNG_MS = 3000;
 /** Shells and containers report this code for a process that SIGKILL has ended. */
 const KILLED_EXIT_CODE = 137;
@@ -15,6 +16,11 @@ export const PHASE = { idle: 0, writing: 1, exiting: 2 } as const;
 
 export interface ThreadData extends FolderOptions {
   readonly phase: Int32Array;
+}
+
+/** A response may be empty, so it is wrapped to be told from the messages of others. */
+export interface ThreadMessage {
+  readonly written: WriteResponse;
 }
 
 export class ArchiveThread {
@@ -36,7 +42,8 @@ export class ArchiveThread {
       this.onResponse({ error });
     };
     const workerData: ThreadData = { ...this.options, phase: this.phase };
-    this.worker ??= THREAD.start({ workerData }, { onMessage: this.onResponse, onEnd });
+    const onMessage = ({ written }: ThreadMessage) => this.onResponse(written);
+    this.worker ??= THREAD.start({ workerData }, { onMessage, onEnd });
     this.worker?.postMessage(request);
   }
 

@@ -3,7 +3,7 @@
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { ArchiveFolder, type WriteRequest } from "./folder.js";
-import { PHASE, type ThreadData } from "./thread.js";
+import { PHASE, type ThreadData, type ThreadMessage } from "./thread.js";
 
 const { phase, ...options } = workerData as ThreadData;
 const folder = new ArchiveFolder(options);
@@ -13,5 +13,5 @@ parentPort?.on("message", (request: WriteRequest) => {
   const response = folder.write(request);
   Atomics.store(phase, 0, PHASE.idle);
   Atomics.notify(phase, 0);
-  parentPort?.postMessage(response);
+  parentPort?.postMessage({ written: response } satisfies ThreadMessage);
 });

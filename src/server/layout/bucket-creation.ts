@@ -7,6 +7,7 @@ import { type Command, kindOfRecords } from "../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { isMade } from "../../core/node/bucket-definitions.js";
+import { needsDefinition } from "../../core/ring/generations.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { declarationOf } from "../cluster-file/bucket-declaration.js";
 import type { Edge } from "../edge/edge.js";
@@ -26,7 +27,7 @@ export function creation(
   settings: BucketConfig,
 ): Command | Problem | undefined {
   // The log still has the placement of a dropped bucket whose line has gone from the file.
-  const wasDropped = view.state.topology.drops?.generations.has(name);
+  const wasDropped = needsDefinition(view.state.topology.drops, name);
   const isKnown = isMade(view.state.buckets.get(name)) || (wasDropped ? view.config : view.state).buckets.has(name);
   const present = settingsOf(view, name);
   const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));

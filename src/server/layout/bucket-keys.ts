@@ -2,7 +2,7 @@
  * What the reports of the nodes say about the keys of one bucket. A node that is silent, or cannot tell, may have some.
  */
 import type { NodeId } from "../../core/ports.js";
-import { storedNameOf } from "../../core/ring/generations.js";
+import { needsDefinition, storedNameOf } from "../../core/ring/generations.js";
 import { layoutForReads } from "../../core/ring/topology.js";
 import { type ClusterView, factsOf } from "./cluster-view.js";
 
@@ -31,7 +31,7 @@ export function holderOf(view: ClusterView, name: string): NodeId | undefined {
 export function unknownReplicas(view: ClusterView, name: string): readonly NodeId[] | undefined {
   const { buckets, topology } = view.state;
   // A dropped name takes no writes until a command or a line brings it back.
-  if (topology.drops?.generations.has(name) && !buckets.has(name)) return undefined;
+  if (needsDefinition(topology.drops, name) && !buckets.has(name)) return undefined;
 
   // Such a node runs an earlier release, which would delete the keys that it has not listed.
   const withCutList = [...view.reports].find(

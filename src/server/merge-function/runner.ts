@@ -11,6 +11,7 @@ import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
 import { backoffBoundMs } from "../../util/backoff.js";
+import { hasTag } from "../system/own-messages.js";
 import { ThreadFile } from "../system/threads.js";
 import { UserCodeThread } from "../system/user-code-thread.js";
 import type { MergeReply, MergeRequest } from "./worker.js";
@@ -32,7 +33,7 @@ interface MergeCall {
 
 type Result = "merged" | "failed" | "timeout" | "busy";
 
-const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), hasTag("kind", ["ready", "merged", "failed"]));
 const START_MS_MAX = 10_000;
 const BACKOFF = { backoffMs: 100, backoffMsMax: 10_000 };
 const WARNING_INTERVAL_MS = 10_000;

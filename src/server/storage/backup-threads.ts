@@ -8,6 +8,7 @@
 import { rmSync } from "node:fs";
 import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import { Worker } from "node:worker_threads";
+import { hasField, nextOwnMessage, onOwnMessage } from "../system/own-messages.js";
 import type { CopyCounts, CopyPlan } from "./backup-entries.js";
 import type { NodeBackup } from "./backup-folder.js";
 
@@ -105,25 +106,25 @@ async function startThread(store: string | undefined, workerFile: URL): Promise<
   }
   const ended = new Promise<JobResult>((resolve) => {
     let result: JobResult | undefined;
-    worker.on("message", (message: JobResult | typeof WAITING) => {
-      if (message !== WAITING) result = message;
+    onOwnMessage(worker, hasField("rows", "error"), (message: JobResult) => {
+      result = message;
     });
     worker.on("error", (error) => {
       result ??= threadFailure(`has failed (${String(error)})`);
     });
     worker.on("exit", (code) => resolve(result ?? threadFailure(`has ended too early, with the code ${code}`)));
   });
-  const nextMessage = () => Promise.race([ended, new Promise((resolve) => worker.once("message", resolve))]);
+  const nextWait = () => Promise.race([ended, nextOwnMessage(worker, (message) => message === WAITING)]);
   const allow = (next: number) => {
     Atomics.store(allowed, 0, next);
     Atomics.notify(allowed, 0);
   };
-  await nextMessage();
+  await nextWait();
   return {
     steps,
     open() {
       allow(ALLOWED.open);
-      return nextMessage();
+      return nextWait();
     },
     copy(plan) {
       worker.postMessage(plan);

@@ -6,11 +6,12 @@
  */
 import type { Worker } from "node:worker_threads";
 import type { Log } from "../../core/ports.js";
+import { hasField } from "../system/own-messages.js";
 import { ThreadFile } from "../system/threads.js";
 import { Passes, type PassKind, type PassResult, type PassTarget } from "./checkpoint-pass.js";
 import { checkSameSqlite } from "./sqlite-library.js";
 
-const THREAD = new ThreadFile(new URL("./checkpoint-worker.js", import.meta.url), checkSameSqlite);
+const THREAD = new ThreadFile(new URL("./checkpoint-worker.js", import.meta.url), hasField("frames"), checkSameSqlite);
 
 export class CheckpointThread {
   /** True from the attempt to start a thread until its end is reported, also if `worker` could not be created. */

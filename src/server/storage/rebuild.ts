@@ -16,6 +16,7 @@ import type { StoreEntry } from "../../core/ports.js";
 import { readSlice } from "../../core/replica/slice.js";
 import { ALL_RECORDS, isSoundRecord } from "../../core/replica/storage-keys.js";
 import { compareBytes, NO_BYTES } from "../../util/bytes.js";
+import { hasField } from "../system/own-messages.js";
 import { ThreadFile } from "../system/threads.js";
 import { damageOf, diskBroken, errorCode, hasNoRoom } from "./errors.js";
 import { copyOf, putInPlace, removeCopy, syncDirectory } from "./files.js";
@@ -27,7 +28,11 @@ import { Table } from "./table.js";
 /** The number of copied rows, or the error. */
 export type RebuildResult = { readonly rows: number } | { readonly error: string };
 
-const THREAD = new ThreadFile(new URL("./rebuild-worker.js", import.meta.url), checkSameSqlite);
+const THREAD = new ThreadFile(
+  new URL("./rebuild-worker.js", import.meta.url),
+  hasField("rows", "error"),
+  checkSameSqlite,
+);
 const STEP = { rowsMax: 256, bytesMax: 4 * 1024 * 1024 };
 
 /** Copies the rows in a worker thread. Nothing may be written meanwhile. */

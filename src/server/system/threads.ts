@@ -8,6 +8,7 @@
 import { Worker, type WorkerOptions } from "node:worker_threads";
 import { messageOf } from "../../util/text.js";
 import { LateFile } from "./late-file.js";
+import { type IsOwn, onOwnMessage } from "./own-messages.js";
 
 export interface ThreadListener<Message> {
   onMessage(message: Message): void;
@@ -17,9 +18,10 @@ export interface ThreadListener<Message> {
 
 /** The file that a kind of thread runs. Create it while its module is loaded, so that it remembers this release. */
 export class ThreadFile extends LateFile {
-  /** `check` throws if something else forbids a new thread. */
+  /** `isOwn` knows the messages of this file. `check` throws if something else forbids a new thread. */
   constructor(
     url: URL,
+    private readonly isOwn: IsOwn,
     private readonly check?: () => void,
   ) {
     super(url);
@@ -38,7 +40,7 @@ export class ThreadFile extends LateFile {
       return undefined;
     }
     let reason = "its thread ended";
-    worker.on("message", (message: Message) => listener.onMessage(message));
+    onOwnMessage(worker, this.isOwn, (message: Message) => listener.onMessage(message));
     worker.on("error", (error) => {
       reason = messageOf(error);
     });

@@ -8,6 +8,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
+import { isNumber, onOwnMessage } from "../../server/system/own-messages.js";
 import { type LoadRequest, NO_HEDGES, type OnEnded, type Sender } from "./sender.js";
 
 const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));
@@ -53,7 +54,7 @@ export class FloorSender implements Sender {
     const relay = fork(RELAY, [String(nextPort)], { execArgv: [] });
     this.relays.push(relay);
     return new Promise((resolve, reject) => {
-      relay.once("message", (port) => resolve(port as number));
+      onOwnMessage<number>(relay, isNumber, resolve);
       relay.once("exit", () => reject(new Error("a process for the floor ended while it started")));
     });
   }

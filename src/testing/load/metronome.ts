@@ -5,8 +5,8 @@
  * average, which would look like latency of the store. So a thread with the same schedule sleeps until each request is
  * due (metronome-thread.ts).
  */
-import { once } from "node:events";
 import { Worker } from "node:worker_threads";
+import { isNumber, nextOwnMessage, onOwnMessage } from "../../server/system/own-messages.js";
 import type { LoadPlan } from "./plan.js";
 
 /** The start data of the thread, with the memory that it shares with the generator. */
@@ -44,11 +44,14 @@ export class Metronome {
 
   /** Resolves when the thread runs. This takes tens of milliseconds, in which requests would be late. */
   async ready(): Promise<void> {
-    await once(this.worker, "message");
+    await new Promise((resolve, reject) => {
+      this.worker.once("error", reject);
+      void nextOwnMessage(this.worker, isNumber).then(() => resolve(this.worker.off("error", reject)));
+    });
   }
 
   begin(startMs: number, onRing: () => void): void {
-    this.worker.on("message", () => {
+    onOwnMessage(this.worker, isNumber, () => {
       Atomics.store(this.flags, IS_RINGING, 0);
       onRing();
     });

@@ -5,6 +5,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
+import { hasTag, onOwnMessage } from "../../server/system/own-messages.js";
 import type { LoadPlan } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
 
@@ -23,6 +24,8 @@ export type LoadMessage =
  */
 const HEAP_FLAGS = ["--min-semi-space-size=16", "--initial-old-space-size=256", "--no-memory-reducer"];
 
+const isLoadMessage = hasTag("kind", ["progress", "failed", "reports"]);
+
 type OnProgress = (progress: LoadProgress) => void;
 
 export class LoadProcess {
@@ -33,7 +36,7 @@ export class LoadProcess {
   constructor() {
     this.child = fork(CHILD, { serialization: "advanced", execArgv: [...process.execArgv, ...HEAP_FLAGS] });
     this.exited = once(this.child, "exit");
-    this.child.on("message", (message) => this.onMessage(message as LoadMessage));
+    onOwnMessage(this.child, isLoadMessage, (message: LoadMessage) => this.onMessage(message));
   }
 
   /** Runs a plan with one side. */

@@ -24,7 +24,7 @@ test("a thread starts only from the file that was there at first", async (contex
   const file = join(folder, "worker.cjs");
   const code = 'require("node:worker_threads").parentPort.postMessage("first"); throw new Error("broken");';
   writeFileSync(file, code);
-  const thread = new ThreadFile(pathToFileURL(file));
+  const thread = new ThreadFile(pathToFileURL(file), (message) => typeof message === "string");
   rmSync(file);
   assert.match(await run(thread), /^the thread cannot start: the files of the package murmurdb cannot be read$/);
   writeFileSync(file, code.replace("first", "second"));

@@ -96,7 +96,7 @@ function isSumAt(skimmer: Skimmer, from: number, isOfScore: boolean): boolean {
 }
 
 function textFrom({ bytes, at }: Skimmer, from: number): string {
-  return asBuffer(bytes).latin1Slice(from, at);
+  return asBuffer(bytes).toString("latin1", from, at);
 }
 
 function skimSums(skimmer: Skimmer, count: number, areScores: boolean): void {

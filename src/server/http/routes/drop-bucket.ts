@@ -7,7 +7,7 @@ import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { DROPPED_BUCKET, type DroppedBucket } from "../../../api/reports/layout-reports.js";
 import { type ClusterState, isLater, type Position, positionOf } from "../../../core/cluster-log/state.js";
-import { awaitsFence } from "../../../core/ring/generations.js";
+import { awaitsFence, needsDefinition } from "../../../core/ring/generations.js";
 import { mayExist } from "../../layout/bucket-keys.js";
 import { generationOf } from "../../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../../layout/deciding.js";
@@ -47,7 +47,7 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
       dropped = meant;
       return meant ? node.dropCommand(bucket) : undefined;
     }
-    if (before.state.topology.drops?.generations.has(bucket)) return undefined;
+    if (needsDefinition(before.state.topology.drops, bucket)) return undefined;
     return new Problem("not-found", `there is no bucket ${bucket}: \`murmur bucket list\` shows the buckets`).about({
       missing: "bucket",
     });
@@ -58,8 +58,19 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
   return { node: view.self, bucket, dropped, declared: !node.isDropped(bucket) };
 }
 
+/** The drop with which a test cluster is reset: see `onlyEmpties`. Returns why it was not made. */
+export async function emptyBucket(edge: Decider["edge"], bucket: string): Promise<string | undefined> {
+  const call = { edge, by: "murmurdb/testing" };
+  const view = await decide(call, () =>
+    edge.node.isDropped(bucket) ? undefined : { ...edge.node.dropCommand(bucket), onlyEmpties: true },
+  );
+  if (view instanceof Problem) return view.detail;
+  await spread(call, bucket);
+  return undefined;
+}
+
 function isVacantIn({ topology, buckets }: ClusterState, bucket: string): boolean {
-  return topology.drops?.generations.has(bucket) === true && !buckets.has(bucket);
+  return needsDefinition(topology.drops, bucket) && !buckets.has(bucket);
 }
 
 /** Waits until no reachable node serves the old keys any more, and each of them can serve new ones. */

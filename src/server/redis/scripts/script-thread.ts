@@ -5,12 +5,16 @@
 
 import { entryNameOf } from "../../../core/crdt/encoding.js";
 import type { Edge } from "../../edge/edge.js";
+import { hasTag } from "../../system/own-messages.js";
 import { ThreadFile } from "../../system/threads.js";
 import { UserCodeThread } from "../../system/user-code-thread.js";
 import { JobRefusal, UNSUPPORTED } from "../reply.js";
 import type { ScriptRequest, ScriptResult, ThreadMessage } from "./messages.js";
 
-const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
+const THREAD = new ThreadFile(
+  new URL("./worker.js", import.meta.url),
+  hasTag("kind", ["ready", "missing", "done", "refused"]),
+);
 const OPTIONS = { resourceLimits: { maxOldGenerationSizeMb: 512 } };
 const INSTALL = "run npm install lua-redis-wasm@1.5.0 where murmurdb is installed, on every node";
 const START_MS_MAX = 30_000;

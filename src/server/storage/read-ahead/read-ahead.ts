@@ -11,6 +11,7 @@
 import type { Worker } from "node:worker_threads";
 import type { Log, Meter, Read } from "../../../core/ports.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
+import { isNumber } from "../../system/own-messages.js";
 import { ThreadFile } from "../../system/threads.js";
 import { checkSameSqlite } from "../sqlite-library.js";
 import { DiskWaits, RecentKeys } from "./slow-reads.js";
@@ -23,7 +24,7 @@ const LOST_MS = 100;
 /** After a thread has failed, no other one starts for so long. */
 const RETRY_MS = 60_000;
 
-export const THREAD: ThreadFile = new ThreadFile(new URL("./worker.js", import.meta.url), checkSameSqlite);
+export const THREAD: ThreadFile = new ThreadFile(new URL("./worker.js", import.meta.url), isNumber, checkSameSqlite);
 
 /** A caller that waits for some reads. */
 interface Waiter {
