@@ -1,6 +1,6 @@
 /**
- * What the write of a record changes in one index: the entries that it adds and removes, and the counts of values. Pure.
- * index-entries.ts reads the values, and makes writes of the result.
+ * What the write of a record changes in one index: the entries that it adds and removes, and the counts of values.
+ * Pure: index-entries.ts reads the values, and makes writes of the result.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
@@ -28,7 +28,7 @@ export interface Term {
 export interface ValueChange {
   readonly before: readonly Value[];
   readonly after: readonly Value[];
-  /** An agreed cell has a decided and an accepted state, which share their entries. These are the other one's values. */
+  /** An agreed cell has a decided and an accepted state, which share entries. The other one has these values. */
   readonly beside: readonly Value[];
   /** A record cannot be read, so `before` or `beside` may lack values. */
   readonly isDamaged: boolean;
