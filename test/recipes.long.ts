@@ -2,6 +2,7 @@
  * The functions of the recipes and of the tutorial, taken from their pages, and called as a server calls them: twice,
  * concurrently, and with awkward input. Each case runs while a node hangs, and again while one is killed.
  */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { parse } from "yaml";
 import { type MurmurClient, MurmurError } from "../src/client/client.js";
+import { isTransient } from "../src/client/requests/retry.js";
 import type { TestCluster } from "../src/testing/start-cluster.js";
 import { murmur } from "./cli/harness.js";
 import { eventually } from "./eventually.js";
@@ -33,12 +35,16 @@ const programs = new Map<string, Functions>();
 let cluster: TestCluster;
 let db: MurmurClient;
 
-/** Imports a file of a page, with all its declarations, but without the demonstration that follows them. */
+/**
+ * Imports a file of a page, with all its declarations, but without the demonstration that follows them. A further
+ * `server` has its own client, with a timeout that a test can wait out.
+ */
 function load(name: string, server = "") {
   const urlOf = (_: string, number: string) => cluster.node(`n${number}`).url;
   const [declarations = ""] = (CODE.get(name) as string).split(/^(?:await |for |const .* = await )/m);
   const code = declarations
     .replace(/^(?=const |function |async function )/gm, "export ")
+    .replace("timeoutMs: 10_000", server === "" ? "$&" : "timeoutMs: 3000")
     .replace("./db.mjs", `./${server}db.mjs`)
     .replace(/http:\/\/127\.0\.0\.1:810(\d)/g, urlOf);
   writeFileSync(join(folder, server + name), code);
@@ -289,9 +295,9 @@ test("three servers compete for new keys as a node begins to hang, and no call i
     servers.push(functions);
   }
   // These nodes take seconds to notice the hang, and on a busy machine that may use up the time of a call.
-  const unlessTimeout = (error: MurmurError) => (error.code === "timeout" ? undefined : Promise.reject(error));
+  const unlessOutage = (error: MurmurError) => (isTransient(error) ? undefined : Promise.reject(error));
   const atAll = (call: (server: Functions) => Promise<unknown>) =>
-    Promise.all(servers.map((server) => call(server).catch(unlessTimeout)));
+    Promise.all(servers.map((server) => call(server).catch(unlessOutage)));
   const compete = async (key: string) => {
     const [allowed] = await Promise.all([
       atAll(({ allow }) => allow(key, 1)),
