@@ -6,13 +6,28 @@
  * sent-json.ts instead, which keeps only the digits and the order of names, and costs nearly nothing for most texts.
  */
 
-/** A string, or a run of other characters that are no brackets, commas or colons, or one of those. */
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[^"{}[\],:]+|./g;
-const STRING_OR_SPACE = /("[^"\\]*(?:\\.[^"\\]*)*")|[ \t\r\n]+/g;
+/** The index behind the string that begins at `start`. A pattern would overflow the stack on millions of escapes. */
+function endOfString(json: string, start: number): number {
+  for (let quote = json.indexOf('"', start + 1); quote >= 0; quote = json.indexOf('"', quote + 1)) {
+    let backslashes = 0;
+    while (json[quote - backslashes - 1] === "\\") backslashes++;
+    if (backslashes % 2 === 0) return quote + 1;
+  }
+  return json.length;
+}
 
 /** The same JSON in one line, without white space between its tokens. */
 export function compact(json: string): string {
-  return json.replace(STRING_OR_SPACE, "$1");
+  const parts: string[] = [];
+  let start = 0;
+  for (let index = 0; index < json.length; index++) {
+    if (json[index] === '"') index = endOfString(json, index) - 1;
+    else if (" \t\r\n".includes(json.charAt(index))) {
+      if (index > start) parts.push(json.slice(start, index));
+      start = index + 1;
+    }
+  }
+  return parts.join("") + json.slice(start);
 }
 
 /** The JSON of each member of an object or list, by its name or index. Of two with the same name the last counts. */
@@ -21,7 +36,9 @@ export function membersOf(json: string): Map<string, string> {
   let depth = 0;
   let start = 0;
   let name: string | undefined;
-  for (const { 0: token, index } of json.matchAll(TOKEN)) {
+  for (let index = 0; index < json.length; index++) {
+    const token = json[index];
+    if (token === '"') index = endOfString(json, index) - 1;
     const isEnd = token === "}" || token === "]";
     if (depth === 1 && token === ":") {
       name = JSON.parse(json.slice(start, index)) as string;

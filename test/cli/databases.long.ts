@@ -175,12 +175,16 @@ async function remediesFor(file: string, what: RegExp): Promise<string[][]> {
 
 const SMALL = [{ id: "1", note: "C:\\new" }];
 
-/** Runs printed commands in a new folder, with `words` for their placeholders, and expects that they import SMALL. */
-async function follow(commands: readonly string[], words: Readonly<Record<string, string>> = {}): Promise<void> {
+/** Runs printed commands in a new folder, with `words` for their placeholders, and expects that they import the rows. */
+async function follow(
+  commands: readonly string[],
+  words: Readonly<Record<string, string>> = {},
+  rows: readonly { readonly id: string }[] = SMALL,
+): Promise<void> {
   const bucket = `followed${refusals++}`;
   const all = { ...words, "…": `--bucket ${bucket} --key id --node ${node.url}` };
   await shell(Object.entries(all).reduce((text, [from, to]) => text.replaceAll(from, to), commands.join("\n")));
-  await expectRows(bucket, SMALL);
+  await expectRows(bucket, rows);
 }
 
 async function shell(script: string, cwd = temporaryFolder()): Promise<void> {
@@ -223,7 +227,8 @@ test("PostgreSQL", needs("postgres", "initdb", "psql", "pg_dump", "pg_restore"),
   });
 
   await context.test("each format of pg_dump is named, and its remedy works", async () => {
-    await sql("CREATE TABLE small AS SELECT 1 AS id, 'C:\\new' AS note");
+    await sql("CREATE TABLE small (id int, note text GENERATED ALWAYS AS ('C:\\new') STORED)");
+    await sql("INSERT INTO small VALUES (1)");
     const words = { DATABASE: `'host=${server.folder} user=owner dbname=postgres'`, TABLE: "small" };
     const names = {
       plain: /a dump in SQL/,
@@ -286,57 +291,150 @@ test("MariaDB", needs("mariadbd", "mariadb", "mariadb-dump", "mysql"), async (co
     await expectJsonRows(join(server.folder, "batch"), "mariadb", rows, {});
   });
 
-  await context.test("a file of mariadb-dump is named, and its remedy works", async () => {
-    await sql("CREATE TABLE small AS SELECT 1 AS id, 'C:\\\\new' AS note");
-    await server.run("mariadb-dump", ...own, "--result-file=shop.sql", "shop", "small");
-    const words = {
-      "mysql DATABASE": `mysql ${own.join(" ")} shop`,
-      "/tmp/TABLE": `${server.folder}/small`,
-      TABLE: "small",
-      NAMES: "id,note",
-    };
-    for (const commands of await remediesFor(join(server.folder, "shop.sql"), /a dump in SQL/)) {
-      await sql("DROP TABLE small");
-      rmSync(join(server.folder, "small.tsv"), { force: true });
-      await follow(commands, words);
+  await context.test("a file of mariadb-dump is named, and its remedy works", () =>
+    followMysqlDump(server, own, "mariadb-dump"),
+  );
+});
+
+const NOTES = [null, ...AWKWARD_TEXTS, "a\0b"].map((note, at) => ({ id: String(at), note }));
+
+function hexLiteral(text: string | null): string {
+  return text === null ? "NULL" : `x'${Buffer.from(text).toString("hex")}'`;
+}
+
+/** `own` are the options that lead to the server, which has the database `shop`. */
+async function followMysqlDump(
+  server: Server,
+  own: readonly string[],
+  program: string,
+  ...options: string[]
+): Promise<void> {
+  const sql = (text: string) => server.run("mysql", ...own, "shop", "-e", text);
+  await sql("CREATE TABLE notes (id text, note text, photo blob)");
+  await sql(`INSERT INTO notes VALUES ${NOTES.map(({ id, note }) => `(${id}, ${hexLiteral(note)}, x'ff00')`).join()}`);
+  await server.run(program, ...own, ...options, "--result-file=shop.sql", "shop", "notes");
+
+  const fields = "'id', id, 'note', note, 'photo', HEX(photo)";
+  const words = { "mysql DATABASE": `mysql ${own.join(" ")} shop`, TABLE: "notes", FIELDS: fields };
+  const rows = NOTES.map((row) => ({ ...row, photo: "FF00" }));
+  for (const commands of await remediesFor(join(server.folder, "shop.sql"), /a dump in SQL/)) {
+    await sql("DROP TABLE notes");
+    await follow(commands, words, rows);
+  }
+
+  // The second header is so long that it is cut.
+  for (const indent of ["\t", " ".repeat(60)]) {
+    const select = `SELECT JSON_OBJECT(\n${fields.replaceAll(", ", `,\n${indent}`)}\n) FROM notes`;
+    const client = `mysql DATABASE --default-character-set=utf8mb4 -e "${select}" > rows.json`;
+    await follow([client, "murmur import rows.json --from mysql …"], words, rows);
+  }
+}
+
+// MariaDB has programs with the first three names too.
+test("MySQL", needs("mysqld", "mysql", "mysqldump", "mysql_config_editor"), async (context) => {
+  const server = new Server(context);
+  const data = ["--no-defaults", `--datadir=${server.folder}/data`];
+  const socket = `--socket=${server.folder}/socket`;
+  const own = ["--no-defaults", socket, "--user=root"];
+  const sql = (text: string) => server.run("mysql", ...own, "-Ne", text);
+  await server.run("mysqld", ...data, "--initialize-insecure");
+  await server.start("mysqld", [...data, socket, "--skip-networking", "--mysqlx=0"], sql);
+  await sql("CREATE DATABASE shop");
+  // The server also plays the spare one, and would refuse the ids of its own transactions.
+  await followMysqlDump(server, own, "mysqldump", "--set-gtid-purged=OFF");
+});
+
+test("the remedies for SQLite keep texts, digits and BLOBs", needs("sqlite3", "python3"), async () => {
+  const folder = temporaryFolder();
+  const tuples = NOTES.map(({ id, note }) => `(${id}, CAST(${hexLiteral(note)} AS text), 0.99, 0.1 + 0.2, x'ff00')`);
+  const table = `CREATE TABLE notes (id text, note, price, sum, photo); INSERT INTO notes VALUES ${tuples.join()}`;
+  await shell(`sqlite3 shop.db "${table}"`, folder);
+  const rows = NOTES.map((row) => ({ ...row, price: 0.99, sum: 0.1 + 0.2, photo: "ff00" }));
+  for (const commands of await remediesFor(join(folder, "shop.db"), /a database of SQLite/))
+    await follow([...commands, `grep -F '"price": 0.99,' notes.json`], { TABLE: "notes" }, rows);
+
+  await shell(`sqlite3 small.db "CREATE TABLE small AS SELECT '1' AS id, 'C:\\new' AS note" .dump > dump`, folder);
+  const [commands = []] = await remediesFor(join(folder, "dump"), /a dump in SQL/);
+  await follow(commands, { TABLE: "small" });
+});
+
+/** Redis 6.2.6 has rewritten this AOF while `n` and `gone` were 1. Later came INCRBY n 100, DEL gone and SET late 1. */
+const AOF_OF_REDIS_6 = [
+  "UkVESVMwMDA5+glyZWRpcy12ZXIFNi4yLjb6CnJlZGlzLWJpdHPAQPoFY3RpbWXCmtI4a/oIdXNlZC1tZW3C0FENAPoMYW9mLXByZWFtYmxlwAH+",
+  "APsGAvzRuvbVogEAAAAFc2hvcnTAAQADYmluAv8A/Mk9j9aiAQAAAAFlwAEABGdvbmXAAQ0BaBAQAAAADQAAAAIAAAFhA/L/AAFuwAH/b2fXkCnm",
+  "ULoqMg0KJDYNClNFTEVDVA0KJDENCjANCioyDQokNw0KcGVyc2lzdA0KJDUNCnNob3J0DQoqMw0KJDYNCmluY3JieQ0KJDENCm4NCiQzDQoxMDAN",
+  "CioyDQokMw0KZGVsDQokNA0KZ29uZQ0KKjENCiQ1DQpNVUxUSQ0KKjMNCiQzDQpzZXQNCiQ0DQpsYXRlDQokMQ0KMQ0KKjQNCiQ0DQpoc2V0DQok",
+  "MQ0KaA0KJDENCmINCiQxDQoyDQoqMQ0KJDQNCmV4ZWMNCiozDQokNA0Kc2FkZA0KJDENCnMNCiQxDQp4DQoqNA0KJDQNCnphZGQNCiQxDQp6DQok",
+  "Mw0KMS41DQokMQ0KbQ0KKjENCiQ1DQpNVUxUSQ0KKjQNCiQzDQpTRVQNCiQxDQpmDQokMTkNCjAuMTAwMDAwMDAwMDAwMDAwMDENCiQ3DQpLRUVQ",
+  "VFRMDQoqMQ0KJDQNCkVYRUMNCioyDQokNg0KU0VMRUNUDQokMQ0KMw0KKjMNCiQzDQpzZXQNCiQxDQpvDQokMQ0KMQ0K",
+].join("");
+
+test("Redis", needs("redis-server", "redis-cli"), async (context) => {
+  const server = new Server(context);
+  const redis = (text: string) => server.run("redis-cli", "-s", "socket", ...text.split(" "));
+  const ours = (text: string) => server.run("redis-cli", "-p", String(node.port), ...text.split(" "));
+  const ready = async () => ((await redis("PING")) === "PONG" ? "1" : "");
+  await server.start("redis-server", ["--port", "0", "--unixsocket", "socket", "--appendonly", "yes"], ready);
+  for (const command of ["SET text a EX 9999", "HSET hash a 1", "MSET n 1 gone 1", "BGREWRITEAOF"])
+    await redis(command);
+  await eventually(
+    () => redis("INFO"),
+    (info) => info.includes("aof_rewrite_in_progress:0"),
+  );
+  for (const command of ["INCRBY n 100", "DEL gone", "SADD set a", "ZADD ranks 1.5 a", "-n 3 SET other b", "SAVE"])
+    await redis(command);
+
+  async function replay(commands: readonly string[] = []): Promise<void> {
+    await ours("FLUSHALL");
+    // A user's shell goes on after a failure.
+    await shell(["set +e", ...commands].join("\n").replace("NODE_PORT", String(node.port)));
+  }
+  async function expectSameKeys(): Promise<void> {
+    const reads = ["MGET text n gone", "PEXPIRETIME text", "HGETALL hash", "SMEMBERS set", "ZSCORE ranks a"];
+    for (const read of [...reads, "-n 3 GET other"]) assert.equal(await ours(read), await redis(read), read);
+  }
+
+  await context.test("the remedy for a snapshot in gzip brings its keys", async () => {
+    const [, commands] = await remediesFor(join(server.folder, "dump.rdb"), /a snapshot of Redis/);
+    await replay(commands);
+    await expectSameKeys();
+  });
+
+  await context.test("the folder of an AOF and each file in it get the remedy for the whole", async () => {
+    const folder = join(server.folder, "appendonlydir");
+    const [commands = []] = await remediesFor(folder, /a folder with Redis' AOF/);
+    await replay(commands);
+    await expectSameKeys();
+    for (const path of [server.folder, ...readdirSync(folder).map((name) => join(folder, name))]) {
+      const { stderr } = await murmur(["import", path, "--bucket", "parts", "--node", node.url]);
+      for (const command of commands) assert.ok(stderr.includes(command), stderr);
     }
+  });
+
+  await context.test("an AOF of Redis 6 keeps the writes behind its snapshot", async () => {
+    const file = join(temporaryFolder(), "appendonly.aof");
+    writeFileSync(file, AOF_OF_REDIS_6, "base64");
+    await replay((await remediesFor(file, /with later commands \(AOF\)/))[0]);
+    assert.equal(await ours("MGET n gone late"), "101\n\n1");
+  });
+
+  await context.test("a spare server that is too old ends the commands with its reason", async () => {
+    const file = join(temporaryFolder(), "dump.rdb");
+    writeFileSync(file, "REDIS0999\xff", "latin1");
+    const [commands] = await remediesFor(file, /a snapshot of Redis/);
+    await assert.rejects(replay(commands), { code: 1, stdout: /RDB format version 999/ });
   });
 });
 
-test(
-  "a snapshot of Redis is named, and its remedy brings the keys",
-  needs("redis-server", "redis-cli"),
-  async (context) => {
-    const server = new Server(context);
-    const redis = (text: string) => server.run("redis-cli", "-s", "socket", ...text.split(" "));
-    const ready = async () => ((await redis("PING")) === "PONG" ? "1" : "");
-    await server.start("redis-server", ["--port", "0", "--unixsocket", "socket"], ready);
-    for (const command of [
-      "SET text a EX 9999",
-      "HSET hash a 1",
-      "SADD set a",
-      "ZADD ranks 1.5 a",
-      "-n 3 SET other b",
-      "SAVE",
-    ])
-      await redis(command);
-
-    const ours = (text: string) => server.run("redis-cli", "-p", String(node.port), ...text.split(" "));
-    for (const commands of await remediesFor(join(server.folder, "dump.rdb"), /a snapshot of Redis/)) {
-      await shell(commands.join("\n").replace("NODE_PORT", String(node.port)));
-      for (const read of [
-        "GET text",
-        "PEXPIRETIME text",
-        "HGETALL hash",
-        "SMEMBERS set",
-        "ZSCORE ranks a",
-        "-n 3 GET other",
-      ])
-        assert.equal(await ours(read), await redis(read), read);
-      await ours("FLUSHALL");
-    }
-  },
-);
+test("a table in one row, as json_agg writes it, is rejected within a small heap", needs("sh"), async () => {
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, "users.json"), `[${'{"id":1}, \\n '.repeat(3_000_000)}{"id":2}]\n`);
+  const command = `murmur import users.json --from postgres --bucket long --key id --node ${node.url}`;
+  await assert.rejects(shell(`export NODE_OPTIONS=--max-old-space-size=128\n${command}`, folder), {
+    code: 1,
+    stderr: /users\.json:1: longer than 8,388,608 bytes/,
+  });
+});
 
 const PACKERS: readonly [program: string, command: string, what: RegExp][] = [
   ["xz", "xz < small.csv > packed", /compressed with xz/],
@@ -360,3 +458,15 @@ for (const [program, command, what] of PACKERS) {
     },
   );
 }
+
+test(
+  "the remedy for a tar archive works with a compression that tar does not detect",
+  needs("tar", "lz4"),
+  async () => {
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, "small.csv"), "id,note\n1,C:\\new\n");
+    await shell("tar -cf - small.csv | lz4 > small.tar.lz4", folder);
+    const [commands = []] = await remediesFor(join(folder, "small.tar.lz4"), /compressed with lz4/);
+    await follow([...commands, "murmur import small.csv …"]);
+  },
+);

@@ -1,6 +1,6 @@
 /** Files that an import cannot read are named, and files that only look like them are read. */
 import assert from "node:assert/strict";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { gzipSync } from "node:zlib";
@@ -36,7 +36,7 @@ const UNREADABLE: readonly [content: Buffer, message: RegExp][] = [
     bytes("/*M!999999\\- enable the sandbox mode */ \nINSERT INTO `a` VALUES\n(1,'\xff');\n"),
     /SQL.*\n.*mysql DATABASE/,
   ],
-  [bytes("-- by hand\r\ncreate table users (id int, note text);\r\n"), /SQL; with PostgreSQL.*With MySQL/s],
+  [bytes("-- by hand\r\ncreate table users (id int, note text);\r\n"), /a dump in SQL/],
   [bytes("INSERT INTO users (id, note) VALUES (1, 'a');\n"), /a dump in SQL/],
   [bytes("PRAGMA foreign_keys=OFF;\n"), /a dump in SQL.*\n.*sqlite3/],
   [bytes("PGDMP\x01\x0e\0\x04\x08\x01"), /an archive of pg_dump.*\n.*pg_restore/],
@@ -100,4 +100,69 @@ test("lines of mongoexport and of DynamoDB's export get the option that reads th
   for (const options of ["", "--key id", "--key Item.id"])
     assert.match((await load(dynamo, options)).stderr, /--table TABLE in place of --bucket/);
   assert.deepEqual((await load(dynamo, "--key Item.id.S")).keys, ["a"]);
+});
+
+test("SQL that no known database would load is named without commands", async () => {
+  const scripts = [
+    "/* Shop */\r\nIF EXISTS (SELECT 1 FROM sys.databases)\r\nBEGIN\r\n",
+    "USE [shop]\nGO\n",
+    "SET ANSI_NULLS ON\nGO\n",
+    "DROP USER shop CASCADE;\n",
+    "GRANT CREATE VIEW TO shop;\n",
+    'CREATE TABLE "Users"\n(\n  id INT\n);\n',
+    "DROP TABLE IF EXISTS [users];\n",
+    Buffer.from(`\ufeff${PG_DUMP}`, "utf16le"),
+  ];
+  const withoutCommands = /is a dump in SQL; let the database .*\n$/;
+  for (const script of scripts) assert.match((await load(script, "--key id")).stderr, withoutCommands);
+
+  const file = join(temporaryFolder(), "shop.sql");
+  writeFileSync(file, "PROMPT loading\ninsert into users values (1);\n");
+  assert.match((await load("", "--key id", file)).stderr, withoutCommands);
+});
+
+test("a part of Redis' AOF without its manifest gets no commands", async () => {
+  // Redis 8.8 has written this beginning of a base.
+  const base = Buffer.from(
+    "UkVESVMwMDE0+glyZWRpcy12ZXIFOC44LjD6CnJlZGlzLWJpdHPAQPoFY3RpbWXCodI4a/oIdXNlZC1tZW3CuJUMAPoIYW9mLWJhc2XAAf4A",
+    "base64",
+  );
+  const increment = join(temporaryFolder(), "appendonly.aof.2.incr.aof");
+  writeFileSync(increment, "");
+  for (const { stderr } of [await load(base, "--key id"), await load("", "--key id", increment)])
+    assert.match(stderr, /only a part of Redis' AOF; name the folder.*\n$/);
+});
+
+test("the manual has the commands that are printed for a snapshot of Redis", async () => {
+  const manual = readFileSync(new URL("../../../docs/import-export.md", import.meta.url), "utf8");
+  const { stderr } = await load(bytes("REDIS0010\xfa"), "--key id");
+  const commands = stderr.split("\n").filter((line) => line.startsWith("  ") && !line.includes("FILE"));
+  assert.ok(commands.length > 0);
+  for (const command of commands) assert.ok(manual.includes(command.trim().replace("NODE_PORT", "8101")), command);
+});
+
+test("MySQL's client writes the file, because by default its server may not", async () => {
+  const { stderr } = await load("-- MySQL dump 10.13\n", "--key id");
+  assert.match(stderr, /JSON_OBJECT.* > TABLE\.json/);
+  assert.doesNotMatch(stderr, /OUTFILE/);
+});
+
+test("the header of MySQL's client may have several lines and tabs, and may be cut", async () => {
+  const rows = '{"id": 1, "note": "one\\\\ntwo"}\n{"id": 2, "note": null}\n';
+  const headers = [
+    "JSON_OBJECT(\n  'id', id,\n  'note', note\n)",
+    "json_object('id',\tid,\n\n\t':)', hex(b)\n)",
+    "JSON_OBJECT(\n  'id', id,\n  'no",
+  ];
+  for (const header of headers) {
+    const { code, keys, stderr } = await load(`${header}\n${rows}`, "--key id --from mysql");
+    assert.deepEqual([code, keys.sort()], [0, ["1", "2"]], stderr);
+  }
+  const { stderr } = await load(`${headers[0]}\nNULL\n${rows}`, "--key id --from mysql");
+  assert.match(stderr, /stdin:5: not JSON/);
+});
+
+test("a BLOB in the JSON of sqlite3 gets advice about binary columns", async () => {
+  const { stderr } = await load(bytes('[{"id":1,"b":"\xff\\u0000"}]\n'), "--key id");
+  assert.match(stderr, /dump that column as hexadecimal text/);
 });

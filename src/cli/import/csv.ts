@@ -3,14 +3,15 @@
  * continues after a broken quote, and it knows the line of each row, for messages.
  *
  * The text is parsed in windows of some hundred kilobytes. The last row of a window may continue in the next one, so it
- * is parsed again there. If a quote is left open in a window, the window is doubled, until it is certain that the quote
- * is a mistake.
+ * is parsed again there. A row that fills a window is measured first. Then it gets a window that is large enough, or
+ * is rejected as too long.
  */
 import { isUtf8 } from "node:buffer";
 import { type CsvError, type Options, parse } from "csv-parse/sync";
-import { LIMITS } from "../../core/config/limits.js";
 import { parserInput } from "./dialect-cells.js";
 import { type Dialect, isDump } from "./dialects.js";
+import { LongRow } from "./long-row.js";
+import { RECORD_BYTES_MAX, tooLong } from "./record-size.js";
 import type { Chunks } from "./source.js";
 
 export interface CsvFormat {
@@ -39,14 +40,17 @@ interface ParsedRow {
 }
 
 const WINDOW_BYTES = 131_072;
-/** No value may be longer, so a longer quoted field has lost its closing quote. */
-const RECORD_BYTES_MAX = 2 * LIMITS.valueBytesMax.most;
 const NEWLINE = 10;
 const RETURN = 13;
 
 /** Yields the rows that are not empty. */
-export async function* csvRows(chunks: Chunks, format: CsvFormat, width: number): AsyncGenerator<Row> {
-  const reader = new CsvReader(format, width);
+export async function* csvRows(
+  chunks: Chunks,
+  format: CsvFormat,
+  width: number,
+  bytesMax?: number,
+): AsyncGenerator<Row> {
+  const reader = new CsvReader(format, width, bytesMax);
   for await (const chunk of chunks) yield* reader.take(chunk, false);
   yield* reader.take(Buffer.alloc(0), true);
 }
@@ -67,39 +71,67 @@ class CsvReader {
   private windowBytes = WINDOW_BYTES;
   /** Up to this line, text of a broken row may look like rows: only rows with all columns count. */
   private doubtfulUntil = 0;
+  private longRow: LongRow | undefined;
 
   constructor(
     private readonly format: CsvFormat,
     /** The number of columns, once it is known. */
     private readonly width?: number,
+    private readonly bytesMax = RECORD_BYTES_MAX,
   ) {}
 
   *take(chunk: Buffer, isEnd: boolean): Generator<Row> {
     this.rest = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk]);
-    while (this.rest.length > 0 && (isEnd || this.rest.length >= this.windowBytes)) {
-      const window = this.rest.subarray(0, this.windowBytes);
-      const isLast = isEnd && window.length === this.rest.length;
-      const windowLine = this.line;
-      const { rows, error } = this.parse(window, {});
-      if (error === undefined && !isLast) rows.pop();
-      let start = 0;
-      for (const row of rows) {
-        yield* this.rowOf(window.subarray(start, row.end), row.fields);
-        start = row.end;
+    while (this.longRow !== undefined || this.rest.length >= (isEnd ? 1 : this.windowBytes)) {
+      if (this.longRow === undefined) yield* this.readWindow(isEnd);
+      else {
+        this.rest = this.longRow.read(this.rest);
+        if (!this.longRow.hasEnded && !isEnd) return;
+        yield* this.endLongRow(this.longRow);
       }
-      if (error !== undefined) {
-        const errorLine = windowLine + Number(error.lines) - 1;
-        const next = this.pastBroken(window.subarray(start), error, errorLine, isLast);
-        if (next !== undefined) {
-          yield* next.rows;
-          start += next.bytes;
-        }
-      }
-      this.rest = this.rest.subarray(start);
-      if (start > 0) this.windowBytes = WINDOW_BYTES;
-      else if (isLast) break;
-      else this.windowBytes *= 2;
     }
+  }
+
+  private *readWindow(isEnd: boolean): Generator<Row> {
+    const window = this.rest.subarray(0, this.windowBytes);
+    const isLast = isEnd && window.length === this.rest.length;
+    const windowLine = this.line;
+    const { rows, error } = this.parse(window, {});
+    if (error === undefined && !isLast) rows.pop();
+    let start = 0;
+    for (const row of rows) {
+      yield* this.rowOf(window.subarray(start, row.end), row.fields);
+      start = row.end;
+    }
+    if (error !== undefined) {
+      const errorLine = windowLine + Number(error.lines) - 1;
+      const next = this.pastBroken(window.subarray(start), error, errorLine, isLast);
+      if (next !== undefined) {
+        yield* next.rows;
+        start += next.bytes;
+      }
+    }
+
+    this.rest = this.rest.subarray(start);
+    if (start > 0) this.windowBytes = WINDOW_BYTES;
+    else if (isLast) this.rest = Buffer.alloc(0);
+    else this.longRow = new LongRow(this.format.delimiter, this.format.dialect);
+  }
+
+  private *endLongRow(row: LongRow): Generator<Row> {
+    this.longRow = undefined;
+    const text = row.text(this.bytesMax);
+    if (text !== undefined) {
+      this.rest = Buffer.concat([text, this.rest]);
+      this.windowBytes = Math.max(2 * this.windowBytes, text.length + WINDOW_BYTES);
+      return;
+    }
+
+    const line = this.line + row.breaksBefore;
+    this.line += row.breaks;
+    const extent = `quotes or escapes make one row of all lines up to ${line + row.breaksInside}`;
+    const trouble = tooLong(this.bytesMax, row.breaksInside > 0 ? extent : undefined);
+    yield { line, fields: [], cells: [], raw: Buffer.alloc(0), trouble };
   }
 
   /**

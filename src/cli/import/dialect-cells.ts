@@ -5,7 +5,7 @@
  * and line break is hidden from it behind a byte that UTF-8 never has. All rows keep their lengths.
  */
 import type { Options } from "csv-parse/sync";
-import type { Dialect } from "./dialects.js";
+import { type Dialect, replaceEach } from "./dialects.js";
 
 const BACKSLASH = 0x5c;
 const FIRST_MASK = 0xf8;
@@ -37,6 +37,6 @@ function masked(text: Buffer, signs: string): Buffer {
 
 function unmasked(field: string, signs: string): string {
   if (!/[\x80-\xff]/.test(field)) return field;
-  const bytes = field.replace(MASKS, (mask) => signs.charAt(mask.charCodeAt(0) - FIRST_MASK));
+  const bytes = replaceEach(field, MASKS, ([mask]) => signs.charAt(mask.charCodeAt(0) - FIRST_MASK));
   return Buffer.from(bytes, "latin1").toString();
 }

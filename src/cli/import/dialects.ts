@@ -32,9 +32,24 @@ const LETTERS: Letters = { n: "\n", r: "\r", t: "\t" };
 const POSTGRES_LETTERS: Letters = { ...LETTERS, b: "\b", f: "\f", v: "\v" };
 const MYSQL_LETTERS: Letters = { ...LETTERS, b: "\b", 0: "\0", Z: "\x1a" };
 
+const PIECES_MAX = 4096;
+
+/** Replaces the matches of a global pattern. `String.replace` would hold all matches in memory at once. */
+export function replaceEach(text: string, pattern: RegExp, replacementOf: (match: RegExpExecArray) => string): string {
+  const pieces: string[] = [];
+  let result = "";
+  let end = 0;
+  for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
+    pieces.push(text.slice(end, match.index), replacementOf(match));
+    end = pattern.lastIndex;
+    if (pieces.length >= PIECES_MAX) result += pieces.splice(0).join("");
+  }
+  return result + pieces.join("") + text.slice(end);
+}
+
 /** Octal and hexadecimal escapes are bytes, of which several may make one character. */
 function postgresText(cell: string): string {
-  return cell.replace(/(?:\\[0-7]{1,3}|\\x[\da-fA-F]{1,2})+|\\(.)/gs, (escapes: string, letter?: string) => {
+  return replaceEach(cell, /(?:\\[0-7]{1,3}|\\x[\da-fA-F]{1,2})+|\\(.)/gs, ([escapes, letter]) => {
     if (letter !== undefined) return POSTGRES_LETTERS[letter] ?? letter;
     const codes = escapes.split("\\").slice(1);
     return Buffer.from(codes.map((code) => Number(code.startsWith("x") ? `0${code}` : `0o${code}`))).toString();
@@ -42,12 +57,12 @@ function postgresText(cell: string): string {
 }
 
 function mysqlText(cell: string): string {
-  return cell.replace(/\\(.)/gs, (_, letter: string) => MYSQL_LETTERS[letter] ?? letter);
+  return replaceEach(cell, /\\(.)/gs, ([, letter = ""]) => MYSQL_LETTERS[letter] ?? letter);
 }
 
 /** cqlsh writes control characters as Python shows them. */
 function cqlshText(cell: string): string {
-  return cell.replace(/\\(x[\da-f]{2}|.)/gs, (_, code: string) =>
+  return replaceEach(cell, /\\(x[\da-f]{2}|.)/gs, ([, code = ""]) =>
     code.length === 1 ? (LETTERS[code] ?? code) : String.fromCharCode(Number(`0${code}`)),
   );
 }

@@ -37,6 +37,7 @@ import {
   removeCheckpoint,
   saveCheckpoint,
 } from "./progress.js";
+import { RECORD_BYTES_MAX, wholeRecordBytesMax } from "./record-size.js";
 import { CHANGED, type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
@@ -410,6 +411,8 @@ function checkOptions(options: ImportOptions): number {
 
 function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOptions {
   const { key = [], keySeparator: separator, sort, value, columns, headerLine } = options;
+  const { type, hasCells } = typeOf(status, options.bucket);
+  const isStoredWhole = value === undefined && options.skip === undefined && !CHANGED.has(type);
   return {
     key,
     separator,
@@ -419,7 +422,9 @@ function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOpt
     value,
     columns: columns?.split(",").map((name) => name.trim()),
     headerLine: headerLine === undefined || headerLine === "0" ? headerLine && 0 : countOf("--header-line", headerLine),
-    ...typeOf(status, options.bucket),
+    type,
+    hasCells,
+    bytesMax: isStoredWhole ? wholeRecordBytesMax(status.valueBytesMax) : RECORD_BYTES_MAX,
   };
 }
 

@@ -2,8 +2,8 @@
  * Reads JSON records: one per line (NDJSON), the elements of one array, or objects that follow each other over many
  * lines. Each record keeps its bytes.
  */
-import { LIMITS } from "../../core/config/limits.js";
 import { tryParseJson } from "../../util/exact-json.js";
+import { RECORD_BYTES_MAX, RecordBytes, tooLong } from "./record-size.js";
 import type { Chunks } from "./source.js";
 
 export interface JsonText {
@@ -15,9 +15,6 @@ export interface JsonText {
 
 export type JsonForm = "lines" | "array" | "objects";
 
-/** No value may be longer, so longer records are not kept in memory. */
-const RECORD_BYTES_MAX = 2 * LIMITS.valueBytesMax.most;
-const TOO_LONG = `longer than ${RECORD_BYTES_MAX} bytes`;
 const NEWLINE = 10;
 const RETURN = 13;
 const QUOTE = 34;
@@ -38,46 +35,47 @@ export function jsonFormOf(head: Buffer): JsonForm {
   }
   // A return alone ends a line in files of old Macs. For JSON it is a space.
   if (first !== undefined) return hasLines ? "lines" : "objects";
-  const splitter = new JsonSplitter(0);
+  const splitter = new JsonSplitter(0, new RecordBytes(RECORD_BYTES_MAX));
   const [object] = [...splitter.take(Buffer.from(text))];
   return object?.raw.includes(NEWLINE) && tryParseJson(String(object.raw)) !== undefined ? "objects" : "lines";
 }
 
-export async function* jsonTexts(chunks: Chunks, form: JsonForm): AsyncGenerator<JsonText> {
-  const splitter = form === "lines" ? new LineSplitter() : new JsonSplitter(form === "array" ? 1 : 0);
+export async function* jsonTexts(
+  chunks: Chunks,
+  form: JsonForm,
+  bytesMax: number = RECORD_BYTES_MAX,
+): AsyncGenerator<JsonText> {
+  const bytes = new RecordBytes(bytesMax);
+  const splitter = form === "lines" ? new LineSplitter(bytes) : new JsonSplitter(form === "array" ? 1 : 0, bytes);
   for await (const chunk of chunks) yield* splitter.take(chunk);
   yield* splitter.end();
 }
 
 class LineSplitter {
-  private parts: Buffer[] = [];
-  private bytes = 0;
   private line = 1;
+
+  constructor(private readonly bytes: RecordBytes) {}
 
   *take(chunk: Buffer): Generator<JsonText> {
     let start = 0;
     for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, start)) {
-      this.keep(chunk.subarray(start, end));
+      this.bytes.add(chunk.subarray(start, end));
       yield* this.end();
       start = end + 1;
     }
-    this.keep(chunk.subarray(start));
+    this.bytes.add(chunk.subarray(start));
   }
 
   *end(): Generator<JsonText> {
     const place = this.line++;
-    const isTooLong = this.bytes > RECORD_BYTES_MAX;
-    const raw = withoutReturn(Buffer.concat(this.parts));
-    [this.parts, this.bytes] = [[], 0];
-    if (isTooLong) yield { place, raw, trouble: TOO_LONG };
-    else if (raw.some((byte) => byte > 32)) yield { place, raw };
+    const raw = this.bytes.take();
+    if (raw === undefined) yield oversized(place, this.bytes);
+    else if (raw.some((byte) => byte > 32)) yield { place, raw: withoutReturn(raw) };
   }
+}
 
-  private keep(part: Buffer): void {
-    this.bytes += part.length;
-    if (this.bytes <= RECORD_BYTES_MAX) this.parts.push(part);
-    else this.parts = [];
-  }
+function oversized(place: number, { bytesMax }: RecordBytes): JsonText {
+  return { place, raw: Buffer.alloc(0), trouble: tooLong(bytesMax) };
 }
 
 function withoutReturn(bytes: Buffer): Buffer {
@@ -89,56 +87,55 @@ function withoutReturn(bytes: Buffer): Buffer {
  * which is 1 in an array, else 0.
  */
 class JsonSplitter {
-  private rest: Buffer = Buffer.alloc(0);
-  private scanned = 0;
   private depth = 0;
   private inText = false;
+  private isEscaped = false;
   private number = 0;
 
-  constructor(private readonly base: 0 | 1) {}
+  constructor(
+    private readonly base: 0 | 1,
+    private readonly bytes: RecordBytes,
+  ) {}
 
   // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   *take(chunk: Buffer): Generator<JsonText> {
-    const bytes = Buffer.concat([this.rest, chunk]);
     let start = 0;
-    let at = this.scanned;
-    for (; at < bytes.length; at++) {
-      const byte = bytes[at] as number;
-      if (this.inText) {
-        if (byte === BACKSLASH) at++;
-        else if (byte === QUOTE) this.inText = false;
-      } else if (byte === QUOTE) this.inText = true;
-      else if (OPENING.has(byte) && ++this.depth === this.base && this.base > 0) start = at + 1;
-      else if (CLOSING.has(byte)) {
-        this.depth--;
-        if (this.depth === this.base) {
-          yield* this.record(bytes.subarray(start, at + 1));
-          start = at + 1;
-        } else if (this.depth < this.base) {
-          yield* this.record(bytes.subarray(start, at));
-          start = at + 1;
-        }
-      } else if (byte === COMMA && this.depth === this.base) {
-        yield* this.record(bytes.subarray(start, at));
-        start = at + 1;
-      }
+    for (let at = 0; at < chunk.length; at++) {
+      const role = this.see(chunk[at] as number);
+      if (role === "inside") continue;
+      this.bytes.add(chunk.subarray(start, role === "last" ? at + 1 : at));
+      start = at + 1;
+      const bytes = this.bytes.take();
+      if (role !== "opens-array") yield* this.record(bytes);
     }
-    this.rest = bytes.subarray(start);
-    this.scanned = at - start;
-    if (this.rest.length <= RECORD_BYTES_MAX) return;
-    yield { place: ++this.number, raw: Buffer.alloc(0), trouble: TOO_LONG };
-    this.rest = Buffer.alloc(0);
-    this.scanned = 0;
+    this.bytes.add(chunk.subarray(start));
   }
 
   *end(): Generator<JsonText> {
-    const isCut = this.depth === 1 && this.base === 1;
-    if (isCut) yield { place: ++this.number, raw: this.rest, trouble: "the array has no end: the file is cut off" };
-    else yield* this.record(this.rest);
+    const raw = this.bytes.take();
+    const isCut = this.depth === 1 && this.base === 1 && raw !== undefined;
+    if (isCut) yield { place: ++this.number, raw, trouble: "the array has no end: the file is cut off" };
+    else yield* this.record(raw);
   }
 
-  private *record(bytes: Buffer): Generator<JsonText> {
-    const start = bytes.findIndex((byte) => byte > 32);
-    if (start >= 0) yield { place: ++this.number, raw: bytes.subarray(start) };
+  /** Returns where the byte stands relative to a record. */
+  private see(byte: number): "inside" | "last" | "behind" | "opens-array" {
+    if (this.inText) {
+      this.inText = this.isEscaped || byte !== QUOTE;
+      this.isEscaped = !this.isEscaped && byte === BACKSLASH;
+      return "inside";
+    }
+    this.inText = byte === QUOTE;
+    if (OPENING.has(byte)) return ++this.depth === 1 && this.base === 1 ? "opens-array" : "inside";
+    if (CLOSING.has(byte) && --this.depth <= this.base) return this.depth === this.base ? "last" : "behind";
+    return byte === COMMA && this.depth === this.base ? "behind" : "inside";
+  }
+
+  private *record(bytes: Buffer | undefined): Generator<JsonText> {
+    if (bytes === undefined) yield oversized(++this.number, this.bytes);
+    else {
+      const start = bytes.findIndex((byte) => byte > 32);
+      if (start >= 0) yield { place: ++this.number, raw: bytes.subarray(start) };
+    }
   }
 }

@@ -29,7 +29,7 @@ import type { RowJson } from "./row-json.js";
 import type { Source } from "./source.js";
 import type { Suspicions } from "./suspicions.js";
 import { delimiterName, jsonColumnOf, type Table, type TableOptions, tableOf } from "./table.js";
-import { DYNAMODB_HINT } from "./unreadable.js";
+import { DYNAMODB_HINT } from "./unreadable/formats.js";
 
 export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLine"> {
   /** The fields that make up the key, joined by `separator`. There are none if the file is an export. */
@@ -42,6 +42,8 @@ export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLin
   /** The type of the bucket, in a row bucket that of its cells. */
   readonly type: string;
   readonly hasCells: boolean;
+  /** A longer record is rejected unparsed. */
+  readonly bytesMax?: number | undefined;
   /** What a row of a CSV file becomes, unless it stays as it is. */
   readonly rowJson?: RowJson | undefined;
   /** The texts that stand for null in a CSV file. */
@@ -121,9 +123,13 @@ export function columnNames({ columns }: Table): string[] {
 }
 
 /** The rows below the header. */
-export async function* dataRows(chunks: Source["chunks"], table: Table): AsyncGenerator<Row> {
+export async function* dataRows(
+  chunks: Source["chunks"],
+  table: Table,
+  bytesMax: number | undefined,
+): AsyncGenerator<Row> {
   const { columns, headerLine } = table;
-  for await (const row of csvRows(chunks, table, columns.length)) {
+  for await (const row of csvRows(chunks, table, columns.length, bytesMax)) {
     if (row.line <= headerLine || isNoRow(row.raw.toString("latin1", 0, 8), table)) continue;
     const trouble = row.trouble ?? widthTrouble(row, table);
     yield trouble === undefined ? row : { ...row, trouble };
@@ -135,7 +141,7 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
   const namesOf = columnNames(table);
   const missingCell = table.dialect?.nulls.includes("") ? null : "";
   const withoutEscapes = `without --from${table.headerLine === 0 ? ", and with --header-line 0" : ""}`;
-  for await (const row of dataRows(source.chunks, table)) {
+  for await (const row of dataRows(source.chunks, table, options.bytesMax)) {
     options.backslashes?.seeRow(row, table, withoutEscapes);
     options.suspicions?.see(row);
     options.suspicions?.refuseEscapes();
@@ -192,7 +198,7 @@ function dumpedJsonRecords(source: Source, options: RecordOptions): Records | un
 }
 
 async function* dumpedJsonWrites(source: Source, table: Table, options: RecordOptions): AsyncGenerator<ImportRecord> {
-  for await (const row of dataRows(source.chunks, table)) {
+  for await (const row of dataRows(source.chunks, table, options.bytesMax)) {
     options.backslashes?.seeRow(row, table, "without --from");
     const { line: place, raw } = row;
     const text = (row.cells[0] ?? "null").trim();
@@ -217,7 +223,7 @@ function jsonRecords(source: Source, options: RecordOptions): Records {
   }
   const form = jsonFormOf(source.head);
   const name = { lines: "NDJSON", array: "a JSON array", objects: "JSON objects" }[form];
-  const texts = jsonTexts(source.chunks, form);
+  const texts = jsonTexts(source.chunks, form, options.bytesMax);
   async function* records(): AsyncGenerator<ImportRecord> {
     let columns: readonly string[] | undefined;
     for await (const { place, raw, trouble } of texts) {
@@ -377,7 +383,7 @@ function listHint(record: Record<string, unknown>, field?: string): string {
   const name = Object.keys(record).find((each) => Array.isArray(record[each]) && isRecord(record[each][0]));
   if (name === undefined) return "";
   const filter = /^[a-z_]\w*$/i.test(name) ? `.${name}[]` : `.[${JSON.stringify(name)}][]`;
-  return `; if the records are in the list ${shown(name)}, import that list: jq -c ${shellWord(filter)} FILE | murmur import - …`;
+  return `; if the records are in the list ${shown(name)}, import that list: jq -c ${shellWord(filter)} FILE | murmur import - … (use jq 1.7 or later; earlier ones round long numbers)`;
 }
 
 interface Field {

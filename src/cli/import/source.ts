@@ -14,7 +14,7 @@ import { usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { inOneLine } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
-import { folderRefusal, refuseUnreadable } from "./unreadable.js";
+import { folderRefusal, refuseUnreadable } from "./unreadable/formats.js";
 
 export type Chunks = AsyncIterable<Buffer>;
 
@@ -82,7 +82,7 @@ export async function openSource(file: string, encoding: string | undefined, com
   const { encoding: found, mark } = encodingOf(name, plain.head, encoding);
   const text = await peeked(decoded(plain.chunks, found, mark));
   // SQL in UTF-16, or behind a byte order mark, shows only now.
-  refuseUnreadable(text.head, input);
+  refuseUnreadable(text.head, { ...input, isRecoded: found !== "UTF-8" });
   return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text };
 }
 
@@ -122,7 +122,8 @@ function encodingOf(name: string, head: Buffer, given: string | undefined): { en
   const sample = inOneLine(iconv.decode(line.bytes.subarray(0, SAMPLE_BYTES), WESTERN).trim());
   throw usage(
     `${name}:${line.number}: not UTF-8; name the encoding, such as --encoding ${WESTERN}, in which this line reads ` +
-      `${sample} (--encoding utf-8 rejects such lines and imports the others)`,
+      `${sample} (--encoding utf-8 rejects such lines and imports the others). ` +
+      "If these bytes are a binary column of a database, dump that column as hexadecimal text",
   );
 }
 

@@ -60,7 +60,7 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   const stored = storedColumns(source.name, columns, options, asked);
   const suspicions = new Suspicions(source.name, table, options);
   const wholeFile = plan.rows === "all" ? await reopen?.() : undefined;
-  for await (const row of dataRows(wholeFile?.chunks ?? headLines(source), table)) {
+  for await (const row of dataRows(wholeFile?.chunks ?? headLines(source), table, options.bytesMax)) {
     if (plan.seeksEscapes) suspicions.see(row);
     if (row.trouble !== undefined) continue;
     for (const [at, column] of columns.entries()) column.see(row.fields[at] ?? "", row.line);
@@ -135,7 +135,7 @@ function notDumpedJson({ name, head }: Source): string {
   if (head.length === 0) return `${name} is empty`;
   return (
     `${name} is named as JSON, and --from reads its escapes only if each row is one object, without --columns; ` +
-    "if no database has escaped the file, leave out --from"
+    "mysql -N leaves out a header; if no database has escaped the file, leave out --from"
   );
 }
 

@@ -38,9 +38,9 @@ export class Suspicions {
     private readonly options: Pick<RecordOptions, "from" | "nulls">,
   ) {}
 
-  /** Rows that the survey has shown come again, and count once. */
+  /** Rows that the survey has shown come again, and count once. A row that is too long has no fields. */
   see({ line, fields, raw, trouble }: Row): void {
-    if (line <= this.lastLine) return;
+    if (line <= this.lastLine || fields.length === 0) return;
     this.lastLine = line;
 
     const { from } = this.options;

@@ -37,6 +37,8 @@ export interface Table extends CsvFormat {
 
 const DELIMITERS: Readonly<Record<string, string>> = { ",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars" };
 const ROWS_MAX = 50;
+/** MySQL cuts the name of a column at 256 characters. */
+const EXPRESSION_LINES_MAX = 256;
 
 export function delimiterName(delimiter: string): string {
   return DELIMITERS[delimiter] ?? JSON.stringify(delimiter);
@@ -55,22 +57,41 @@ export function jsonColumnOf({ head }: Source, options: TableOptions): Table | u
   const { dialect, needed, columns, headerLine } = options;
   if (dialect === undefined || !isDump(dialect) || columns !== undefined) return undefined;
   const format = { delimiter: dialect.delimiter, dialect };
-  const [first, second] = firstRows(head, format, ROWS_MAX).filter(({ cells }) => cells.some((cell) => cell !== null));
+  const table = { ...format, columns: ["json"], isExport: false, notices: [] };
+  const rows = firstRows(head, format, EXPRESSION_LINES_MAX).filter(({ cells }) => cells.some((cell) => cell !== null));
+  const isKeyColumn = needed.includes(rows[0]?.fields[0]?.trim() ?? "");
+  if (isKeyColumn) return undefined;
+  const expressionEnd = lastLineOfExpression(rows);
+  if (expressionEnd !== undefined) return { ...table, headerLine: Math.max(headerLine ?? 0, expressionEnd) };
+
+  const [first, second] = rows;
   if (first?.fields.length !== 1) return undefined;
   const name = (first.fields[0] as string).trim();
   const hasOtherDelimiter = /^[^({["]*[,;\t|]/.test(name);
-  if (needed.includes(name) || hasOtherDelimiter) return undefined;
+  if (hasOtherDelimiter) return undefined;
 
   // A header names the column or repeats its expression, such as row_to_json.
   const isName = first.trouble === undefined && /^[^[{]/.test(name) && tryParseJson(name) === undefined;
   if (!JSON_START.test(String((isName ? second : first)?.raw ?? ""))) return undefined;
-  return {
-    ...format,
-    headerLine: headerLine ?? (isName ? first.line : 0),
-    columns: ["json"],
-    isExport: false,
-    notices: [],
-  };
+  return { ...table, headerLine: headerLine ?? (isName ? first.line : 0) };
+}
+
+/**
+ * MySQL's client repeats an expression such as `JSON_OBJECT(…)` as the header, with the line breaks and tabs that were
+ * typed. It cuts a long one, so its brackets may stay open until the first row of JSON.
+ */
+function lastLineOfExpression(rows: readonly Row[]): number | undefined {
+  const firstJson = rows.findIndex(({ raw, fields }) => fields.length === 1 && JSON_START.test(raw.toString()));
+  const lines = rows.slice(0, Math.max(0, firstJson)).map(({ raw }) => raw.toString());
+  if (!/^json_\w+\s*\(/i.test(lines.join("\n"))) return undefined;
+
+  const closing = lines.findIndex((_, at) => isClosedCall(lines.slice(0, at + 1).join("\n")));
+  return rows[closing < 0 ? firstJson - 1 : closing]?.line;
+}
+
+function isClosedCall(expression: string): boolean {
+  const code = expression.replace(/'[^']*'|"[^"]*"|`[^`]*`/g, "");
+  return code.includes("(") && code.split("(").length === code.split(")").length;
 }
 
 /** A dump has no titles, and its first row has all columns. */
