@@ -50,6 +50,11 @@ test("a stray quote costs only its own row, although the rows behind it exceed t
   assert.deepEqual(found, ["2 a quote is left open", "3 b", "4 c"]);
 });
 
+test("a row with a vast number of fields is rejected within the bound too", async () => {
+  const found = await read(`id,n\na${",".repeat(200_000)}\nb,1\n`, { bytesMax: RECORD_BYTES_MAX });
+  assert.deepEqual(found, ["2 more than 200,000 fields in one row", "3 b"]);
+});
+
 test("the bound follows the cluster's limit on values", () => {
   const bounds = [100, 2 ** 20, 2 ** 21, 2 ** 24, undefined].map((limit) => wholeRecordBytesMax(limit));
   assert.deepEqual(bounds, [2 ** 23, 2 ** 23, 2 ** 24, RECORD_BYTES_MAX, RECORD_BYTES_MAX]);

@@ -11,7 +11,7 @@ import { type CsvError, type Options, parse } from "csv-parse/sync";
 import { parserInput } from "./dialect-cells.js";
 import { type Dialect, isDump } from "./dialects.js";
 import { LongRow } from "./long-row.js";
-import { RECORD_BYTES_MAX, tooLong } from "./record-size.js";
+import { RECORD_BYTES_MAX } from "./record-size.js";
 import type { Chunks } from "./source.js";
 
 export interface CsvFormat {
@@ -120,18 +120,15 @@ class CsvReader {
 
   private *endLongRow(row: LongRow): Generator<Row> {
     this.longRow = undefined;
-    const text = row.text(this.bytesMax);
-    if (text !== undefined) {
-      this.rest = Buffer.concat([text, this.rest]);
-      this.windowBytes = Math.max(2 * this.windowBytes, text.length + WINDOW_BYTES);
-      return;
-    }
-
     const line = this.line + row.breaksBefore;
-    this.line += row.breaks;
-    const extent = `quotes or escapes make one row of all lines up to ${line + row.breaksInside}`;
-    const trouble = tooLong(this.bytesMax, row.breaksInside > 0 ? extent : undefined);
-    yield { line, fields: [], cells: [], raw: Buffer.alloc(0), trouble };
+    const found = row.textOrTrouble(this.bytesMax, line);
+    if (typeof found === "string") {
+      this.line += row.breaks;
+      yield { line, fields: [], cells: [], raw: Buffer.alloc(0), trouble: found };
+    } else {
+      this.rest = Buffer.concat([found, this.rest]);
+      this.windowBytes = Math.max(2 * this.windowBytes, found.length + WINDOW_BYTES);
+    }
   }
 
   /**
