@@ -97,7 +97,6 @@ class JsonSplitter {
     private readonly bytes: RecordBytes,
   ) {}
 
-  // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
   *take(chunk: Buffer): Generator<JsonText> {
     let start = 0;
     for (let at = 0; at < chunk.length; at++) {

@@ -43,8 +43,9 @@ const ALL_TEXT: TypeOptions = { isAuto: false, named: new Map(), decimal: undefi
 export async function surveyColumns(source: Source, options: RecordOptions, asked: SurveyOptions): Promise<Survey> {
   const { reopen, nest = false } = asked;
   const backslashes = new Backslashes(source.name, asked.from);
+  const { content, table } = contentOf(source, options);
   const facts: SurveyFacts = {
-    content: contentOf(source, options),
+    content,
     given: TABLE_OPTIONS.filter((name) => asked[name] !== undefined),
     nulls: asked.null ?? [],
     hasValue: options.value !== undefined,
@@ -52,10 +53,9 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
     canBeReadTwice: reopen !== undefined,
   };
   const plan = planSurvey(facts);
-  if (plan.kind === "keep-values") return { rowJson: undefined, notices: [], backslashes };
-  if (plan.kind !== "read-cells") throw usage(refusalText(plan, facts, source));
+  if (plan.kind !== "keep-values" && plan.kind !== "read-cells") throw usage(refusalText(plan, facts, source));
+  if (plan.kind === "keep-values" || table === undefined) return { rowJson: undefined, notices: [], backslashes };
 
-  const table = csvTable(source, options);
   const columns = columnsOf(source.name, table, asked);
   const stored = storedColumns(source.name, columns, options, asked);
   const suspicions = new Suspicions(source.name, table, options);
@@ -79,10 +79,11 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   return { rowJson: facts.given.length === 0 ? undefined : rowJsonOf(stored, nest), notices, suspicions, backslashes };
 }
 
-function contentOf(source: Source, options: RecordOptions): SurveyFacts["content"] {
-  if (jsonColumnIn(source, options) !== undefined) return "dumped-json";
-  if (isJson(source, options.from)) return "json";
-  return csvTable(source, options).isExport ? "export" : "cells";
+function contentOf(source: Source, options: RecordOptions): { content: SurveyFacts["content"]; table?: Table } {
+  if (jsonColumnIn(source, options) !== undefined) return { content: "dumped-json" };
+  if (isJson(source, options.from)) return { content: "json" };
+  const table = csvTable(source, options);
+  return { content: table.isExport ? "export" : "cells", table };
 }
 
 function columnsOf(file: string, table: Table, asked: SurveyOptions): Column[] {

@@ -1,4 +1,6 @@
-/** The pieces of the shell commands that are printed for a file which an import cannot read. */
+/**
+ * The pieces of the shell commands that are printed for a file which an import cannot read.
+ */
 import { shellWord } from "../../output/terminal.js";
 
 export interface Input {

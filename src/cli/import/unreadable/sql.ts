@@ -1,4 +1,6 @@
-/** How a script in SQL is recognized, and the commands that bring the tables of a relational database into an import. */
+/**
+ * How a script in SQL is recognized, and the commands that bring the tables of a relational database into an import.
+ */
 import { fedTo, type Input, indented, withPlainFile } from "./commands.js";
 
 const COMMENTS = /^(\s+|(--|#).*|\/\*[\s\S]*?\*\/;?)*/;
