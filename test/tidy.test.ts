@@ -92,7 +92,6 @@ const TOO_COMPLEX: readonly string[] = [
   "src/cli/export/export.ts: exportBucket",
   "src/cli/export/field-table.ts: cells",
   "src/cli/import/import.ts: importFile",
-  "src/cli/import/json.ts: take",
   "src/cli/stores/backup-list.ts: listBackups",
   "src/cli/stores/backup.ts: backup",
   "src/client/transactions/requests.ts: take",
