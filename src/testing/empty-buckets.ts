@@ -6,7 +6,6 @@
  */
 import type { BucketReport, BucketsReport } from "../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../api/reports/reports.js";
-import { directRequest } from "./direct-request.js";
 import { ask, complaintsUntilFeedsAreOn, complaintsUntilIndexed, type Operator } from "./layout-changes.js";
 import { untilNone } from "./processes.js";
 
@@ -51,17 +50,17 @@ async function emptyBucket(operator: Operator, bucket: string): Promise<void> {
 }
 
 /** A drop would delete the table too, so its items are deleted through DynamoDB's API. */
-async function emptyTable({ url, token, timeoutMs }: Operator, TableName: string): Promise<void> {
+async function emptyTable({ url, token, timeoutMs, request }: Operator, TableName: string): Promise<void> {
   async function call<Response>(operation: string, input: object): Promise<Response> {
-    const { status, body } = await directRequest<Response>(url, {
+    const { status, body } = await request({
+      url,
       method: "POST",
-      path: "/",
       headers: { "x-amz-target": `DynamoDB_20120810.${operation}`, "x-amz-security-token": token ?? "" },
       body: JSON.stringify({ TableName, ...input }),
       timeoutMs,
     });
     if (status !== 200) throw new Error(`the table ${TableName} cannot be emptied: ${JSON.stringify(body)}`);
-    return body;
+    return body as Response;
   }
 
   const { Table } = await call<{ Table: { KeySchema: { AttributeName: string }[] } }>("DescribeTable", {});

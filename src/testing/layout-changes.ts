@@ -4,7 +4,7 @@
 import type { IndexesReport } from "../api/reports/index-reports.js";
 import type { LayoutReport } from "../api/reports/layout-reports.js";
 import type { ClusterStatus } from "../api/reports/reports.js";
-import { directRequest } from "./direct-request.js";
+import type { JsonRequest, JsonResponse } from "./json-request.js";
 import { untilNone } from "./processes.js";
 
 export interface Operator {
@@ -13,6 +13,7 @@ export interface Operator {
   readonly token: string | undefined;
   readonly timeoutMs: number;
   lastLines(): string;
+  request(request: JsonRequest): Promise<JsonResponse>;
   /** Lets that node empty a bucket. Returns why that is not possible now. */
   empty(bucket: string): Promise<string | undefined>;
 }
@@ -65,15 +66,11 @@ export async function ask<Report = LayoutReport>(operator: Operator, method: str
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   let report: Report | undefined;
   const missing = async () => {
-    const { status, body } = await directRequest<Report & { detail: string }>(url, {
-      method,
-      path,
-      headers,
-      timeoutMs,
-    });
-    if (status === 503) return [body.detail];
-    if (status >= 300) throw new Error(body.detail);
-    report = body;
+    const { status, body } = await operator.request({ url: url + path, method, headers, timeoutMs });
+    const received = body as Report & { readonly detail: string };
+    if (status === 503) return [received.detail];
+    if (status >= 300) throw new Error(received.detail);
+    report = received;
     return [];
   };
   await untilNone(timeoutMs, missing, lastLines);

@@ -6,6 +6,7 @@ import type { ClusterConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { hasTag, type IsOwn } from "../server/system/own-messages.js";
 import type { Faults } from "./fault-transport.js";
+import type { JsonRequest, JsonResponse } from "./json-request.js";
 
 /** The first message to a node's process. */
 export interface StartMessage {
@@ -36,6 +37,7 @@ export type Command =
   | { readonly kind: "fault"; readonly faults: Faults }
   /** Asks for the views of this node. */
   | { readonly kind: "look" }
+  | { readonly kind: "request"; readonly request: JsonRequest }
   /** Empties a bucket in the whole cluster. */
   | { readonly kind: "empty"; readonly bucket: string }
   /** Finishes all requests and ends the process. This end is the confirmation. */
@@ -53,6 +55,7 @@ export interface Confirmation {
   readonly kind: "done";
   readonly number: number;
   readonly views?: readonly View[];
+  readonly response?: JsonResponse;
   /** Why the command was not carried out. */
   readonly refusal?: string | undefined;
 }

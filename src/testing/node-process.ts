@@ -8,6 +8,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
+import { jsonRequest } from "./json-request.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
 
 type ClusterFileModule = typeof import("../server/cluster-file/cluster-file.js");
@@ -66,6 +67,11 @@ function execute(command: Numbered, running: RunningNode, transport: FaultTransp
   } else if (kind === "look") {
     const withSilence = (view: View): View => ({ ...view, unansweredMs: running.unansweredMs(view.node) });
     look(running.httpUrl, token, (views) => send({ kind: "done", number, views: views.map(withSilence) }));
+  } else if (kind === "request") {
+    jsonRequest(command.request).then(
+      (response) => send({ kind: "done", number, response }),
+      (error: Error) => send({ kind: "done", number, refusal: error.message }),
+    );
   } else if (kind === "empty") {
     void emptyBucket(command.bucket).then((refusal) => send({ kind: "done", number, refusal }));
   } else {

@@ -322,8 +322,14 @@ export class TestCluster implements AsyncDisposable {
     const node = this.testNodes.find((each) => each.state === "running" && !others.includes(each));
     if (node === undefined) throw new Error("this needs a running node that stays");
     const lastLines = () => this.testNodes.map((each) => each.lastLines).join("\n");
-    const empty = (bucket: string) => node.empty(bucket);
-    return { url: node.url, token: this.shared.token, timeoutMs: this.timeoutMs, lastLines, empty };
+    return {
+      url: node.url,
+      token: this.shared.token,
+      timeoutMs: this.timeoutMs,
+      lastLines,
+      request: (request) => node.request(request),
+      empty: (bucket) => node.empty(bucket),
+    };
   }
 
   /** Writes the cluster file again, perhaps with one more node. */

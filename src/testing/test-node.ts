@@ -8,6 +8,7 @@ import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { hasTag } from "../server/system/own-messages.js";
 import { type Faults, NO_FAULTS, type Slowness } from "./fault-transport.js";
+import { type JsonRequest, type JsonResponse, jsonRequest } from "./json-request.js";
 import {
   type Command,
   type Confirmation,
@@ -77,6 +78,8 @@ export class TestNode implements ClusterNode {
   slowness: Slowness = NO_FAULTS.slowness;
   private forked: Forked | undefined;
   private isPaused = false;
+  /** A process that was launched from another file may not know all commands. */
+  private runsOwnFile = true;
 
   constructor(
     { id, host, http, peer, rack, datacenter }: NodeConfig,
@@ -130,6 +133,7 @@ export class TestNode implements ClusterNode {
     const forked = new Forked(processFile, argv, { env, onLine });
     forked.unref();
     this.forked = forked;
+    this.runsOwnFile = processFile === ownFile;
     this.isPaused = false;
     onPid();
     void forked.ended.then(onPid);
@@ -211,6 +215,14 @@ export class TestNode implements ClusterNode {
   /** What this node says of all nodes; empty if it ends before it responds. */
   async look(): Promise<readonly View[]> {
     return (await this.ask({ kind: "look" }))?.views ?? [];
+  }
+
+  /** Lets its process send a request to any node. */
+  async request(request: JsonRequest): Promise<JsonResponse> {
+    if (!this.runsOwnFile) return jsonRequest(request);
+    const { response, refusal = `${this.id} has ended` } = (await this.ask({ kind: "request", request })) ?? {};
+    if (response === undefined) throw new Error(`${request.method} ${request.url} has failed: ${refusal}`);
+    return response;
   }
 
   /** Empties a bucket in the whole cluster. Returns why that is not possible now. */

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import http from "node:http";
 import { syncBuiltinESMExports } from "node:module";
+import { Socket } from "node:net";
 import { test } from "node:test";
 import timers from "node:timers";
 import timerPromises from "node:timers/promises";
@@ -142,6 +143,7 @@ test("a cluster starts and is reset without anything that tests replace", async 
     const refuse = () => assert.fail("a mock was called");
     for (const name of ["fetch", "setTimeout", "URL"] as const) context.mock.method(globalThis, name, refuse);
     context.mock.method(http, "request", refuse);
+    context.mock.method(Socket.prototype, "connect", refuse);
     context.mock.method(timers, "setTimeout", refuse);
     context.mock.method(timerPromises, "setTimeout", refuse);
     syncBuiltinESMExports();
