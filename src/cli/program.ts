@@ -28,10 +28,9 @@ import {
   type OnExit,
   withCaOption,
   withDashedKey,
-  withDashRemedy,
+  withOptionRemedies,
   withTokenOption,
 } from "./options.js";
-import { visible } from "./output/one-line.js";
 import { print, printJson, say, sayFailure } from "./output/terminal.js";
 import { addLessonCommand } from "./playground/declare.js";
 import { addRunCommands } from "./run/declare.js";
@@ -93,7 +92,9 @@ export async function run(words: readonly string[], prepare?: Prepare): Promise<
   const outcome: Outcome = { exitCode: EXIT.ok, json: false };
   try {
     const program = buildProgram(outcome, prepare);
-    await program.parseAsync(withDashedKey(program, words), { from: "user" });
+    // As an option of the program, `-v` would also take the place of a key or a value.
+    const asksVersion = words.length === 1 && /^-v$/i.test(words[0] ?? "");
+    await program.parseAsync(asksVersion ? ["--version"] : withDashedKey(program, words), { from: "user" });
     return outcome.exitCode;
   } catch (error) {
     return reportError(error, outcome.json);
@@ -124,7 +125,6 @@ export function buildProgram(outcome: Outcome, prepare?: Prepare): Command {
     .configureOutput({
       writeOut: (text) => invocation().stdout.write(text),
       writeErr: (text) => invocation().stderr.write(text),
-      outputError: (message, write) => write(visible(withDashRemedy(message))),
     })
     .showHelpAfterError("(murmur --help shows the commands)")
     .addHelpText("before", MAIN_USES)
@@ -149,6 +149,7 @@ export function buildProgram(outcome: Outcome, prepare?: Prepare): Command {
   program.helpCommand("help [command]", "show the examples and options of a command");
   withTokenOption(program);
   withCaOption(program);
+  withOptionRemedies(program);
   return program;
 }
 

@@ -34,6 +34,8 @@ import {
   checkedLimits,
   checkedPriority,
   checkedWindow,
+  checkHedge,
+  constructorArgumentsOf,
   defaultTimeoutMs,
   drainMsOf,
   knownNodesOf,
@@ -47,6 +49,7 @@ import type { BucketDescription } from "./cluster/ring-view.js";
 import { CallQueue } from "./conditional/call-queue.js";
 import { Locks } from "./conditional/locks.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
+import { ClientErrors, explainFailedItems, wrongType } from "./explanations/call-errors.js";
 import { Watches } from "./feed/watches.js";
 import { publish } from "./messaging/publish.js";
 import { Subscriptions } from "./messaging/subscriptions.js";
@@ -231,6 +234,7 @@ export type {
   MurmurClientOptions,
   Narrowed,
   OneValue,
+  Paged,
   PutOptions,
   RangeOptions,
   ReadResult,
@@ -272,15 +276,23 @@ export class MurmurClient {
   private isDisconnected = false;
   private nextCheckMs = 0;
 
-  /** Throws a BadRequestError for options that are not valid. Leave out `world`: tests replace the clock with it. */
-  constructor(options: MurmurClientOptions, world: ClientWorld = REAL_WORLD) {
+  /**
+   * Takes its options, or the URL of a node and then the other options. Commas separate several URLs. Throws a
+   * BadRequestError for options that are not valid. Leave out `world`: tests replace the clock with it.
+   *
+   *     const db = new MurmurClient(process.env.DB_URL, { timeoutMs: 500 })
+   */
+  constructor(urls: string | { readonly href: string } | undefined, others?: Omit<MurmurClientOptions, "nodes">);
+  // This overload comes last, because `ConstructorParameters` sees only that one.
+  constructor(options: MurmurClientOptions, world?: ClientWorld);
+  constructor(first: unknown, second?: object) {
+    const { options, world = REAL_WORLD } = constructorArgumentsOf(first, second);
     checkOptions("MurmurClient", options);
     const { headersFor } = options;
     // A frame has no room for further headers.
     const limits = { ...checkedLimits(options.limits), ...(headersFor && { framesAfter: Number.POSITIVE_INFINITY }) };
     const urls = checkedUrls(options.nodes);
-    if (options.hedge !== undefined && options.hedge !== "never")
-      throw badRequest('hedge: the client takes only "never"');
+    checkHedge(options.hedge);
     this.coalesceMs = checkedWindow(options.coalesceMs);
     const knownNodes = knownNodesOf(options, urls, world, limits);
     const clock = new ClusterClock(world);
@@ -300,6 +312,7 @@ export class MurmurClient {
       timeoutMs: defaultTimeoutMs(options),
       priority: checkedPriority(options.priority),
       onYielded: options.onYielded,
+      isForCli: headersFor !== undefined,
       levels: levelsOf(options, NO_LEVELS),
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
@@ -327,7 +340,7 @@ export class MurmurClient {
    *     await db.ready({ timeoutMs: 30_000 })
    */
   ready(options: ReadyOptions = {}): Promise<void> {
-    return awaitReady(this.shared, options);
+    return awaitReady(this.shared, options).catch(this.rethrow("ready"));
   }
 
   /**
@@ -340,6 +353,14 @@ export class MurmurClient {
   bucket<Value, Input = Value>(name: string, options: SchemaOptions<Value, Input>): Bucket<Value, Input>;
   bucket<Value = unknown, Input = Value>(name: string, options?: BucketOptions): Bucket<Value, Input>;
   bucket(name: string, options: Partial<SchemaOptions> = {}): Bucket {
+    try {
+      return this.bucketOf(name, options);
+    } catch (error) {
+      throw new ClientErrors(this.shared, name).explain(error, "bucket");
+    }
+  }
+
+  private bucketOf(name: string, options: Partial<SchemaOptions>): Bucket {
     checkBucketOptions(options);
     const coalesceMs = checkedWindow(options.coalesceMs ?? this.coalesceMs);
     const levels = levelsOf(options, this.shared.levels);
@@ -363,7 +384,11 @@ export class MurmurClient {
   session(token: SessionTokens, options: SessionOptions & { readonly remember: "writes" }): WritesSession;
   session(token?: SessionTokens, options?: SessionOptions): Session;
   session(token?: SessionTokens, options: SessionOptions = {}): Session {
-    return new ClientSession(this.shared, token, options);
+    try {
+      return new ClientSession(this.shared, token, options);
+    } catch (error) {
+      throw new ClientErrors(this.shared).explain(error, "session");
+    }
   }
 
   /** Asks the cluster what a bucket stores. A bucket that is not declared has the default settings. */
@@ -371,8 +396,11 @@ export class MurmurClient {
     name: string,
     options: Pick<CallOptions, "timeoutMs" | "signal"> = {},
   ): Promise<BucketDescription> {
-    checkBucket(name);
-    const { buckets, defaults } = await this.asOneCall((deps) => learnNow(deps, options));
+    const { buckets, defaults } = await this.asOneCall("describeBucket", name, (deps) => {
+      checkBucket(name);
+      if (options === null) throw wrongType("describeBucket takes its options as an object, not null");
+      return learnNow(deps, options);
+    });
     const { type, cells, writes, ttlMs } = buckets.find(({ bucket }) => bucket === name) ?? defaults;
     return { type, cells, writes, ttlMs };
   }
@@ -383,12 +411,12 @@ export class MurmurClient {
    *     await db.createBucket('users', { writes: 'agreed', indexes: { byEmail: ['email'] } })
    */
   createBucket(name: string, options: CreateBucketOptions = {}): Promise<AdminResult> {
-    return this.asOneCall((deps) => createBucket(deps, name, options));
+    return this.asOneCall("createBucket", name, (deps) => createBucket(deps, name, options));
   }
 
   /** Lists the buckets that are declared or have held keys, with their settings and the origin of each. */
   listBuckets(options: AdminOptions = {}): Promise<ListedBucket[]> {
-    return this.asOneCall((deps) => listBuckets(deps, options));
+    return this.asOneCall("listBuckets", undefined, (deps) => listBuckets(deps, options));
   }
 
   /**
@@ -398,12 +426,12 @@ export class MurmurClient {
    *     await db.alterBucket('sessions', { reset: ['ttl'] })
    */
   alterBucket(name: string, options: AlterBucketOptions): Promise<AdminResult> {
-    return this.asOneCall((deps) => alterBucket(deps, name, options));
+    return this.asOneCall("alterBucket", name, (deps) => alterBucket(deps, name, options));
   }
 
   /** Drops a bucket with all its keys, its feed and its indexes, if there is one of this name. */
   dropBucket(name: string, options: AdminOptions = {}): Promise<AdminResult> {
-    return this.asOneCall((deps) => dropBucket(deps, name, options));
+    return this.asOneCall("dropBucket", name, (deps) => dropBucket(deps, name, options));
   }
 
   /**
@@ -417,17 +445,17 @@ export class MurmurClient {
     fields: readonly string[],
     options: CreateIndexOptions = {},
   ): Promise<AdminResult> {
-    return this.asOneCall((deps) => createIndex(deps, bucket, name, fields, options));
+    return this.asOneCall("createIndex", bucket, (deps) => createIndex(deps, bucket, name, fields, options));
   }
 
   /** Lists the secondary indexes of one bucket, or of all. */
   listIndexes(bucket?: string, options: AdminOptions = {}): Promise<ListedIndex[]> {
-    return this.asOneCall((deps) => listIndexes(deps, bucket, options));
+    return this.asOneCall("listIndexes", bucket, (deps) => listIndexes(deps, bucket, options));
   }
 
   /** Drops a secondary index, if there is one of this name. The values stay. */
   dropIndex(bucket: string, name: string, options: AdminOptions = {}): Promise<AdminResult> {
-    return this.asOneCall((deps) => dropIndex(deps, bucket, name, options));
+    return this.asOneCall("dropIndex", bucket, (deps) => dropIndex(deps, bucket, name, options));
   }
 
   /**
@@ -466,13 +494,15 @@ export class MurmurClient {
     options?: BatchSettings,
   ): Promise<TypedResult<BatchResult<Value>, Read>>;
   async batch(items: object, options?: BatchSettings): Promise<BatchResult> {
-    return this.asOneCall((deps) =>
+    const result = await this.asOneCall("batch", items, (deps) =>
       withBucketNames(deps, items, ["reads", "writes"], (named: BatchOptions) => {
         const batch = checkedBatch(named, options);
         if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
         return runBatch(deps, batch);
       }),
     );
+    explainFailedItems(this.shared, items, result);
+    return result;
   }
 
   /**
@@ -489,7 +519,7 @@ export class MurmurClient {
     work: (tx: Transaction) => Result | Promise<Result>,
     options: TransactionOptions = {},
   ): Promise<Result> {
-    return this.asOneCall((deps) => runTransaction(deps, work, options));
+    return this.asOneCall("transaction", undefined, (deps) => runTransaction(deps, work, options));
   }
 
   /**
@@ -509,7 +539,7 @@ export class MurmurClient {
     options?: TransactOptions,
   ): Promise<TransactResult>;
   async transact(items: object, options: TransactOptions = {}): Promise<TransactResult> {
-    return await this.asOneCall((deps) =>
+    return await this.asOneCall("transact", items, (deps) =>
       withBucketNames(deps, items, ["writes", "checks"], (named: TransactItems) => transact(deps, named, options)),
     );
   }
@@ -530,7 +560,7 @@ export class MurmurClient {
    *     const subscription = await db.subscribe('orders:new', (message) => console.log(String(message)))
    */
   subscribe(channel: string, listener: MessageListener, options: SubscribeOptions = {}): Promise<Subscription> {
-    return this.subscriptions.add(channel, listener, options);
+    return this.subscriptions.add(channel, listener, options).catch(this.rethrow("subscribe"));
   }
 
   /** Returns how many hedged reads and retries this client has sent so far. */
@@ -563,8 +593,19 @@ export class MurmurClient {
     return this.close();
   }
 
-  private asOneCall<Result>(call: (deps: ClientDeps) => Promise<Result>): Promise<Result> {
-    return this.shared.drain.follow(this.shared, () => call(this.begun));
+  private rethrow(name: keyof MurmurClient & string): (error: unknown) => never {
+    return (error) => {
+      throw new ClientErrors(this.shared).explain(error, name);
+    };
+  }
+
+  /** `subject` tells the call's errors their bucket: it is a name, or the lists of items. */
+  private asOneCall<Result>(
+    name: keyof MurmurClient & string,
+    subject: unknown,
+    call: (deps: ClientDeps) => Promise<Result>,
+  ): Promise<Result> {
+    return this.shared.drain.follow(this.shared, new ClientErrors(this.shared, subject), name, () => call(this.begun));
   }
 
   private disconnect(): void {

@@ -170,6 +170,11 @@ export function badRequest(detail: string): BadRequestError {
   return new BadRequestError({ code: "bad-request", detail });
 }
 
+/** Completes the error of a call for the application, and returns it: see explanations/call-errors.ts. */
+export interface Explainer {
+  explain(error: unknown, call: string): unknown;
+}
+
 /**
  * The promise of a request. Its errors name the function that called the client.
  *
@@ -178,10 +183,13 @@ export function badRequest(detail: string): BadRequestError {
  */
 export async function promised<Result>(
   begin: (resolve: (result: Result) => void, reject: (reason: unknown) => void) => void,
+  errors?: Explainer,
+  call = "",
 ): Promise<Result> {
   try {
     return await FunctionScope.noteRequest(new Promise<Result>(begin));
   } catch (error) {
+    errors?.explain(error, call);
     if (error instanceof MurmurError) nameCaller(error, promised);
     throw error;
   }

@@ -233,11 +233,11 @@ test("what errors about buckets advise can be done", async (context) => {
     await run((await run("bucket create tags --type set --read ONE")).split(/`(?:murmur )?/)[1] as string),
     /^0 /,
   );
-  assert.match(await create("tags --type set --read ONE"), /is there already/);
+  assert.match(await create("tags --type set --read ONE"), /exists already/);
   await create("hits --type counter");
   edit({ buckets: `{ ${(await run("bucket create hits --type counter --coalesce 5ms")).split("`")[1]} }` });
   assert.equal(await restart(), undefined);
-  assert.match(await create("hits --type counter --coalesce 5ms"), /is there already/);
+  assert.match(await create("hits --type counter --coalesce 5ms"), /exists already/);
 });
 
 test("a setting overrides the file until it is reset, and list and status say so", async (context) => {

@@ -281,7 +281,7 @@ test("a plan warns of a new datacenter that the replication does not name", asyn
 test("a bucket is created once, and what contradicts it or its keys is told", async (context) => {
   const { log, run } = await start(context);
   assert.match(await run("bucket create orders --type set"), /^0 bucket orders \(set\) is created/);
-  assert.match(await run("bucket create orders --type set"), /^0 .*is there already/);
+  assert.match(await run("bucket create orders --type set"), /^0 .*exists already/);
   assert.match(await run("bucket create orders --type map"), /^1 .*type set, not map, and a type never changes/);
   assert.match(
     await run("bucket create orders --type set --replication 2"),

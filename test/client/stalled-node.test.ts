@@ -129,8 +129,9 @@ class Scene {
       const shared = { ...this.deps, contexts: { onSeen: take } as never };
       const resume: PlainBucket["resume"] = (_key, _options, first) =>
         new Promise(() => begin(this.deps, call, { first }));
+      const errors = { explain: (error: unknown) => error };
       const plain =
-        this.way === "plain get" ? shared.plainGets.begin({ name: "b", shared, resume }, "k", {}) : undefined;
+        this.way === "plain get" ? shared.plainGets.begin({ name: "b", shared, errors, resume }, "k", {}) : undefined;
       if (plain === undefined) begin(this.deps, call, {});
       else this.plainGets++;
       clock.runUntil(askedMs + 1);

@@ -44,7 +44,7 @@ const PLAIN_FORMS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** The last parameter of a method, if that has its options. */
-const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?)/;
+const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?(?: & Paged)?)/;
 
 const COMMON = "Common options";
 /** Fewer names are quicker to read than a link is to follow. */
@@ -112,7 +112,7 @@ class ClientPage {
   /** Overloads only narrow the types, so the section shows one signature, with the options of all. */
   private method(heading: string, overloads: readonly Member[]): string[] {
     const general = overloads.map(({ code }) => code).filter((code) => !/\b(Single|Typed\w+)</.test(code));
-    const code = general.find((each) => each.includes("options?")) ?? general[0] ?? "";
+    const code = general.find((each) => /options\?|^constructor\(options/.test(each)) ?? general[0] ?? "";
     const signature = heading + plain(code.replace(/^\w+(<.*?>(?=\())?/, "").replace(OPTIONS, ""));
     // The items of a batch may stand in one object with its options.
     const types = general.map((each) => (/\bitems: (\w+Options)/.exec(each) ?? OPTIONS.exec(each))?.[1]);

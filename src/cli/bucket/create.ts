@@ -24,6 +24,6 @@ export async function createBucket(name: string, options: BucketOptions): Promis
   const report = await ask<CreatedBucket>("POST", "/v1/buckets", { name, ...settings, clientStamps, feed });
   const kind = options.writes === "agreed" ? `${report.type}, agreed` : report.type;
   if (options.json) printJson(report);
-  else say(`bucket ${name} (${kind}) ${report.created ? "is created" : "is there already, with these settings"}`);
+  else say(`bucket ${name} (${kind}) ${report.created ? "is created" : "exists already, with these settings"}`);
   return EXIT.ok;
 }

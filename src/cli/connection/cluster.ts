@@ -417,7 +417,17 @@ export function failureOf(problem: Problem, status?: number): CommandFailure {
   const outcome = mayHaveApplied ? "; it may have been applied" : "";
   const isOfCommand = code === "bad-request" || code === "type-mismatch";
   const sentence = isOfCommand ? inWordsOfCommand(detail, problemSubjectOf(problem)) : withTokenRemedy(code, detail);
-  return new CommandFailure(exitCodeOf(code), `${code}: ${sentence}${outcome}`, problem);
+  return new CommandFailure(exitCodeOf(code), `${code}: ${withOnlyCommands(sentence)}${outcome}`, problem);
+}
+
+/** A node gives some remedies for HTTP, the client and the CLI at once. This keeps those for the CLI. */
+function withOnlyCommands(detail: string): string {
+  return detail
+    .replace(/POST \((murmur \w+)\), such as .*, and DELETE; a PUT/, "$1 and murmur delete; a put")
+    .replace(/PUT \(murmur put\) and DELETE(.*); POST changes [^.]*/, "murmur put and murmur delete$1")
+    .replace("with ?sort=", "with --sort")
+    .replace("GET and PUT with Murmur-Context", "get, and put with --context")
+    .replace(/`db\.[^`]+` or (?=`murmur)/, "");
 }
 
 /** Replaces a node's advice about the header `Authorization`, because a user of the command sends no headers. */

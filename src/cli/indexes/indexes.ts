@@ -37,7 +37,7 @@ export async function createIndex(
   const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
   const created = await ask<ChangedIndex>("PUT", `/v1/indexes/${bucket}/${name}`, { fields: fields.join(",") });
   const subject = `the index ${name} of ${bucket}`;
-  say(`${subject} ${created.changed ? "is created" : "is there already, with these fields"}`);
+  say(`${subject} ${created.changed ? "is created" : "exists already, with these fields"}`);
   if (options.wait === false) {
     const { config, node } = options;
     say(`the nodes build it in the background: ${commandLine("index list", [bucket], { config, node })} shows how far`);

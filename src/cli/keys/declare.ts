@@ -38,6 +38,7 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
   const get = declare(program, "get", "print the value of a key, or of several keys", [
     "murmur get users ada",
     "murmur get users ada --consistency ONE --hedge p95 --trace",
+    "murmur get users ada | jq .name",
     "murmur get users ada --replicas",
     "murmur get users ada grace alan",
     "cut -f1 names.tsv | murmur get users - --json",
@@ -241,6 +242,7 @@ function addSetCommands(program: Command, onExit: OnExit): void {
     "murmur set add tags ada red blue",
     "murmur set remove tags ada red",
   ]).helpCommand(false);
+  set.showHelpAfterError("(to store a value, did you mean murmur put? murmur set --help shows the commands for sets)");
   for (const [change, description] of [
     ["add", "add elements to a set"],
     ["remove", "remove elements from a set; with --context, one that was added again after that read stays"],

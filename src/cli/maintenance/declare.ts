@@ -12,7 +12,7 @@ export function addMaintenanceCommands(program: Command, onExit: OnExit): void {
 }
 
 function addStoppingCommands(program: Command, onExit: OnExit): void {
-  const drain = declare(program, "drain", "stop a node in order: it finishes its requests, and refuses new ones", [
+  const drain = declare(program, "drain", "stop a node gracefully: it finishes its requests, and refuses new ones", [
     "murmur drain n2",
     "murmur ok-to-stop n2 && murmur drain n2",
   ]).argument("<node>", "the id of a node");

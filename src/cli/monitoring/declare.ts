@@ -46,11 +46,12 @@ function addHealthCommands(program: Command, onExit: OnExit): void {
 }
 
 function addTrafficCommands(program: Command, onExit: OnExit): void {
-  const watch = declare(program, "watch", "show load, latency and events of all nodes live, one line a second", [
-    "murmur watch",
-    "murmur watch --node http://127.0.0.1:8103",
-    "murmur watch --json --count 10",
-  ]).option("--count <lines>", "stop after this many lines of figures (default: at Ctrl-C)");
+  const watch = declare(
+    program,
+    "watch",
+    "show load, latency and events of all nodes live, one line a second (for keys, see changes)",
+    ["murmur watch", "murmur watch --node http://127.0.0.1:8103", "murmur watch --json --count 10"],
+  ).option("--count <lines>", "stop after this many lines of figures (default: at Ctrl-C)");
   withClusterOptions(watch).action(async (options) => onExit(await (await import("./watch.js")).watch(options)));
   const latency = declare(program, "latency", "show how long each node waits for reads from each other node", [
     "murmur latency",

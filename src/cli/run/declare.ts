@@ -33,7 +33,7 @@ export function addRunCommands(program: Command, onExit: OnExit): void {
   ]);
   addSignpost(program, "stop", [
     "Ctrl-C            # stops what murmur up or murmur node runs, in its terminal",
-    "murmur drain n1   # stops one node in order, from anywhere",
+    "murmur drain n1   # stops one node gracefully, from anywhere",
   ]);
 }
 

@@ -26,10 +26,12 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
       if (options.list) onExit((await import("./backup-list.js")).listBackups(dir, nodes, options));
       else onExit(await (await import("./backup.js")).backup(dir, nodes, options));
     });
-  declare(program, "buckets", "show the number of records and the size of each bucket on this machine", [
-    "murmur buckets",
-    "murmur buckets n1 --json",
-  ])
+  declare(
+    program,
+    "buckets",
+    "show the number of records and the size of each bucket on this machine (for settings, see bucket list)",
+    ["murmur buckets", "murmur buckets n1 --json"],
+  )
     .argument("[node...]", "ids of nodes (default: those of this machine)")
     .addOption(CONFIG())
     .addOption(DATA())

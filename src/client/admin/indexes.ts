@@ -6,6 +6,7 @@ import { checkIndexName } from "../buckets/indexes.js";
 import { checkBucket } from "../checks/arguments.js";
 import { badRequest, MurmurError, TimeoutError } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
+import { described } from "../values/json.js";
 import { dropQuery } from "./generations.js";
 import { AdminCall, checkFlag } from "./requests.js";
 import type { AdminOptions, AdminResult, CreateIndexOptions, ListedIndex } from "./types.js";
@@ -22,7 +23,9 @@ const PAUSE_MS_MAX = 500;
 export function checkIndex(call: AdminCall, name: string, fields: readonly string[]): void {
   checkIndexName(call.name, name);
   if (Array.isArray(fields) && fields.length > 0 && fields.every((field) => typeof field === "string")) return;
-  throw badRequest(`${call.name}: the index ${name} takes a list of fields, such as ['customer.id', '-createdAt']`);
+  throw badRequest(
+    `${call.name}: the index ${name} takes a list of fields, such as ['customer.id', '-createdAt'], not ${described(fields)}`,
+  );
 }
 
 export async function createIndex(

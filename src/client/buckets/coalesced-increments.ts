@@ -17,6 +17,7 @@ import {
 } from "../checks/arguments.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "../errors.js";
 import type { AttemptFailure } from "../requests/attempt-failure.js";
+import { BucketErrors, wrongType } from "../explanations/call-errors.js";
 import { askAny, type JsonResponse } from "../requests/cluster-call.js";
 import type { Closable } from "../requests/deps.js";
 import { isPatient } from "../requests/operation.js";
@@ -24,6 +25,7 @@ import { retryRuleFor } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "../types/batch-types.js";
 import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "../types/options.js";
+import { described } from "../values/json.js";
 import { checkedAmount } from "../values/values.js";
 import { batchOf } from "./batch.js";
 
@@ -254,6 +256,7 @@ export class IncrementCoalescer {
   /** Open windows by the options of their increments. */
   private readonly open = new Map<string, Window>();
   private readonly requests: SumRequests;
+  private readonly errors: BucketErrors;
   private calls = 0;
 
   constructor(
@@ -262,6 +265,7 @@ export class IncrementCoalescer {
     private readonly windowMs: number,
   ) {
     this.requests = new SumRequests({ ...shared, isBackground: true, isBegun: true });
+    this.errors = new BucketErrors(shared, bucket);
   }
 
   /** Whether an increment with these options may be added to others. */
@@ -271,17 +275,21 @@ export class IncrementCoalescer {
 
   add(key: string, by: number, options: ChangeOptions): Promise<ChangeResult<number>> {
     return new Promise((resolve, reject) => {
-      this.shared.drain.check(this.shared);
-      const window = this.windowFor(options);
-      const { sumCallsMax } = this.shared.limits;
-      if (this.calls >= sumCallsMax) {
-        const detail = `${this.calls} increments of this bucket wait for their result, which is the limit (sumCallsMax)`;
-        throw new OverloadedError({ code: "overloaded", detail });
+      try {
+        this.shared.drain.check(this.shared);
+        const window = this.windowFor(options);
+        const { sumCallsMax } = this.shared.limits;
+        if (this.calls >= sumCallsMax) {
+          const detail = `${this.calls} increments of this bucket wait for their result, which is the limit (sumCallsMax)`;
+          throw new OverloadedError({ code: "overloaded", detail });
+        }
+        const sum = this.sumIn(window, key, options.sort, checkedAmount(by));
+        sum.add(by);
+        sum.callers.push({ resolve, reject });
+        this.calls++;
+      } catch (error) {
+        reject(this.errors.explain(error, "add"));
       }
-      const sum = this.sumIn(window, key, options.sort, checkedAmount(by));
-      sum.add(by);
-      sum.callers.push({ resolve, reject });
-      this.calls++;
     });
   }
 
@@ -323,7 +331,7 @@ export class IncrementCoalescer {
     if (known?.fits(by)) return known;
     checkKey(key);
     const counter = { bucket: this.bucket, key, ...(sort === undefined ? {} : { sort }) };
-    const sum = new AwaitedSum(counter, idempotencyKey, (calls) => {
+    const sum = new AwaitedSum(counter, idempotencyKey, this.errors, (calls) => {
       this.calls -= calls;
     });
     sums.set(name, sum);
@@ -339,6 +347,7 @@ class AwaitedSum extends Sum {
   constructor(
     counter: BatchRead,
     idempotencyKey: true | undefined,
+    private readonly errors: BucketErrors,
     private readonly onDone: (calls: number) => void,
   ) {
     super(counter, idempotencyKey);
@@ -351,7 +360,7 @@ class AwaitedSum extends Sum {
 
   onFailed(reason: unknown): void {
     this.onDone(this.callers.length);
-    for (const { reject } of this.callers) reject(reason);
+    for (const { reject } of this.callers) reject(this.errors.explain(reason, "add"));
   }
 }
 
@@ -366,10 +375,13 @@ export async function addMany(
   bucket: string,
   increments: Iterable<readonly [key: string, by: number]>,
   options: AddManyOptions,
+  errors: BucketErrors,
 ): Promise<AddResult[]> {
   const { signal } = options;
   const consistency = levelOf("w", options, shared.levels);
   const sumsByKey = new SumsByKey(bucket, idempotencyKeyOf(options.idempotencyKey, shared.world.random));
+  if (!(Symbol.iterator in Object(increments)))
+    throw wrongType(`addMany takes a list of pairs, such as [['home', 1]], not ${described(increments)}`);
   for (const [key, by] of increments) sumsByKey.add(key, by);
   const { sums, sumOfEach } = sumsByKey;
   const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
@@ -380,6 +392,7 @@ export async function addMany(
   await sumsByKey.whenDone(() => new SumRequests(shared).push(new IncrementBatch(shared, sending, [...sums])));
   // Sums that were sent together share their error.
   for (const error of new Set(sums.map(({ result }) => (result?.ok === false ? result.error : undefined)))) {
+    errors.explain(error, "addMany");
     if (error !== undefined) nameCaller(error, addMany);
   }
   return sumOfEach.map(({ result }) => result as AddResult);

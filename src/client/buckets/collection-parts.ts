@@ -9,6 +9,7 @@ import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
 import type { MapFields } from "../types/collection-types.js";
 import type { GetResult } from "../types/options.js";
+import { described } from "../values/json.js";
 import { innerValue, readOf } from "../values/values.js";
 
 /** Reads the key. `parameters` is a part of the query, with `&` at its end, or empty for the whole value. */
@@ -18,7 +19,10 @@ export type ReadKey = (parameters: string) => Promise<GetResult>;
 const PARAMETERS_LENGTH_MAX = 4096;
 
 export async function readHas(read: ReadKey, elements: readonly string[]): Promise<boolean[]> {
-  if (!Array.isArray(elements)) throw badRequest("has takes an element, or a list of elements");
+  if (!Array.isArray(elements))
+    throw badRequest(
+      `has takes an element, or a list of elements, not ${described(elements)}; exists(key) tells whether a key has a value`,
+    );
   if (elements.length === 0) return [];
   return readPart(read, elements.map((element) => parameterOf("has", element)).join(""), (whole) => {
     const present = new Set(readOf<string[]>(whole, []).value);
@@ -54,7 +58,7 @@ async function readPart<Part>(read: ReadKey, parameters: string, partOf: (whole:
 
 function parameterOf(call: "has" | "field", text: unknown): string {
   const what = call === "has" ? "an element" : "the name of a field";
-  if (typeof text !== "string") throw badRequest(`${call}: ${what} is a string, not ${typeof text}`);
+  if (typeof text !== "string") throw badRequest(`${call}: ${what} is a string, not ${described(text)}`);
   try {
     return `${call}=${encodeURIComponent(text)}&`;
   } catch {

@@ -10,6 +10,7 @@ import { decodeContextToken, highestTimeUs } from "../../core/crdt/causal-contex
 import { TransientMap } from "../../util/transient-map.js";
 import { badRequest } from "../errors.js";
 import type { Address } from "../types/address.js";
+import { described } from "../values/json.js";
 
 const REGISTER = "register";
 
@@ -32,7 +33,9 @@ export class Contexts {
    */
   forWrite(address: Address, given: string | undefined, isAlone = false): string | undefined {
     if (given !== undefined && !/^[A-Za-z0-9_-]*$/.test(given))
-      throw badRequest("context is not valid: pass it on exactly as an earlier answer gave it");
+      throw badRequest(
+        `context is not valid: pass it on exactly as an earlier answer gave it; this is ${described(given)}`,
+      );
     if (isAlone || this.typeOf(address.bucket) !== REGISTER) return given;
     const known = this.byKey.get(idOf(address));
     if (known === undefined || given === undefined) return known?.context ?? given;

@@ -5,6 +5,7 @@
 import type { EntryResponse, KeyPageResponse } from "../../api/responses.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { MurmurError, SiblingsError } from "../errors.js";
+import { BucketErrors } from "../explanations/call-errors.js";
 import { askAny, learnBuckets } from "../requests/cluster-call.js";
 import { problemSubjectOf } from "../requests/earlier-releases.js";
 import type { ClientDeps } from "../shared.js";
@@ -23,7 +24,9 @@ interface EntryPage<Value> {
 }
 
 export function entriesOf<Value>(shared: ClientDeps, bucket: string, options: EntriesOptions): Entries<Value> {
-  return closable(options, (signal) => allEntries(shared, bucket, options, signal));
+  return closable(new BucketErrors(shared, bucket), "entries", options, (signal) =>
+    allEntries(shared, bucket, options, signal),
+  );
 }
 
 async function* allEntries<Value>(

@@ -13,6 +13,7 @@ import type { ClientDeps } from "../shared.js";
 import { checkedKeys } from "../transactions/items.js";
 import type { BatchOptions, BatchRead, BatchReadResult } from "../types/batch-types.js";
 import type { GetManyOptions, GetManyResult, GetResult, KeyList } from "../types/options.js";
+import { described } from "../values/json.js";
 import { batchOf, SMALL_BATCH_ITEMS_MAX } from "./batch.js";
 
 /** Each plain get counts as a call, and a batch as one. So a busy client sends batches, and stays within its limit. */
@@ -27,7 +28,8 @@ export async function getMany<Value>(
   plain?: PlainBucket,
 ): Promise<GetManyResult<Value>[]> {
   checkOptions("getMany", options);
-  if (!Array.isArray(keys)) throw badRequest("getMany takes a list of keys, such as ['ada', 'eve']");
+  if (!Array.isArray(keys))
+    throw badRequest(`getMany takes a list of keys, such as ['ada', 'eve'], not ${described(keys)}`);
   const addresses = checkedKeys(bucket, keys, "getMany");
   const room = PLAIN_SHARE_OF_LIMIT * shared.limits.requestsPendingMax - shared.underWay.size;
   const areFew = keys.length <= Math.min(room, SMALL_BATCH_ITEMS_MAX);

@@ -13,10 +13,21 @@ import { warnOnce } from "./option-checks.js";
 /** The origin of each node's URL, without duplicates. */
 export function checkedUrls(nodes: readonly string[]): string[] {
   if (!Array.isArray(nodes) || nodes.length === 0)
-    throw badRequest("nodes takes a list of one or more addresses, such as ['http://127.0.0.1:8101']");
+    throw badRequest(
+      "nodes takes a list of one or more addresses, such as ['http://127.0.0.1:8101']; or write new MurmurClient(url)",
+    );
   const urls = [...new Set(nodes.map(originOf))];
   if (new Set(urls.map((url) => new URL(url).protocol)).size === 1) return urls;
   throw badRequest("nodes: all addresses begin with https://, or all with http://");
+}
+
+/** The URLs in a text that separates them by commas. */
+export function urlsIn(text: string): string[] {
+  const urls = text.split(",").flatMap((url) => url.trim() || []);
+  if (urls.length > 0 && urls.every((url) => /^https?:\/\//i.test(url) && URL.canParse(url))) return urls;
+  // A comma may lie in a password, so no part is shown alone. A text that is nothing like an address may be a token.
+  const found = /^$|^localhost$|:\/\/|:\d+$/.test(text) ? shown(withoutSecrets(text)) : "this text";
+  throw badRequest(`MurmurClient takes a URL such as http://127.0.0.1:8101, or several with commas, not ${found}`);
 }
 
 function isSecure([url]: readonly string[]): boolean {

@@ -19,7 +19,7 @@ import type {
   MurmurClientOptions,
   PutOptions,
 } from "../types/options.js";
-import { shown } from "../values/json.js";
+import { described, shown } from "../values/json.js";
 import { warnOnce } from "./option-checks.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
@@ -35,7 +35,8 @@ export function checkBucket(name: string): void {
 }
 
 export function checkKey(key: string, what = "key"): void {
-  if (typeof key !== "string" || key === "") throw badRequest(`a ${what} is a string that is not empty`);
+  if (typeof key !== "string" || key === "")
+    throw badRequest(`a ${what} is a string that is not empty, not ${described(key)}`);
   checkText(key, `the ${what}`);
   if (3 * key.length <= KEY_BYTES_MAX) return;
   const bytes = utf8(key).length;
@@ -101,7 +102,8 @@ export function hedgeOf(hedge: string | undefined): string | undefined {
 
 /** The option `ttl` for a node, which refuses it if it is no duration. */
 export function ttlOf(ttl: string | number | undefined): string | undefined {
-  if (typeof ttl === "number") return `${wholeMs(ttl)}ms`;
+  if (ttl === Number.POSITIVE_INFINITY) return "none";
+  if (typeof ttl === "number") return Number.isFinite(ttl) ? `${wholeMs(ttl)}ms` : String(ttl);
   return typeof ttl === "string" ? portableDuration(ttl) : ttl;
 }
 
@@ -148,7 +150,9 @@ export function idempotencyKeyOf(option: string | true | undefined, random: Rand
   }
   if (typeof option === "string" && option.length <= IDEMPOTENCY_KEY_LENGTH_MAX && /^[\x21-\x7e]+$/.test(option))
     return option;
-  throw badRequest(`idempotencyKey: expected true, or 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters`);
+  throw badRequest(
+    `idempotencyKey: expected true, or 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters, not ${described(option)}`,
+  );
 }
 
 /**

@@ -3,8 +3,9 @@
  */
 
 import { badRequest } from "../errors.js";
+import { wrongType } from "../explanations/call-errors.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut } from "../types/batch-types.js";
-import { shown } from "../values/json.js";
+import { described, shown } from "../values/json.js";
 import { isAdding, isRemoving } from "../values/values.js";
 import { CONCERNS, type Concerns, checkOptions, concernsOfEdit, OPTION_NAMES, warnOnce } from "./option-checks.js";
 import type { Meaning } from "./option-meanings.js";
@@ -18,8 +19,11 @@ export type AnyWrite = Partial<Omit<BatchPut, "value"> & Omit<BatchDelete, "dele
 
 /** The two arguments of a batch as one, after all options are checked, and that each write does exactly one thing. */
 export function checkedBatch(items: BatchOptions, more: BatchOptions | undefined): BatchOptions {
+  if (items === undefined || items === null) throw wrongType(`batch takes { reads, writes }, not ${items}`);
   const batch = joined(items, more);
   const { reads = [], writes = [] } = batch;
+  checkList("reads", reads);
+  checkList("writes", writes);
   const concernsOfWrites = writes.map(concernsOf);
   const ofReads: Concerns = reads.length === 0 ? [] : CONCERNS.get;
   const concerns = [...new Set([ofReads, ...concernsOfWrites])].flat();
@@ -42,6 +46,10 @@ export function checkedBatch(items: BatchOptions, more: BatchOptions | undefined
   return batch;
 }
 
+function checkList(name: string, list: readonly unknown[]): void {
+  if (typeof list?.map !== "function") throw wrongType(`${name} takes a list of items, not ${described(list)}`);
+}
+
 function has(options: object, name: string, value: unknown): boolean {
   return (options as Readonly<Record<string, unknown>>)[name] === value;
 }
@@ -49,7 +57,8 @@ function has(options: object, name: string, value: unknown): boolean {
 /** Neither argument may overrule the other, because a level could get weaker that way. */
 function joined(items: BatchOptions, more: BatchOptions | undefined): BatchOptions {
   if (more === undefined || more === null) return items;
-  if (typeof more !== "object") throw badRequest("batch takes options such as { consistency: 'ALL' } after its items");
+  if (typeof more !== "object")
+    throw badRequest(`batch takes options such as { consistency: 'ALL' } after its items, not ${described(more)}`);
   const entries = ([...OPTION_NAMES.batch] as (keyof BatchOptions)[]).map((name) => {
     if (items[name] === undefined || more[name] === undefined || items[name] === more[name]) {
       return [name, items[name] ?? more[name]];

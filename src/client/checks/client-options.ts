@@ -12,12 +12,38 @@ import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "../limits.js";
 import type { ClientWorld } from "../time/world.js";
 import type { CloseOptions, MurmurClientOptions } from "../types/options.js";
 import { shown } from "../values/json.js";
-import { checkedCa } from "./addresses.js";
+import { checkedCa, urlsIn } from "./addresses.js";
 import { type Authorize, authorizeWith, checkedTimeout, checkedTimer } from "./arguments.js";
-import { warnOnce } from "./option-checks.js";
+import { OPTION_NAMES, warnOnce } from "./option-checks.js";
 
 /** Longer waits would look like a stall to callers. */
 const COALESCE_MS_MAX = 1000;
+
+/** The constructor takes options and a world, or URLs and the other options. */
+export function constructorArgumentsOf(
+  first: unknown,
+  second: object | undefined,
+): { options: MurmurClientOptions; world?: ClientWorld | undefined } {
+  if (first === undefined || first === null)
+    throw new TypeError(`MurmurClient takes a URL such as 'http://127.0.0.1:8101', or options, not ${first}`);
+  const text = typeof first === "object" && "href" in first && !("nodes" in first) ? first.href : first;
+  if (typeof text !== "string")
+    return { options: first as MurmurClientOptions, world: second as ClientWorld | undefined };
+
+  if (typeof (second ?? {}) !== "object")
+    throw badRequest(`MurmurClient takes options such as { token } after its URL, not a ${typeof second}`);
+  if (Object(second).nodes !== undefined) throw badRequest("MurmurClient takes a URL or the option nodes, not both");
+  // Options may be an instance of a class, of which a spread would lack the getters.
+  const known = [...OPTION_NAMES.MurmurClient].map((name) => [name, Object(second)[name]]);
+  return { options: { ...second, ...Object.fromEntries(known), nodes: urlsIn(text) } };
+}
+
+export function checkHedge(hedge: unknown): void {
+  if (hedge === undefined || hedge === "never") return;
+  throw badRequest(
+    `hedge: the client takes only "never", not ${shown(hedge)}; give a policy to a read, as in get(key, { hedge: 'p95' }), or make it a bucket's default with db.alterBucket(NAME, { hedge: 'p95' })`,
+  );
+}
 
 export function knownNodesOf(
   options: MurmurClientOptions,

@@ -6,9 +6,9 @@
  */
 
 import { PASSED_OPTIONS } from "../../api/passed-options.js";
-import { withoutSecrets } from "../../util/network.js";
 import { nearestName } from "../../util/text.js";
 import { badRequest } from "../errors.js";
+import { wrongType } from "../explanations/call-errors.js";
 import type { ChangesOptions, FollowOptions, WatchOptions } from "../feed/types.js";
 import type { PublishOptions, SubscribeOptions } from "../messaging/types.js";
 import type { SessionOptions } from "../sessions/types.js";
@@ -244,12 +244,7 @@ const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "re
 /** Throws a BadRequestError for an option that the call can neither follow nor ignore. Warns of those that it ignores. */
 export function checkOptions(call: MethodName, options: object, circumstances: Circumstances = USUAL): void {
   const { place = call } = circumstances;
-  if (typeof options === "string" || (typeof options === "number" && call === "put")) {
-    // In place of the options of a client, people give an address, which may have a password.
-    const text = String(JSON.stringify(options));
-    const found = call === "MurmurClient" ? withoutSecrets(text) : text;
-    throw badRequest(`${place} takes its options as an object, not ${found}; ${allOf(call)}`);
-  }
+  if (typeof options !== "object" || options === null) checkNonObject(call, place, options);
   const taken = OPTION_NAMES[call];
   for (const name in options) {
     const value = (options as Readonly<Record<string, unknown>>)[name];
@@ -261,6 +256,15 @@ export function checkOptions(call: MethodName, options: object, circumstances: C
       throw badRequest(`${place}: ${name} takes true or false, not ${JSON.stringify(String(value))}`);
     }
   }
+}
+
+/** What a call has always passed over stays allowed, such as the index that `keys.map(get)` gives as options. */
+function checkNonObject(call: MethodName, place: string, given: unknown): void {
+  const detail = () => `${place} takes its options as an object, not ${JSON.stringify(given)}; ${allOf(call)}`;
+  const isNumber = typeof given === "number";
+  if (typeof given === "string" || (isNumber && (call === "put" || call === "lock"))) throw badRequest(detail());
+  const takesNull = call === "create" || call === "compareAndSet";
+  if ((given === null && !takesNull) || (isNumber && /^(delete|clear)/.test(call))) throw wrongType(detail());
 }
 
 export function checkBucketOptions(options: object): void {
@@ -327,13 +331,15 @@ const WITHOUT_OPTION: Readonly<Partial<Record<Meaning, string>>> = {
   expiry: "only the values of put, create, compareAndSet and update expire: counters, sets and maps do not",
   order: "this call has one order, which cannot be changed",
   ascending: "keys come in the order of their hashes; only the cells of a row are sorted",
-  setting: "the settings of a bucket are made in cluster.yaml, or with `murmur bucket create`",
+  setting: "the settings of a bucket are made in cluster.yaml, or with db.createBucket(NAME, settings)",
 };
 
 /** Notes on our options that differ from other libraries' in a way that the name does not tell. */
 const NOTES: Readonly<Record<string, string>> = {
   ttl: " It takes a duration such as '60s', or milliseconds.",
   stamp: " It takes microseconds since 1970.",
+  from: " Unlike gt, it includes its own bound.",
+  to: " Unlike lte, it excludes its own bound.",
   after: " It takes the next of a page.",
 };
 
@@ -342,7 +348,7 @@ function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined):
   if (meaning === undefined) {
     const nearest = nearestName(
       name,
-      [...taken].filter((each) => each.length > 1),
+      publicNamesOf(call).filter((each) => each.length > 1),
     );
     return nearest === undefined ? allOf(call) : `did you mean ${nearest}?`;
   }
@@ -362,9 +368,14 @@ function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined):
   return (call === "find" ? undefined : WITHOUT_OPTION[meaning]) ?? allOf(call);
 }
 
+/** The options that only the CLI gives are not in the reference, so no message proposes them. */
+function publicNamesOf(call: MethodName): string[] {
+  return [...OPTION_NAMES[call]].filter((name) => name !== "headersFor" && name !== "onYielded");
+}
+
 function allOf(call: MethodName): string {
   const fields = call === "find" ? "; the values of the index's fields go into equal, as in { equal: ['ada'] }" : "";
-  return `it takes ${[...OPTION_NAMES[call]].join(", ")}${fields}`;
+  return `it takes ${publicNamesOf(call).join(", ")}${fields}`;
 }
 
 const warned = new Set<string>();

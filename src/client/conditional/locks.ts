@@ -23,6 +23,7 @@ import { callersContext } from "../time/callers-context.js";
 import { atMost, outageMs, pause } from "../time/waiting.js";
 import type { ClientWorld } from "../time/world.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "../types/options.js";
+import { described } from "../values/json.js";
 
 /** What is stored under the key of a lock. */
 export interface Lease {
@@ -107,7 +108,8 @@ export class Locks {
     options: LockOptions,
     task: (leader: Leader) => Result | Promise<Result>,
   ): Promise<Result> {
-    if (typeof task !== "function") throw badRequest("lead takes a name, options and a function");
+    if (typeof task !== "function")
+      throw badRequest(`lead takes a name, options and a function, not ${described(task)}`);
     const held = await this.lock(keys, name, options);
     const stop = renewAlways(held, this.world, ttlOf(options));
     try {

@@ -50,7 +50,7 @@ async function check(client: MurmurClient, needed: readonly NeededBucket[]): Pro
     "or, while it runs:",
     ...wrong.map(
       ({ name, type, isAgreed }) =>
-        `  murmur bucket create ${name} --type ${type}${isAgreed ? " --writes agreed" : ""}`,
+        `  await db.createBucket('${name}', { type: '${type}'${isAgreed ? ", writes: 'agreed'" : ""} })`,
     ),
     "That works only for new names: a bucket that was created or has held a key keeps its type. The option `buckets` chooses other names.",
   ].join("\n");

@@ -10,6 +10,7 @@ import { checkLimit } from "../buckets/listing.js";
 import { checkKey, checkText } from "../checks/arguments.js";
 import { type Circumstances, checkOptions } from "../checks/option-checks.js";
 import { MurmurError } from "../errors.js";
+import { BucketErrors } from "../explanations/call-errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
@@ -21,7 +22,7 @@ export function changesOf<Value>(
   bucket: string,
   options: ChangesOptions,
 ): AsyncGenerator<Change<Value>, void, undefined> {
-  return closable(options, (signal) => {
+  return closable(new BucketErrors(shared, bucket), "changes", options, (signal) => {
     checkChangesOptions(options);
     // Options may be an instance of a class, of which a spread would lack the getters.
     const { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError } = options;

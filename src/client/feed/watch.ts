@@ -10,9 +10,11 @@ import type { EveryField } from "../../util/every-field.js";
 import { checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
+import { BucketErrors } from "../explanations/call-errors.js";
 import type { ClientDeps } from "../shared.js";
 import { callersContext, type InContext } from "../time/callers-context.js";
 import { closable } from "../time/closable.js";
+import { described } from "../values/json.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
 import { SharedReader } from "./shared-reader.js";
@@ -27,12 +29,13 @@ export function watchKey<Value>(
   options: WatchOptions,
 ): AsyncGenerator<WatchedChange<Value>, void, undefined> {
   const inContext = callersContext();
-  return closable(options, (signal) => {
+  return closable(new BucketErrors(shared, bucket), "watch", options, (signal) => {
     checkOptions("watch", options, AT_QUORUM);
     const { sort, timeoutMs, merge, onError } = options;
     checkKey(key);
     if (sort !== undefined) checkKey(sort, "sort key");
-    if (merge !== undefined && merge !== "never") throw badRequest('watch: merge takes only "never"');
+    if (merge !== undefined && merge !== "never")
+      throw badRequest(`watch: merge takes only "never", not ${described(merge)}`);
     const copy = { sort, signal, timeoutMs, merge, onError } satisfies EveryField<WatchOptions>;
     return new KeyWatch(shared, bucket, key, copy, inContext).run<Value>();
   });

@@ -11,6 +11,7 @@ import { saysHealthy } from "../requests/foreign-responses.js";
 import { backoffMs } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { callersContext, type InContext } from "../time/callers-context.js";
+import { described } from "../values/json.js";
 import { type Received, Stream } from "./stream.js";
 import type { MessageListener, SubscribeOptions, Subscription } from "./types.js";
 
@@ -57,7 +58,8 @@ export class Subscriptions {
     return promised((resolve, reject) => {
       checkKey(name, "channel");
       checkOptions("subscribe", options);
-      if (typeof listener !== "function") throw badRequest("subscribe takes a channel, and then a function");
+      if (typeof listener !== "function")
+        throw badRequest(`subscribe takes a channel, and then a function, not ${described(listener)}`);
       const timeoutMs = checkedTimeout(options.timeoutMs ?? this.deps.timeoutMs);
       this.deps.drain.check(this.deps);
       this.deps.admit();

@@ -53,6 +53,8 @@ export interface RequestDeps extends Admission {
   readonly drain: Drain;
   /** The requests belong to a call that has begun, so a client that drains still sends them. */
   readonly isBegun?: boolean;
+  /** Whether the client works for the CLI, so that errors keep the words of the nodes. */
+  readonly isForCli?: boolean;
   /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */
   readonly feedAdmission: Admission & Pick<RequestDeps, "retries">;
 }

@@ -2,7 +2,7 @@
  * `close({ drain: true })`: refuses new calls, and lets those under way end, with all the requests that they still need.
  */
 import { FunctionScope } from "../conditional/function-scope.js";
-import { closedError } from "../errors.js";
+import { closedError, type Explainer } from "../errors.js";
 import { pause } from "../time/waiting.js";
 import type { ClientWorld } from "../time/world.js";
 
@@ -27,11 +27,18 @@ export class Drain {
   }
 
   /** Runs a call that may need several requests. `call` must send them with parts that have `isBegun`. */
-  async follow<Result>(deps: DrainDeps, call: () => Result | Promise<Result>): Promise<Result> {
-    this.check(deps);
+  async follow<Result>(
+    deps: DrainDeps,
+    errors: Explainer,
+    name: string,
+    call: () => Result | Promise<Result>,
+  ): Promise<Result> {
     this.followed++;
     try {
+      this.check(deps);
       return await call();
+    } catch (error) {
+      throw errors.explain(error, name);
     } finally {
       this.followed--;
     }

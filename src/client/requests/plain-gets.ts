@@ -13,7 +13,7 @@ import { checkedTimeout, checkKey, levelOf } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../connection/messages.js";
-import { promised } from "../errors.js";
+import { type Explainer, promised } from "../errors.js";
 import { isTraced } from "../tracing/channels.js";
 import type { Consistency, GetOptions, GetResult } from "../types/options.js";
 import { GET_HEADERS, levelParameter, resultOf } from "../values/values.js";
@@ -29,6 +29,7 @@ export interface PlainAttempt extends FirstAttempt {
 export interface PlainBucket {
   readonly name: string;
   readonly shared: KeyDeps;
+  readonly errors: Explainer;
   /** Makes the get as an operation. */
   resume(key: string, options: GetOptions, first: PlainAttempt): Promise<GetResult>;
 }
@@ -54,11 +55,15 @@ export class PlainGets {
     try {
       return this.send(bucket, key, options);
     } catch (error) {
-      return promised(() => {
-        // If an option is the cause, the full check has the clearer message.
-        checkOptions("get", options);
-        throw error;
-      });
+      return promised(
+        () => {
+          // If an option is the cause, the full check has the clearer message.
+          checkOptions("get", options);
+          throw error;
+        },
+        bucket.errors,
+        "get",
+      );
     }
   }
 
@@ -189,7 +194,7 @@ class PlainGet implements HttpRequest {
   close(): void {
     this.end();
     this.sent?.destroy();
-    this.resolve?.(Promise.reject(closedDuringCall(false)));
+    this.resolve?.(Promise.reject(this.bucket.errors.explain(closedDuringCall(false), "get")));
   }
 
   /** Turns the get into an operation. `outcome` is undefined while the request is in progress. */

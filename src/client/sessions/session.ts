@@ -18,7 +18,7 @@ import { callersContext, type InContext } from "../time/callers-context.js";
 import type { Address } from "../types/address.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { Consistency, SchemaOptions } from "../types/options.js";
-import { shown } from "../values/json.js";
+import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { CookieOfWrites } from "./cookies.js";
 import { isQuorum, warnIfLowered } from "./levels.js";
@@ -166,7 +166,9 @@ export class ClientSession implements WritesSession {
 function checkedTokens(given: SessionTokens): string[] {
   const tokens = [given].flat().map((token) => token ?? "");
   if (tokens.every((token) => typeof token === "string")) return tokens;
-  throw badRequest(`session takes a token, a list of tokens or undefined, and then its options, not ${shown(given)}`);
+  throw badRequest(
+    `session takes a token, a list of tokens or undefined, and then its options, not ${described(given)}`,
+  );
 }
 
 function ttlMsOf({ ttl = SESSION_TTL_MS }: SessionOptions): number {

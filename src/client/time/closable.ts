@@ -4,7 +4,9 @@
  * An async generator queues `return()` and `throw()` behind a pending `next()`, which may wait for ever. A stream that is
  * made of such a generator could not be destroyed.
  */
+
 import { listenForAbort } from "../checks/arguments.js";
+import type { Explainer } from "../errors.js";
 import type { Abort } from "../types/options.js";
 
 type Items<Item> = AsyncGenerator<Item, void, undefined>;
@@ -14,6 +16,8 @@ type Items<Item> = AsyncGenerator<Item, void, undefined>;
  * case a pending `next()` resolves as done.
  */
 export function closable<Item>(
+  errors: Explainer,
+  call: string,
   options: { readonly signal?: Abort | undefined },
   generate: (signal: Abort) => Items<Item>,
 ): Items<Item> {
@@ -22,7 +26,7 @@ export function closable<Item>(
     try {
       yield* generate(either(closing.signal, options?.signal));
     } catch (error) {
-      if (!closing.signal.aborted || error !== closing.signal.reason) throw error;
+      if (!closing.signal.aborted || error !== closing.signal.reason) throw errors.explain(error, call);
     }
   }
   const items = untilClosed();

@@ -9,8 +9,10 @@ import type { EveryField } from "../../util/every-field.js";
 import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../checks/arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
+import { withSubject } from "../explanations/call-errors.js";
 import type { KeyOrCell } from "../types/options.js";
 import { type Expiry, expiryIn } from "../values/expiry.js";
+import { described } from "../values/json.js";
 import { encodeInPlace } from "../values/values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
 
@@ -50,7 +52,7 @@ export function checkedKey({ bucket, key, sort }: TransactionKey, place: string)
     checkKey(key);
     if (sort !== undefined) checkKey(sort, "sort key");
   } catch (error) {
-    throw error instanceof MurmurError ? badRequest(`${place}: ${error.detail}`) : error;
+    throw error instanceof MurmurError ? withSubject(badRequest(`${place}: ${error.detail}`), bucket) : error;
   }
   return sort === undefined ? { bucket, key } : { bucket, key, sort };
 }
@@ -74,6 +76,14 @@ function encodeCheck(check: TransactionCheck, place: string, names: readonly str
 }
 
 export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
+  try {
+    return encodedWrite(write, place);
+  } catch (error) {
+    throw withSubject(error, write?.bucket);
+  }
+}
+
+function encodedWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
   const item = encodeCheck(write, place, WRITE_FIELDS);
   const {
     value,
@@ -83,7 +93,8 @@ export function encodeWrite(write: TransactionPut | TransactionDelete, place: st
     expiresAt,
     fence,
   } = write as Partial<TransactionPut & TransactionDelete>;
-  if (typeof (isDelete ?? false) !== "boolean") throw badRequest(`${place}.delete takes true or false`);
+  if (typeof (isDelete ?? false) !== "boolean")
+    throw badRequest(`${place}.delete takes true or false, not ${described(isDelete)}`);
   if (isDelete === true) {
     if ([value, contentType, ttl, expiresAt].every((field) => field === undefined))
       return { ...item, delete: isDelete, fence } satisfies EveryField<TransactionDelete, keyof TransactionCheck>;

@@ -12,6 +12,7 @@ import { checkFields, idempotencyKeyOf } from "../checks/arguments.js";
 import { clockMsOf } from "../cluster/cluster-clock.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
+import { withSubject } from "../explanations/call-errors.js";
 import type { ClientCall } from "../requests/client-call.js";
 import { learnNow, parsedResponse, writeRefusalOfOldNode } from "../requests/cluster-call.js";
 import { begin, type CallBounds } from "../requests/operation.js";
@@ -160,7 +161,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
   return promised((resolve, reject) => {
     const onFailed = (reason: unknown) => {
       if (reason instanceof MurmurError && reason.mayHaveApplied) beginning?.fix();
-      reject(reason);
+      reject(withSubject(reason, body));
     };
     // The object stays open for the fields of each attempt.
     const head = jsonOf(body, "").slice(0, -1);

@@ -15,7 +15,7 @@ import { atMost } from "../time/waiting.js";
 import { traceTransaction } from "../tracing/channels.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
-import { shown } from "../values/json.js";
+import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { expiryOf, siblingOf } from "../values/values.js";
 import { checkedKey, checkedKeys, encodeWrite, nameOf, type SentCheck, type SentWrite } from "./items.js";
@@ -53,7 +53,9 @@ async function runUntilCommitted<Result>(
   count: { runs: number },
 ): Promise<Result> {
   if (typeof work !== "function")
-    throw badRequest("transaction takes a function; for lists of writes and checks, call transact");
+    throw badRequest(
+      `transaction takes a function, not ${described(work)}; for lists of writes and checks, call transact`,
+    );
   checkFields("the options of transaction", options, ["timeoutMs", "signal", "runsMax"]);
   const { runsMax = RUNS_MAX, timeoutMs, signal } = options;
   if (typeof runsMax !== "number" || !(runsMax >= 1))
@@ -166,7 +168,7 @@ class Run implements Transaction {
     bucket: string | Bucket,
     keys: readonly KeyOrCell[],
   ): Promise<TransactionRead<Value>[]> {
-    if (!Array.isArray(keys)) throw badRequest("tx.getMany takes a bucket and a list of keys");
+    if (!Array.isArray(keys)) throw badRequest(`tx.getMany takes a bucket and a list of keys, not ${described(keys)}`);
     return await this.read(checkedKeys(bucketNameOf(this.shared, bucket, "tx.getMany"), keys, "tx.getMany"));
   }
 

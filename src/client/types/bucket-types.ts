@@ -38,6 +38,7 @@ import type {
   LockOptions,
   Narrowed,
   OneValue,
+  Paged,
   PutOptions,
   RangeOptions,
   ReadResult,
@@ -226,16 +227,16 @@ export interface Bucket<Value = unknown, Input = Value> {
    * Redis' clients can write keys that are not text. This call leaves those out, and emits a warning of the process when
    * it meets one. `keys` returns them in `keys64`.
    */
-  eachKey(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
+  eachKey(options?: KeysOptions & Paged): AsyncGenerator<string, void, undefined>;
   /**
    * Lists the same keys as `eachKey`, with their values. In a bucket of type `row` it yields each cell of these keys.
    *
    *     for await (const { key, value } of users.entries({ prefix: 'a' })) console.log(key, value)
    */
   entries<Read extends Value = Value>(
-    options: Single<EntriesOptions>,
+    options: Single<EntriesOptions> & Paged,
   ): AsyncGenerator<Entry<Read> & OneValue<Read>, void, undefined>;
-  entries<Read extends Value = Value>(options?: EntriesOptions): AsyncGenerator<Entry<Read>, void, undefined>;
+  entries<Read extends Value = Value>(options?: EntriesOptions & Paged): AsyncGenerator<Entry<Read>, void, undefined>;
   /**
    * A secondary index of this bucket, by which keys are found from the fields of their values. This call sends nothing.
    *
@@ -253,11 +254,11 @@ export interface Bucket<Value = unknown, Input = Value> {
   /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
   eachCell<Read extends Value = Value>(
     key: string,
-    options: Single<RangeOptions>,
+    options: Single<RangeOptions> & Paged,
   ): AsyncGenerator<Cell<Read> & OneValue<Read>, void, undefined>;
   eachCell<Read extends Value = Value>(
     key: string,
-    options?: RangeOptions,
+    options?: RangeOptions & Paged,
   ): AsyncGenerator<Cell<Read>, void, undefined>;
   /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all these cells to count them. */
   countCells(key: string, options?: CellSelection): Promise<number>;

@@ -1,7 +1,7 @@
 /**
  * The public types of secondary indexes. Like those of options.ts, they use no library's types.
  */
-import type { CallOptions, GetResult, OneValue, Single } from "./options.js";
+import type { CallOptions, GetResult, OneValue, Paged, Single } from "./options.js";
 
 /** A secondary index of a bucket. `Value` is the type of the bucket's values. */
 export interface Index<Value = unknown> {
@@ -20,9 +20,9 @@ export interface Index<Value = unknown> {
    *     for await (const { key, value } of byCustomer.each({ equal: ['ada'] })) console.log(key, value)
    */
   each<Read extends Value = Value>(
-    options: Single<FindOptions>,
+    options: Single<FindOptions> & Paged,
   ): AsyncGenerator<Found<Read> & OneValue<Read>, void, undefined>;
-  each<Read extends Value = Value>(options?: FindOptions): AsyncGenerator<Found<Read>, void, undefined>;
+  each<Read extends Value = Value>(options?: FindOptions & Paged): AsyncGenerator<Found<Read>, void, undefined>;
 }
 
 /** What a field of an index can be compared with. Values of different types are never equal. */

@@ -377,6 +377,12 @@ export interface ReadResult<Value> extends InSessionResult {
   readonly replicas: readonly Replica[];
 }
 
+/** The option of the loops that go through all pages. */
+export interface Paged {
+  /** A clearer name for `limit`, which in this call is the size of each page and does not end the loop. */
+  readonly pageSize?: number | undefined;
+}
+
 /** Options of `keys` and `eachKey`. */
 export interface KeysOptions extends CallOptions {
   /** The most keys of one page. The node has its own limit, 1000 by default. */

@@ -118,18 +118,26 @@ export function stepTo(name: unknown): string {
 }
 
 const SHOWN_CHARACTERS_MAX = 200;
+const SECRET_FIELD = /token|passw|secret|authorization|cookie|api_?key/i;
 
 /** A wrong argument for the message of an error. It may be anything, such as a bucket in place of its name. */
 export function shown(value: unknown): string {
   // JSON would show NaN as null.
   if (typeof value === "number") return String(value);
+  if (typeof value === "function" || typeof value === "symbol") return nameOf(value);
   try {
-    const json = String(JSON.stringify(value));
+    const json = String(JSON.stringify(value, (name, field) => (SECRET_FIELD.test(name) ? "***" : field)));
     if (typeof value === "string" || json.length <= SHOWN_CHARACTERS_MAX) return json;
   } catch {
     // JSON has no circular references and no BigInts.
   }
   return `this ${kindOf(Object(value))}`;
+}
+
+/** As `shown`, for an argument in whose place people pass whole records, which do not belong into a log. */
+export function described(value: unknown): string {
+  if (typeof value === "string" && value.length > SHOWN_CHARACTERS_MAX) return `a text of ${value.length} characters`;
+  return typeof value === "object" && value !== null ? `this ${kindOf(value)}` : shown(value);
 }
 
 /** A Date that is not valid would become null. */

@@ -59,11 +59,15 @@ export class SchemaBucket extends ClientBucket {
   }
 
   override async put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult> {
-    return await this.asOneCall((begun) => this.withValid(key, value, (valid) => begun.put(key, valid, options)));
+    return await this.asOneCall("put", (begun) =>
+      this.withValid(key, value, (valid) => begun.put(key, valid, options)),
+    );
   }
 
   override async create(key: string, value: unknown, options?: CreateOptions): Promise<boolean> {
-    return await this.asOneCall((begun) => this.withValid(key, value, (valid) => begun.create(key, valid, options)));
+    return await this.asOneCall("create", (begun) =>
+      this.withValid(key, value, (valid) => begun.create(key, valid, options)),
+    );
   }
 
   override async compareAndSet<Value>(
@@ -71,7 +75,7 @@ export class SchemaBucket extends ClientBucket {
     value: Value,
     options: CompareOptions,
   ): Promise<CompareResult<Value>> {
-    return await this.asOneCall((begun) =>
+    return await this.asOneCall("compareAndSet", (begun) =>
       this.withValid(key, value, (valid) => begun.compareAndSet(key, valid as Value, options)),
     );
   }
@@ -81,6 +85,7 @@ export class SchemaBucket extends ClientBucket {
     change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
     options?: UpdateOptions,
   ): Promise<Value | undefined> {
+    if (typeof change !== "function") return super.update(key, change, options);
     const validChange = async (value: Value | undefined) => {
       const next = await change(value);
       return next === undefined ? undefined : await this.withValid(key, next, (valid) => valid as Value);
@@ -88,15 +93,22 @@ export class SchemaBucket extends ClientBucket {
     return super.update(key, validChange, options);
   }
 
-  override add = refuseEdit;
-  override addMany = refuseEdit;
-  override editSet = refuseEdit;
-  override editMap = refuseEdit;
-}
+  override add(): Promise<never> {
+    return this.refuseEdit("add");
+  }
 
-/** The client never sees the value that such an edit leads to before it is stored. */
-async function refuseEdit(): Promise<never> {
-  throw badRequest(EDITS_REFUSAL);
+  override addMany(): Promise<never> {
+    return this.refuseEdit("addMany");
+  }
+
+  protected override edit(call: string): Promise<never> {
+    return this.refuseEdit(call);
+  }
+
+  /** The client never sees the value that such an edit leads to before it is stored. */
+  private async refuseEdit(call: string): Promise<never> {
+    throw this.errors.explain(badRequest(EDITS_REFUSAL), call);
+  }
 }
 
 function schemaError(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {

@@ -35,7 +35,7 @@ export function creation(
   // The keys at a peer may have another definition than the one that this node would compare with.
   const doubt = holder && !isKnown ? edge.node.unknownBucket(name) : undefined;
   if (doubt !== undefined) return new Problem("unavailable", doubt);
-  const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
+  const subject = `the bucket ${name} ${isKnown ? "exists" : `has keys already (at ${holder})`}`;
   if (holder && kindOfRecords(present) !== kindOfRecords(settings)) {
     const remedy =
       "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +

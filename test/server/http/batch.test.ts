@@ -212,7 +212,7 @@ test("a mistake is refused with its place, and no item is carried out", async ()
     ["", 400, /^the body is not JSON$/],
     [{}, 400, /^reads: takes a list; a batch has reads, writes or both$/],
     [{ reads: {} }, 400, /^reads: takes a list/],
-    [{ reads: [read, 5] }, 400, /^reads\[1\]: takes an object$/],
+    [{ reads: [read, 5] }, 400, /^reads\[1\]: takes an object, not 5$/],
     [{ reads: [{ key: "a" }] }, 400, /^reads\[0\]\.bucket: takes a bucket's name$/],
     [{ reads: [read, { ...read, key: "" }] }, 400, /^reads\[1\]\.key: the key is empty$/],
     [{ reads: [{ ...read, key: 5 }] }, 400, /^reads\[0\]\.key: takes a text$/],

@@ -144,8 +144,8 @@ test("a set takes texts, each once, and none in both lists", () => {
   assert.deepEqual(meant("edit-set", '{"remove":[]}'), { kind: "edit-set", add: [], remove: [] });
   const table: [json: string, said: string | RegExp][] = [
     ["{}", "400 the body: takes add, remove or both"],
-    ['{"add":"a"}', "400 add: takes a list of texts"],
-    ['{"add":["a",1]}', "400 add[1]: takes a text"],
+    ['{"add":"a"}', '400 add: takes a list of texts, not "a"'],
+    ['{"add":["a",1]}', "400 add[1]: takes a text, not 1"],
     ['{"add":["a","b"],"remove":["c","b"]}', '400 remove[1]: "b" is in add too'],
     ['{"add":["\\ud800"]}', /^400 add\[0\]: has half of a surrogate pair/],
     [`{"remove":["${"é".repeat(513)}"]}`, "413 remove[0]: 1026 bytes; the limit is 1024 (elementBytesMax)"],
@@ -183,7 +183,7 @@ test("a map takes all kinds of fields at once, each of them once", () => {
     ["{}", "400 the body: takes set, counters, sets, maps, remove, one of them at least"],
     ['{"set":[]}', "400 set: takes an object"],
     ['{"counters":{"a":1.5}}', "400 counters.a: takes an integer from -9007199254740991 to 9007199254740991"],
-    ['{"sets":{"my tags":{"add":[7]}}}', '400 sets["my tags"].add[0]: takes a text'],
+    ['{"sets":{"my tags":{"add":[7]}}}', '400 sets["my tags"].add[0]: takes a text, not 7'],
     ['{"sets":{"a":{}}}', "400 sets.a: takes add, remove or both"],
     [
       '{"set":{"a":{"b":[0,9007199254740993]}}}',
@@ -357,7 +357,7 @@ test("with return: minimal, successful writes are answered by their status alone
   const { results, missing } = (await post("/v1/batch", { writes: [add], return: "minimal" })).json;
   assert.deepEqual([(results as { code: string }[])[0]?.code, missing], ["timeout", [0]]);
   const refusal = await post("/v1/batch", { writes: [add], return: "some" });
-  assert.deepEqual([refusal.status, refusal.json.detail], [400, "return: takes minimal or representation"]);
+  assert.deepEqual([refusal.status, refusal.json.detail], [400, 'return: takes minimal or representation, not "some"']);
 });
 
 test("values are left out of a batch's answer when there is no room for them", async () => {

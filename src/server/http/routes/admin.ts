@@ -274,7 +274,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/drain",
     role: "admin",
     name: "drain",
-    summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process exits.",
+    summary: "Stops this node gracefully: it finishes its requests, refuses new ones, and its process exits.",
     response: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
     problems: ["forbidden"],
     handle({ edge, response }) {
