@@ -39,7 +39,7 @@ test("the client asks for elements, sizes and fields", async () => {
   await node.db.bucket("days").addTo("ada", "run", { sort: "monday" });
   assert.equal(await node.db.bucket("days").has("ada", "run", { sort: "monday" }), true);
   await assert.rejects(profiles.has("ada", "name"), /has is for a set, and this bucket has type map\. .*createBucket/);
-  await assert.rejects(tags.has("small", [1 as never]), /an element is a string, not number/);
+  await assert.rejects(tags.has("small", [1 as never]), /an element is a string, not 1/);
 });
 
 test("reads of a part and of the whole, at the same time, each get their own response", async () => {

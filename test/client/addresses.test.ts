@@ -26,5 +26,5 @@ test("a path gets one warning, and the errors of a gateway name it", async (cont
   ];
   for (const call of calls)
     await assert.rejects(call, { detail: /answered 404: the client ignores the path \/db of / });
-  await assert.rejects(plain.bucket("users").get("ada"), { detail: /answered 404$/ });
+  await assert.rejects(plain.bucket("users").get("ada"), { detail: /answered 404, but is not a MurmurDB node/ });
 });

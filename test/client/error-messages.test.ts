@@ -330,7 +330,7 @@ test("the CLI gives its remedies as commands and flags", async () => {
     [`get users a --url ${node.url}`, /Did you mean --node/],
     [`get users a --token=${SECRET}`, /'--token'\n\(Did you mean --token-file/],
     [`put visits a 0 --node ${node.url}`, /takes murmur add and murmur delete; a put would/],
-[`add users a --node ${node.url}`, /takes murmur put and murmur delete\. .* as with `murmur bucket create/],
+    [`add users a --node ${node.url}`, /takes murmur put and murmur delete\. .* as with `murmur bucket create/],
   ] as const;
   for (const [line, remedy] of cases) assert.match((await murmur(line.split(" "))).stderr, remedy);
   assert.match(String((await murmur(["-v"])).stdout), /^\d+\.\d+\.\d+/);

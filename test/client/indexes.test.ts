@@ -107,7 +107,7 @@ test("a query that would find something else than was meant is refused", async (
     [{ equal: [2 ** 60] }, /beyond 2\^53-1/],
     [{ from: new Date() }, /toISOString/],
     [{ from: null }, /a number or a text/],
-    [{ prefix: 7 }, /prefix takes JSON: a text/],
+    [{ prefix: 7 }, /prefix takes a string, not 7/],
     [{ equal: [1, 2, 3] }, /only 2 fields/],
     [{ limit: 0 }, /limit/],
   ];

@@ -242,7 +242,7 @@ function addSetCommands(program: Command, onExit: OnExit): void {
     "murmur set add tags ada red blue",
     "murmur set remove tags ada red",
   ]).helpCommand(false);
-  set.showHelpAfterError("(to store a value, did you mean murmur put? murmur set --help shows the commands for sets)");
+  set.showHelpAfterError("(to store a value, use murmur put)\n(murmur set --help shows examples and options)");
   for (const [change, description] of [
     ["add", "add elements to a set"],
     ["remove", "remove elements from a set; with --context, one that was added again after that read stays"],

@@ -16,8 +16,8 @@ import {
   listenForAbort,
 } from "../checks/arguments.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "../errors.js";
-import type { AttemptFailure } from "../requests/attempt-failure.js";
 import { BucketErrors, wrongType } from "../explanations/call-errors.js";
+import type { AttemptFailure } from "../requests/attempt-failure.js";
 import { askAny, type JsonResponse } from "../requests/cluster-call.js";
 import type { Closable } from "../requests/deps.js";
 import { isPatient } from "../requests/operation.js";
