@@ -134,7 +134,10 @@ test(
 test("a feed begins in a bucket that has data, selects by prefix, and tells when its cursor has expired", async () => {
   const bucket = node.db.bucket("orders");
   for (const key of ["eu:1", "us:1"]) await bucket.put(key, 1);
-  await assert.rejects(allChanges(bucket), { code: "no-feed", message: /db\.alterBucket\('orders', \{ feed: true \}\)/ });
+  await assert.rejects(allChanges(bucket), {
+    code: "no-feed",
+    message: /db\.alterBucket\('orders', \{ feed: true \}\)/,
+  });
   await withFeed("orders");
   const listed = await allChanges(bucket, { prefix: "eu:" });
   assert.deepEqual(briefly(listed), ["reset", "put eu:1 1"]);

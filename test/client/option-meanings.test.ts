@@ -246,9 +246,10 @@ test("the tables have each option and each call of the client", () => {
     [],
   );
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
-  const inner = "constructor lockKeys putIfVersion putValue change read readerOf asOneCall write start remember".split(
-    " ",
-  );
+  const inner =
+    "constructor lockKeys putIfVersion putValue change read readerOf asOneCall write start remember rethrow edit readAs".split(
+      " ",
+    );
   // A query of an index refuses every option that it does not take: see indexes.test.ts.
   assert.deepEqual(
     methods.filter((name) => !(name in CALLS) && name !== "index" && !inner.includes(name)),
