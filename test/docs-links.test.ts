@@ -131,7 +131,7 @@ test("every word behind `npm test --` selects a test", () => {
       return words
         .trim()
         .split(/ +/)
-        .flatMap((word) => (selects(word) ? [] : `${page}: ${word}`));
+        .flatMap((word) => (word === "--all" || selects(word) ? [] : `${page}: ${word}`));
     }),
   );
   assert.deepEqual(idle, []);
