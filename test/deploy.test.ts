@@ -18,7 +18,6 @@ import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { murmur, temporaryFolder } from "./cli/harness.js";
 import { pageText, ROOT } from "./pages.js";
 import { POSIX } from "./posix.js";
-import { SLOW } from "./slow.js";
 
 /** A node ends at the latest this long after it was told to stop. */
 const STOP_SECONDS = (DEFAULT_LIMITS.drainMsMax + 2000) / 1000;
@@ -149,30 +148,26 @@ test("the health check of the image finds a node that listens on one address alo
   assert.equal(await isHealthy("{ host: 127.0.0.3 }"), false);
 });
 
-test(
-  "Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops",
-  SLOW,
-  async (context) => {
-    if (spawnSync("git", ["--version"]).status !== 0) {
-      assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", "git is not installed");
-      return context.skip("git is not installed");
-    }
-    const folder = temporaryFolder();
-    cpSync(new URL("deploy/kubernetes", ROOT), folder, { recursive: true });
-    rmSync(join(folder, ".gitignore"));
-    const { code, stdout, stderr } = await murmur(["certs", "--config", join(folder, "cluster.yaml")]);
-    assert.equal(code, 0, stderr);
-    writeFileSync(join(folder, "metrics.token"), stdout);
-    const git = (...words: string[]) => spawnSync("git", words, { cwd: folder, encoding: "utf8" }).stdout;
-    git("init");
-    const taken = git("ls-files", "--others", "--exclude-standard").split("\n");
-    assert.deepEqual(
-      taken.filter((name) => /\.key$|token/.test(name)),
-      [],
-    );
-    assert.ok(taken.includes("cluster.yaml") && taken.includes("ca.crt"));
-  },
-);
+test("Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops", async (context) => {
+  if (spawnSync("git", ["--version"]).status !== 0) {
+    assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", "git is not installed");
+    return context.skip("git is not installed");
+  }
+  const folder = temporaryFolder();
+  cpSync(new URL("deploy/kubernetes", ROOT), folder, { recursive: true });
+  rmSync(join(folder, ".gitignore"));
+  const { code, stdout, stderr } = await murmur(["certs", "--config", join(folder, "cluster.yaml")]);
+  assert.equal(code, 0, stderr);
+  writeFileSync(join(folder, "metrics.token"), stdout);
+  const git = (...words: string[]) => spawnSync("git", words, { cwd: folder, encoding: "utf8" }).stdout;
+  git("init");
+  const taken = git("ls-files", "--others", "--exclude-standard").split("\n");
+  assert.deepEqual(
+    taken.filter((name) => /\.key$|token/.test(name)),
+    [],
+  );
+  assert.ok(taken.includes("cluster.yaml") && taken.includes("ca.crt"));
+});
 
 /** Runs restart.sh with a kubectl that has the pods `a` and `b`, and runs the shell code `exec` in place of a command. */
 function restartWith(exec: string) {

@@ -9,7 +9,6 @@ import { barChart } from "../../bench/shared/bar-chart.js";
 import { closeAll, closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
 import { chartText, type Result, save, tableText } from "../../bench/shared/report.js";
 import { ratioSpread, spreadOf } from "../../bench/shared/spread.js";
-import { SLOW } from "../slow.js";
 import { MEASURED } from "./shape.js";
 
 const SMALL: Result = {
@@ -127,7 +126,7 @@ test("whoever closes all waits for what is being closed, and nothing is closed t
 
 const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
 
-test("without a name, and for an unknown one, the benches are listed with what they measure", SLOW, () => {
+test("without a name, and for an unknown one, the benches are listed with what they measure", () => {
   const run = (...words: string[]) => spawnSync(process.execPath, [RUN, ...words], { encoding: "utf8" });
   const listed = run();
   const unknown = run("levls", "--quick");

@@ -8,11 +8,10 @@ import { within } from "../../src/cli/invocation.js";
 import { keepOutputPrivate } from "../../src/cli/setup/private-files.js";
 import { backupsIn, NewBackup } from "../../src/server/storage/backup-folder.js";
 import { POSIX } from "../posix.js";
-import { SLOW } from "../slow.js";
 import { Machine } from "./backup-machine.js";
 import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
-test("a restore keeps the revocations of the data that it replaces, and names the tokens", SLOW, async () => {
+test("a restore keeps the revocations of the data that it replaces, and names the tokens", async () => {
   const machine = new Machine();
   machine.store("n1", ["left", "shop"]);
   await machine.run("backup");
@@ -24,7 +23,7 @@ test("a restore keeps the revocations of the data that it replaces, and names th
   assert.match(stderr, /still revoked: left\ncreated since the backup, and not in the restored data: new\n/);
 });
 
-test("without the old disk, a restore takes revocations from later backups, also of other nodes", SLOW, async () => {
+test("without the old disk, a restore takes revocations from later backups, also of other nodes", async () => {
   const machine = new Machine();
   machine.store("n1", ["left"]);
   await machine.run("backup", "n1");
@@ -50,7 +49,7 @@ test("a store that cannot be read does not stop its restore, and is named", asyn
   assert.match(tokens.unread.join(), /n1.store\.db/);
 });
 
-test("hosts that back up into one folder at once each take their own node, in turn", SLOW, async () => {
+test("hosts that back up into one folder at once each take their own node, in turn", async () => {
   const backups = temporaryFolder();
   const machines = [1, 2, 3].map(() => new Machine(backups));
   for (const [index, machine] of machines.entries()) machine.store(`n${index + 1}`, ["shop"]);

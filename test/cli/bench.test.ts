@@ -22,7 +22,6 @@ import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js"
 import { machineTimeIn } from "../../src/testing/load/machine-time.js";
 import { type Counts, Histogram, type LoadReport, merged, samplesFor } from "../../src/testing/load/report.js";
 import { SeededRandom, shuffled } from "../../src/util/seeded-random.js";
-import { SLOW } from "../slow.js";
 
 const RECORDED: Counts[] = JSON.parse(
   readFileSync(new URL("../../../test/cli/bench-rounds.json", import.meta.url), "utf8"),
@@ -79,7 +78,7 @@ function judge(sides: readonly LoadReport[], changed: Partial<Measurement> = {})
 const STALLED = side(rounds(20, 150));
 const HEDGED = side(rounds(20, 9));
 
-test("on real reads of one policy, split in two, a gain is claimed in at most one of twenty", SLOW, () => {
+test("on real reads of one policy, split in two, a gain is claimed in at most one of twenty", () => {
   const random = new SeededRandom("split");
   const kinds = Array.from({ length: 40 }, () => {
     // As in a run: two seconds are a round, and chance decides which side gets the first.

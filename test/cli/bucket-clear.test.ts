@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { RawClient } from "../server/redis/harness.js";
-import { SLOW } from "../slow.js";
 import { FakeNode, murmur, reply } from "./harness.js";
 
 /** The settings of each bucket, and a write that fits it. */
@@ -32,7 +31,7 @@ after(() => node.stop());
 const clear = (bucket: string, options: readonly string[], input = "") =>
   murmur(["bucket", "clear", bucket, "--node", node.url, ...options], input);
 
-test("every type of bucket is emptied, over several pages, and other buckets stay", SLOW, async () => {
+test("every type of bucket is emptied, over several pages, and other buckets stay", async () => {
   await node.db.bucket("other").put("k1", "stays");
   for (const [bucket, [settings, write]] of Object.entries(BUCKETS)) {
     const keys = Array.from({ length: 15 }, (_, at) => (at === 0 ? ".." : `k${at}`));

@@ -15,7 +15,6 @@ import { openCluster } from "../../src/cli/connection/cluster.js";
 import { buildProgram } from "../../src/cli/program.js";
 import { LIMITS } from "../../src/core/config/limits.js";
 import { PRODUCTION } from "../patience.js";
-import { SLOW } from "../slow.js";
 import { clusterFile, FakeNode, MAIN, murmur, problem, reply, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
@@ -81,7 +80,7 @@ describe("keys", () => {
     assert.equal(node.asked.length, 0);
   });
 
-  test("a failed command keeps its exit code when nobody reads its output", SLOW, async () => {
+  test("a failed command keeps its exit code when nobody reads its output", async () => {
     const child = spawn(process.execPath, [MAIN, "get", "users", "nope", "--json", "--node", node.url]);
     child.stdout.destroy();
     assert.deepEqual(await once(child, "exit"), [3, null]);

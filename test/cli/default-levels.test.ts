@@ -11,7 +11,6 @@ import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { fileSettingsOf } from "../../src/server/cluster-file/file-settings.js";
-import { SLOW } from "../slow.js";
 import { FakeNode, murmur, problem, reply } from "./harness.js";
 
 /** A node whose bucket `b` has these settings. Each letter of `datacenters` is a member that owns a replica. */
@@ -46,7 +45,7 @@ async function nodeWith(context: TestContext, settings: object, datacenters = "a
   return { run, levels, fake };
 }
 
-test("import and clear take the stronger of their own level and the bucket's", SLOW, async (context) => {
+test("import and clear take the stronger of their own level and the bucket's", async (context) => {
   const cases = [
     ["ONE", "ALL", "aaa", "ALL ALL"],
     ["ONE", "ONE", "aaa", "QUORUM ALL"],

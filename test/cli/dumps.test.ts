@@ -10,7 +10,6 @@ import { csvRows } from "../../src/cli/import/csv.js";
 import { DIALECTS } from "../../src/cli/import/dialects.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import "../seed.js";
-import { SLOW } from "../slow.js";
 import { AWKWARD_TEXTS } from "./awkward-texts.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
@@ -61,7 +60,7 @@ const DUMPS: readonly [from: string, text: string, notes: unknown[]][] = [
   ["cqlsh-doubled", '1,\\"a\\\\nb\\\\xa0\r\n2,C:\\\\\\\\new\r\n', ['"a\nb\u00a0', "C:\\new"]],
 ];
 
-test("dumps come in with their escapes, their nulls and their first row", SLOW, async () => {
+test("dumps come in with their escapes, their nulls and their first row", async () => {
   for (const [from, text, expected] of DUMPS) {
     const { code, notes, stderr } = await load(text, "--from", from, ...NAMES);
     assert.deepEqual([code, notes], [0, expected], stderr);
@@ -79,7 +78,7 @@ const JSON_ROWS = [
 const JSON_LINES = JSON_ROWS.map((row) => JSON.stringify(row));
 const doubled = (line: string): string => line.replaceAll("\\", "\\\\");
 
-test("with --from, a row of JSON is unescaped and then read, whatever the file's name and header", SLOW, async () => {
+test("with --from, a row of JSON is unescaped and then read, whatever the file's name and header", async () => {
   const writers: Record<string, (line: string) => string> = {
     postgres: doubled,
     mariadb: doubled,
@@ -121,7 +120,7 @@ test("JSON with escapes but without --from, and the reverse, are named", async (
   assert.match((await load(paths, "--from", "postgres", "--nest")).stderr, /--nest is for CSV/);
 });
 
-test("an escape that the named writer never makes gets a notice", SLOW, async () => {
+test("an escape that the named writer never makes gets a notice", async () => {
   const foreign: [from: string, text: string][] = [
     ["postgres", "1\tC:\\Users\\nina\n"],
     ["postgres", "1\tC:\\New\n"],
@@ -205,7 +204,7 @@ test("--null '\\N' is refused beside escapes, however late they come, but not be
   assert.deepEqual((await load("1,C:\\new\n2,\\N\n", ...options, "--from", "database")).notes, ["C:\\new", null]);
 });
 
-test("other suspicions get a notice, and change nothing", SLOW, async () => {
+test("other suspicions get a notice, and change nothing", async () => {
   const cases: [string, string[], unknown[], RegExp][] = [
     ["1,a\n2,b\n", NAMES, ["b"], /:1: "1,a" is taken for the header; .*--header-line 0/],
     ["id,text\n", [...NAMES, "--from", "cqlsh"], ["text"], /taken for a record; .*--header-line 1/],
@@ -289,7 +288,7 @@ test("wherever a spreadsheet splits a guarded text, it finds no formula, and the
   fc.assert(property, { numRuns: 2000 });
 });
 
-test("each form comes back through an import unchanged", SLOW, async () => {
+test("each form comes back through an import unchanged", async () => {
   const json = fc.oneof(
     fc.integer().map((count) => count / 1000),
     fc.array(text),

@@ -31,7 +31,6 @@ import { writeStore } from "../../src/server/storage/open.js";
 import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { utf8, Writer } from "../../src/util/bytes.js";
 import { configOf } from "../server/http/harness.js";
-import { SLOW } from "../slow.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
 const PARTITIONS = 8;
@@ -336,7 +335,7 @@ test("the ready owners decide about the old rows of a stale store", async () => 
   assert.equal(await sound.values("users"), "b=1");
 });
 
-test("a backup notes a store whose readiness is that of another incarnation, or of other files", SLOW, async () => {
+test("a backup notes a store whose readiness is that of another incarnation, or of other files", async () => {
   const folder = temporaryFolder();
   const clocks = [[1n], [2n], [1n, "other files"], []] as const;
   const stores = clocks.map(([actor, identity], index) => {

@@ -8,7 +8,6 @@ import { gzipSync } from "node:zlib";
 import iconv from "iconv-lite";
 import { type RecordOptions, recordsOf } from "../../src/cli/import/records.js";
 import { openSource } from "../../src/cli/import/source.js";
-import { SLOW } from "../slow.js";
 import { temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
@@ -152,7 +151,7 @@ test("a record with a mistake is reported with its line, and the others are read
   assert.deepEqual([Object.keys(numbers.stored), numbers.troubles.length], [["7", "0.5"], 3]);
 });
 
-test("rows that are longer than what is parsed at once stay whole", SLOW, async () => {
+test("rows that are longer than what is parsed at once stay whole", async () => {
   const long = 'x,"y"\r\n'.repeat(15_000);
   const rows = Array.from({ length: 3000 }, (_, index) => `${index},"${index} ""quoted""\r\n"\r\n`).join("");
   const { stored, troubles } = await read(

@@ -7,7 +7,6 @@ import { gzipSync } from "node:zlib";
 import { Forecast } from "../../src/cli/import/forecast.js";
 import { recordsOf } from "../../src/cli/import/records.js";
 import { openSource } from "../../src/cli/import/source.js";
-import { SLOW } from "../slow.js";
 import { temporaryFolder } from "./harness.js";
 
 const OPTIONS = { key: ["id"], separator: ":", sort: undefined, value: undefined, type: "register", hasCells: false };
@@ -26,7 +25,7 @@ async function forecastOf(content: string | Buffer, read: number, resumed = 0): 
   return forecast;
 }
 
-test("a quarter of the records is a quarter of the import", SLOW, async () => {
+test("a quarter of the records is a quarter of the import", async () => {
   const array = JSON.stringify(IDS.map((id) => ({ id })));
   for (const content of [UNEVEN, gzipSync(UNEVEN), Buffer.from(UNEVEN, "utf16le"), array]) {
     for (const read of [300, 900, Infinity]) {

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ImportProgress } from "../../src/cli/import/progress.js";
 import { tokenOf } from "../../src/util/hash.js";
-import { SLOW } from "../slow.js";
 import { type BatchItem, FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
 const BATCH_RECORDS = 128;
@@ -82,7 +81,7 @@ test("no more records are under way than --concurrency allows", async (context) 
   assert.equal(furthest, 2);
 });
 
-test("at most 16,384 records are sent from the first one without a response on", SLOW, async (context) => {
+test("at most 16,384 records are sent from the first one without a response on", async (context) => {
   const last = 16_384 / BATCH_RECORDS;
   const { furthest } = await imported(context, { batches: last + 2, slow: 1, refused: last, concurrency: 4096 });
   assert.equal(furthest, last);
@@ -139,30 +138,26 @@ async function counting(context: TestContext) {
   return { checkpointFile: `${file}.murmur-import`, words, batches, scene, total };
 }
 
-test(
-  "a large file is sorted by token, and counts each record once when it is resumed within a window",
-  SLOW,
-  async (context) => {
-    const { checkpointFile, words, batches, scene, total } = await counting(context);
-    scene.batchesMax = 30;
-    assert.notEqual((await murmur(words)).code, 0);
-    const { place, records } = JSON.parse(readFileSync(checkpointFile, "utf8"));
-    assert.deepEqual([place.line, records], [1153, 1152], "the checkpoint lies after the windows of 128 and 1,024");
-    assert.ok(total() > records);
-    scene.batchesMax = Number.POSITIVE_INFINITY;
-    const resumed = await murmur([...words, "--resume"]);
-    assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records, total()], [0, 12_000, 12_000]);
-    for (const keys of batches) {
-      const tokens = keys.map((key) => tokenOf(Buffer.from(key)));
-      assert.deepEqual(
-        tokens,
-        tokens.toSorted((a, b) => (a < b ? -1 : 1)),
-      );
-    }
-  },
-);
+test("a large file is sorted by token, and counts each record once when it is resumed within a window", async (context) => {
+  const { checkpointFile, words, batches, scene, total } = await counting(context);
+  scene.batchesMax = 30;
+  assert.notEqual((await murmur(words)).code, 0);
+  const { place, records } = JSON.parse(readFileSync(checkpointFile, "utf8"));
+  assert.deepEqual([place.line, records], [1153, 1152], "the checkpoint lies after the windows of 128 and 1,024");
+  assert.ok(total() > records);
+  scene.batchesMax = Number.POSITIVE_INFINITY;
+  const resumed = await murmur([...words, "--resume"]);
+  assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records, total()], [0, 12_000, 12_000]);
+  for (const keys of batches) {
+    const tokens = keys.map((key) => tokenOf(Buffer.from(key)));
+    assert.deepEqual(
+      tokens,
+      tokens.toSorted((a, b) => (a < b ? -1 : 1)),
+    );
+  }
+});
 
-test("a checkpoint of an earlier release resumes with that release's batches", SLOW, async (context) => {
+test("a checkpoint of an earlier release resumes with that release's batches", async (context) => {
   const { checkpointFile, words, batches, scene } = await counting(context);
   scene.batchesMax = 1;
   await murmur(words);
@@ -174,29 +169,25 @@ test("a checkpoint of an earlier release resumes with that release's batches", S
   assert.deepEqual(batches, [Array.from({ length: 96 }, (_, index) => `k${404 + index}`)]);
 });
 
-test(
-  "in a sorted file the last record of a key wins, and rejected records are named in their order",
-  SLOW,
-  async (context) => {
-    const file = join(temporaryFolder(), "values.ndjson");
-    const lineOf = (_: unknown, index: number) =>
-      JSON.stringify({ id: index % 3000 === 7 ? undefined : `k${index % 900}`, index, padding: "x".repeat(150) });
-    writeFileSync(file, Array.from({ length: 7200 }, lineOf).join("\n"));
-    const node = await FakeNode.start();
-    context.after(() => node.stop());
-    const stored = new Map<string, number>();
-    node.instead = ({ body }, response) => {
-      const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
-      for (const { key, value } of writes) stored.set(key, JSON.parse(atob(value as string)).index);
-      reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
-      return true;
-    };
-    node.buckets = [];
-    const { stderr } = await murmur(["import", file, "--bucket", "users", "--key", "id", "--node", node.url]);
-    assert.deepEqual(
-      [...stderr.matchAll(/ndjson:(\d+):/g)].map(([, line]) => line),
-      ["8", "3008", "6008"],
-    );
-    assert.deepEqual(stored, new Map(Array.from({ length: 900 }, (_, index) => [`k${index}`, 6300 + index])));
-  },
-);
+test("in a sorted file the last record of a key wins, and rejected records are named in their order", async (context) => {
+  const file = join(temporaryFolder(), "values.ndjson");
+  const lineOf = (_: unknown, index: number) =>
+    JSON.stringify({ id: index % 3000 === 7 ? undefined : `k${index % 900}`, index, padding: "x".repeat(150) });
+  writeFileSync(file, Array.from({ length: 7200 }, lineOf).join("\n"));
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  const stored = new Map<string, number>();
+  node.instead = ({ body }, response) => {
+    const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
+    for (const { key, value } of writes) stored.set(key, JSON.parse(atob(value as string)).index);
+    reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
+    return true;
+  };
+  node.buckets = [];
+  const { stderr } = await murmur(["import", file, "--bucket", "users", "--key", "id", "--node", node.url]);
+  assert.deepEqual(
+    [...stderr.matchAll(/ndjson:(\d+):/g)].map(([, line]) => line),
+    ["8", "3008", "6008"],
+  );
+  assert.deepEqual(stored, new Map(Array.from({ length: 900 }, (_, index) => [`k${index}`, 6300 + index])));
+});

@@ -13,7 +13,6 @@ import { firstTopology } from "../../src/core/ring/topology.js";
 import type { StoreFacts } from "../../src/server/layout/cluster-view.js";
 import { Deadline } from "../eventually.js";
 import { configOf, startEdge } from "../server/http/harness.js";
-import { SLOW } from "../slow.js";
 import { murmur, temporaryFolder } from "./harness.js";
 
 const MIB = 1024 * 1024;
@@ -207,7 +206,7 @@ test("the status says what holds a change up, and promises no time meanwhile", a
   assert.match(await run("layout status"), /held up: .*voters n2, n3 do not answer: .*murmur log recover/);
 });
 
-test("edits that make no sense are refused, and stage nothing", SLOW, async (context) => {
+test("edits that make no sense are refused, and stage nothing", async (context) => {
   const { log, run } = await start(context);
   const refusals: readonly [string, RegExp][] = [
     ["add n9", /^1 .*n9 has not connected/],
@@ -299,7 +298,7 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   assert.match(await run("bucket create other --type counter"), /^4 .*n3 may have keys of other/);
 });
 
-test("a cluster file that is refused leaves the staged plan as it was", SLOW, async (context) => {
+test("a cluster file that is refused leaves the staged plan as it was", async (context) => {
   const { log, run, port } = await start(context);
   const file = join(temporaryFolder(), "cluster.yaml");
   const planFor = (...ids: string[]) => {

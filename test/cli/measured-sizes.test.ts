@@ -5,7 +5,6 @@ import { test } from "node:test";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { MEASURED_SIZES, sizeFindings } from "../../src/cli/monitoring/measured-sizes.js";
 import { startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 import { murmur } from "./harness.js";
 
 function reportOf(self: string, { nodes = 3, buckets = 1, connections = 1, storeBytes = 1 }): ClusterStatus {
@@ -42,18 +41,14 @@ test("the manual states the sizes past which the command warns", () => {
   );
 });
 
-test(
-  "murmur status warns of too many buckets, still exits with 0, and knows the size of the store",
-  SLOW,
-  async (context) => {
-    const node = await startOneNode(
-      `buckets: { ${Array.from({ length: 5001 }, (_, index) => `b${index}: {}`).join(", ")} }`,
-    );
-    context.after(() => node.stop());
-    const { code, stdout } = await murmur(["status", "--json", "--node", node.url]);
-    const { verdict, process } = JSON.parse(stdout);
-    assert.match(verdict.sentence, /^n1 has 5,001 buckets, .* docs\/planning\.md#limits/);
-    assert.deepEqual([code, verdict.level], [0, "warning"]);
-    assert.ok(process.storeBytes >= 4096 && process.storeBytes % 4096 === 0);
-  },
-);
+test("murmur status warns of too many buckets, still exits with 0, and knows the size of the store", async (context) => {
+  const node = await startOneNode(
+    `buckets: { ${Array.from({ length: 5001 }, (_, index) => `b${index}: {}`).join(", ")} }`,
+  );
+  context.after(() => node.stop());
+  const { code, stdout } = await murmur(["status", "--json", "--node", node.url]);
+  const { verdict, process } = JSON.parse(stdout);
+  assert.match(verdict.sentence, /^n1 has 5,001 buckets, .* docs\/planning\.md#limits/);
+  assert.deepEqual([code, verdict.level], [0, "warning"]);
+  assert.ok(process.storeBytes >= 4096 && process.storeBytes % 4096 === 0);
+});

@@ -7,7 +7,6 @@ import { encodeStorageKey } from "../../src/core/replica/storage-keys.js";
 import { backupsIn, filesOf, type NodeBackup } from "../../src/server/storage/backup-folder.js";
 import { connect, lockDirectory } from "../../src/server/storage/open.js";
 import { Table } from "../../src/server/storage/table.js";
-import { SLOW } from "../slow.js";
 import { Machine } from "./backup-machine.js";
 
 const NODES = ["n1", "n2"];
@@ -36,7 +35,7 @@ function backupFileOf(machine: Machine, node: string): string {
   return filesOf(machine.backups, node, backup?.nodes[node] as NodeBackup)[0] as string;
 }
 
-test("data are replaced only with --replace, and are then kept aside", SLOW, async () => {
+test("data are replaced only with --replace, and are then kept aside", async () => {
   const machine = await backedUp();
   await assertRefused(machine, /--replace moves them aside/);
   await machine.run("restore", ...NODES, "--replace");
@@ -44,7 +43,7 @@ test("data are replaced only with --replace, and are then kept aside", SLOW, asy
   assert.deepEqual([machine.tokensOf("n1")[0], machine.tokensOf(aside as string)[0]], [["old"], ["new"]]);
 });
 
-test("if one node runs, no node is restored, and none stays locked", SLOW, async () => {
+test("if one node runs, no node is restored, and none stays locked", async () => {
   const machine = await backedUp();
   const lock = lockDirectory(dirname(machine.storeOf("n2")));
   await assertRefused(machine, /is in use by another process/, "--replace").finally(() => lock.close());
@@ -57,7 +56,7 @@ test("if a file of one node's backup is missing, no node is restored", async () 
   await assertRefused(machine, /of n2 needs .*, which is missing/, "--replace");
 });
 
-test("a log that was left without its store does not come into the restored one", SLOW, async () => {
+test("a log that was left without its store does not come into the restored one", async () => {
   const machine = await backedUp();
   const store = machine.storeOf("n1");
   rmSync(store);

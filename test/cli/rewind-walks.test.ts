@@ -18,7 +18,6 @@ import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { pageToken } from "../../src/util/page-token.js";
 import { ArchivedCluster, readiness, timeAt } from "../server/archive/archived-cluster.js";
-import { SLOW } from "../slow.js";
 import { FakeNode, reply } from "./harness.js";
 
 const tokenOfKey = (key: string) => orderedToken(tokenOf(utf8(key)));
@@ -84,7 +83,7 @@ const CASES: [name: string, meanwhile: (cluster: ArchivedCluster) => unknown, vi
 ];
 
 for (const [name, meanwhile, visited] of CASES) {
-  test(`--until finds the mistake and counts the other records across ${name}`, SLOW, async (context) => {
+  test(`--until finds the mistake and counts the other records across ${name}`, async (context) => {
     const cluster = await afterMistake(context, meanwhile);
     const past = await open(context, cluster, { until: timeAt(80) });
     const spared: string[] = [];
@@ -99,7 +98,7 @@ for (const [name, meanwhile, visited] of CASES) {
   });
 }
 
-test("the archive cannot name the changed keys across a drop, a new layout or transactions", SLOW, async (context) => {
+test("the archive cannot name the changed keys across a drop, a new layout or transactions", async (context) => {
   const cluster = await afterMistake(context);
   const { source: start } = await open(context, cluster, {});
   const { bucket, coverage, folded } = (await open(context, cluster, { asOf: timeAt(80) })).source;
@@ -113,7 +112,7 @@ test("the archive cannot name the changed keys across a drop, a new layout or tr
   assert.equal(await obstacleWith({}), "other-layout");
 });
 
-test("the test of an undo folds only its own time, and decodes only the changed keys", SLOW, async (context) => {
+test("the test of an undo folds only its own time, and decodes only the changed keys", async (context) => {
   const cluster = await afterMistake(context);
   const past = await open(context, cluster, { until: timeAt(80) });
   const folds = context.mock.method(PointInTime.prototype, "open").mock;
@@ -127,7 +126,7 @@ test("the test of an undo folds only its own time, and decodes only the changed 
   assert.deepEqual(await namesOf(past.mistakes("users")), ["added", "damaged"]);
 });
 
-test("keys without the prefix are not decoded", SLOW, async (context) => {
+test("keys without the prefix are not decoded", async (context) => {
   const past = await open(context, await afterMistake(context), { prefix: "da" });
   const decodings = context.mock.method(past.source.bucket.lattice, "decode").mock;
   assert.deepEqual(await namesOf(differing(past.records("users"), undefined, () => {})), ["damaged"]);

@@ -15,7 +15,6 @@ import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { hashOfToken, parseTokens } from "../../src/server/edge/tokens.js";
 import { Certificate } from "../../src/server/system/certificate.js";
 import { isIssuer, readTlsFiles } from "../../src/server/system/tls.js";
-import { SLOW } from "../slow.js";
 import { murmurIn, temporaryFolder } from "./harness.js";
 
 const NODES =
@@ -254,7 +253,7 @@ test("a node measures the earlier of both ends, and warns once when its files st
   assert.match(warnings.join("\n"), /^missing: \S+n1\.key; .*cannot start again.*$/);
 });
 
-test("a company's authority signs, whatever its key, name and key identifier are", SLOW, async (context) => {
+test("a company's authority signs, whatever its key, name and key identifier are", async (context) => {
   const openssl = (cwd: string, words: string) => spawnSync("openssl", words.split(" "), { cwd, encoding: "utf8" });
   if (openssl(".", "version").status !== 0) return context.skip("OpenSSL is not installed");
   const authority =

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { type OneNode, startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";
 
 let node: OneNode;
@@ -52,25 +51,21 @@ const UNREADABLE: readonly [content: Buffer, message: RegExp][] = [
   [bytes("PK\x03\x04"), /a ZIP file.*unzip/s],
 ];
 
-test(
-  "a file that cannot be read is named whatever the options, also in gzip, and nothing is stored",
-  SLOW,
-  async () => {
-    const options = [
-      "--key id",
-      "--key id --columns id,note",
-      "--key note --from postgres-csv",
-      "--key id --encoding latin1",
-    ];
-    for (const [content, message] of UNREADABLE) {
-      for (const [at, each] of options.entries()) {
-        const { code, keys, stderr } = await load(at % 2 ? gzipSync(content) : content, each);
-        assert.deepEqual([code, keys], [2, []], stderr);
-        assert.match(stderr, message);
-      }
+test("a file that cannot be read is named whatever the options, also in gzip, and nothing is stored", async () => {
+  const options = [
+    "--key id",
+    "--key id --columns id,note",
+    "--key note --from postgres-csv",
+    "--key id --encoding latin1",
+  ];
+  for (const [content, message] of UNREADABLE) {
+    for (const [at, each] of options.entries()) {
+      const { code, keys, stderr } = await load(at % 2 ? gzipSync(content) : content, each);
+      assert.deepEqual([code, keys], [2, []], stderr);
+      assert.match(stderr, message);
     }
-  },
-);
+  }
+});
 
 test("a table is read although it begins like such a file", async () => {
   const titles = ["-- Users --", "/* Users */", "# Users", "Create table of users", "Insert into the list", "PGDMP"];

@@ -5,7 +5,6 @@ import { after, before, test } from "node:test";
 import type { CreateBucketOptions } from "../../src/client/admin/types.js";
 import { murmur } from "../cli/harness.js";
 import { type OneNode, startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 
 let node: OneNode;
 before(async () => {
@@ -18,7 +17,7 @@ after(() => node.stop());
 const settingsOf = async (bucket: string) =>
   (await node.db.listBuckets()).find(({ name }) => name === bucket)?.settings;
 
-test("thirty creations at once all succeed, also in a cluster that has just started", SLOW, async () => {
+test("thirty creations at once all succeed, also in a cluster that has just started", async () => {
   const results = await Promise.all(
     Array.from({ length: 30 }, (_, n) => node.db.createBucket(`b${n}`, { type: "set" })),
   );

@@ -16,7 +16,6 @@ import { LOST_SHARE } from "../../src/client/requests/retry.js";
 import type { ClientWorld } from "../../src/client/time/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { Deadline, eventually } from "../eventually.js";
-import { SLOW } from "../slow.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 import { SimWorld } from "./sim-world.js";
@@ -227,18 +226,14 @@ test("when a connection breaks, a write may have been applied, and a read goes t
   assert.deepEqual(who(cluster.node("n2").asked), ["n2 GET"]);
 });
 
-test(
-  "if all nodes are down, the call fails within its deadline, and a write was certainly not applied",
-  SLOW,
-  async () => {
-    await learned();
-    await Promise.all(cluster.nodes.map((node) => node.stop()));
-    await assert.rejects(db.bucket("b").get("k"), { name: "ConnectionError" });
-    const put = db.bucket("b").put("k", 1, { timeoutMs: 50 });
-    await assert.rejects(put, { name: "ConnectionError", mayHaveApplied: false, message: /ECONNREFUSED/ });
-    await Promise.all(cluster.nodes.map((node) => node.listen()));
-  },
-);
+test("if all nodes are down, the call fails within its deadline, and a write was certainly not applied", async () => {
+  await learned();
+  await Promise.all(cluster.nodes.map((node) => node.stop()));
+  await assert.rejects(db.bucket("b").get("k"), { name: "ConnectionError" });
+  const put = db.bucket("b").put("k", 1, { timeoutMs: 50 });
+  await assert.rejects(put, { name: "ConnectionError", mayHaveApplied: false, message: /ECONNREFUSED/ });
+  await Promise.all(cluster.nodes.map((node) => node.listen()));
+});
 
 test("after a partition, each owner gets the request once, because one of them may see a quorum; this costs no retry tokens", async () => {
   await learned({ limits: { retryTokensMax: 0, retryPercent: 0 } });

@@ -13,7 +13,6 @@ import { happens, pick, type Random, SeededRandom } from "../../src/util/seeded-
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { SEED } from "../seed.js";
-import { SLOW } from "../slow.js";
 import { type Fault, Scene } from "./faulty-addresses.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 
@@ -334,7 +333,7 @@ function runEpisode(call: (episode: Episode) => Promise<void>, fault: Fault, isN
 }
 
 /** The scene has no frames, so the run of all tests over frames need not repeat it. */
-const skip = SLOW.skip || OVER_HTTP.skip;
+const { skip } = OVER_HTTP;
 const KINDS = ["hangs", "dies", "refuses", "stranger", "proxy"] as const;
 const ROUNDS = KINDS.flatMap((kind) => [false, true].map((isAfter) => ({ kind, isAfter })));
 

@@ -4,7 +4,6 @@ import { after, before, type TestContext, test } from "node:test";
 import { ClusterClock } from "../../src/client/cluster/cluster-clock.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 import { SimWorld } from "./sim-world.js";
 
 let node: OneNode;
@@ -36,7 +35,7 @@ const valuesOf = (keys: string[]) =>
   Promise.all(keys.map(async (key) => (await node.db.bucket("plain").get(key)).value));
 const putOld = (keys: string[]) => Promise.all(keys.map((key) => node.db.bucket("plain").put(key, "old")));
 
-test("concurrent puts and deletes replace what another client has just written", SLOW, async (context) => {
+test("concurrent puts and deletes replace what another client has just written", async (context) => {
   for (const offsetMs of OFFSETS_MS) {
     const plain = (await clientOff(context, offsetMs)).db.bucket("plain");
     const keys = keysOf(`single ${offsetMs}`);
@@ -77,7 +76,7 @@ test("a cell that is put after a clear stays", async (context) => {
   }
 });
 
-test("a transaction commits, and counts once when a client with another clock repeats it", SLOW, async (context) => {
+test("a transaction commits, and counts once when a client with another clock repeats it", async (context) => {
   for (const offsetMs of OFFSETS_MS) {
     const items = {
       writes: keysOf(`${offsetMs}`).map((key) => ({ bucket: "accounts", key, value: 1, ifAbsent: true })),

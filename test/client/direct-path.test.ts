@@ -7,7 +7,6 @@ import { ClosedError, MurmurClient } from "../../src/client/client.js";
 import { CALL_END } from "../../src/client/tracing/channels.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 
 let node: OneNode;
 before(async () => {
@@ -69,7 +68,7 @@ test("a plain get is refused like any other, and the bucket that follows a drop 
   });
 });
 
-test("plain gets count toward the client's limit, and end when it is closed", SLOW, async () => {
+test("plain gets count toward the client's limit, and end when it is closed", async () => {
   const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000, limits: { requestsPendingMax: 2 } });
   const get = () => db.bucket("short").get("none");
   await becomeDirect(1, async () => void (await get()));
@@ -91,7 +90,7 @@ test("getMany reads a few registers directly, with the results that a batch give
   await assert.rejects(bucket.getMany(["json", { key: "json", sort: "1" }]), { code: "bad-request" });
 });
 
-test("a client at its limit has as many calls of getMany under way as of get", SLOW, async (context) => {
+test("a client at its limit has as many calls of getMany under way as of get", async (context) => {
   const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000, limits: { requestsPendingMax: 16 } });
   context.after(() => db.close());
   const getMany = () => db.bucket("short").getMany(["a", "b"]);
@@ -115,7 +114,7 @@ test("a small batch goes in a frame, and a large one over HTTP", async (context)
   assert.equal(await httpRequestsFor(33), 1);
 });
 
-test("getMany unwraps a counter although its bucket had registers at the client's last call", SLOW, async (context) => {
+test("getMany unwraps a counter although its bucket had registers at the client's last call", async (context) => {
   const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000 });
   context.after(() => db.close());
   const getMany = () => db.bucket("retyped").getMany(["k"]);

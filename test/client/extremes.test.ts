@@ -9,7 +9,6 @@ import { SimRandom } from "../../src/sim/random.js";
 import { checkOptions, checkSlowness, nodeOptions } from "../../src/testing/options.js";
 import { pick } from "../../src/util/seeded-random.js";
 import { TIMER_MS_MAX } from "../../src/util/text.js";
-import { SLOW } from "../slow.js";
 import { CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 
 const NUMBERS = [
@@ -94,7 +93,7 @@ async function setUp(seed: string) {
   return { cluster, world, ends, random: new SimRandom(seed) };
 }
 
-test("each option of each call takes its extremes", SLOW, async (context) => {
+test("each option of each call takes its extremes", async (context) => {
   const { cluster, world, ends } = await setUp("calls");
   const limits = { unavailableRestMs: 0, retryPercent: 100 };
   const db = new MurmurClient({ nodes: cluster.urls, limits, coalesceMs: 1 }, world);
@@ -107,7 +106,7 @@ test("each option of each call takes its extremes", SLOW, async (context) => {
   }
 });
 
-test("each limit of a client takes its extremes, beside random ones of others", SLOW, async (context) => {
+test("each limit of a client takes its extremes, beside random ones of others", async (context) => {
   const { cluster, world, ends, random } = await setUp("limits");
   context.after(() => cluster.stop());
   const names = Object.keys(CLIENT_LIMITS);

@@ -9,7 +9,6 @@ import { type Bucket, MurmurClient, type WatchedChange } from "../../src/client/
 import { REAL_WORLD } from "../../src/client/time/world.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 import { SimWorld } from "./sim-world.js";
 
 const READERS_MAX = 70;
@@ -50,7 +49,7 @@ async function next(watch: AsyncGenerator<WatchedChange, void>, count = 1): Prom
 
 const namesOf = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => `${prefix}${index}`);
 
-test("a job that handles a few changes in each run gets through a feed and a listing", SLOW, async () => {
+test("a job that handles a few changes in each run gets through a feed and a listing", async () => {
   for (const name of ["plain", "rows"]) {
     const bucket = node.db.bucket(name);
     const before = await cursorOf(bucket);
@@ -93,7 +92,7 @@ test("readers that wait take no connection or place from other calls", async (co
   await untilReaders(0);
 });
 
-test("more watches of rows than a node takes readers share one, which ends with their streams", SLOW, async () => {
+test("more watches of rows than a node takes readers share one, which ends with their streams", async () => {
   const rows = node.db.bucket("rows");
   const rooms = namesOf("room", READERS_MAX + 10);
   const seen: unknown[] = [];
@@ -107,23 +106,19 @@ test("more watches of rows than a node takes readers share one, which ends with 
   await untilReaders(0);
 });
 
-test(
-  "the watch of a row gets more and larger cells than a batch takes, and a clear before its survivors",
-  SLOW,
-  async () => {
-    const rows = node.db.bucket("rows");
-    await rows.put("wide", 1, { sort: "first" });
-    const [watch, witness] = [rows.watch("wide"), rows.watch("wide", { sort: "c29" })];
-    assert.deepEqual([...(await next(watch, 2)), ...(await next(witness))], ["reset", "put first", "delete c29"]);
-    const sorts = namesOf("c", 30);
-    await rows.clearCells("wide");
-    for (const [index, sort] of sorts.entries()) await rows.put("wide", "x".repeat(index < 3 ? 600_000 : 1), { sort });
-    await eventually(async () => (await next(witness))[0] === "put c29");
-    const [first, ...others] = await next(watch, 31);
-    assert.deepEqual([first, new Set(others)], ["clear", new Set(sorts.map((sort) => `put ${sort}`))]);
-    await Promise.all([watch.return(), witness.return()]);
-  },
-);
+test("the watch of a row gets more and larger cells than a batch takes, and a clear before its survivors", async () => {
+  const rows = node.db.bucket("rows");
+  await rows.put("wide", 1, { sort: "first" });
+  const [watch, witness] = [rows.watch("wide"), rows.watch("wide", { sort: "c29" })];
+  assert.deepEqual([...(await next(watch, 2)), ...(await next(witness))], ["reset", "put first", "delete c29"]);
+  const sorts = namesOf("c", 30);
+  await rows.clearCells("wide");
+  for (const [index, sort] of sorts.entries()) await rows.put("wide", "x".repeat(index < 3 ? 600_000 : 1), { sort });
+  await eventually(async () => (await next(witness))[0] === "put c29");
+  const [first, ...others] = await next(watch, 31);
+  assert.deepEqual([first, new Set(others)], ["clear", new Set(sorts.map((sort) => `put ${sort}`))]);
+  await Promise.all([watch.return(), witness.return()]);
+});
 
 test("watches see keys, cells and single siblings expire, although the client's clock is wrong", async (context) => {
   const world = { ...REAL_WORLD, wallMs: () => Date.now() - 3_600_000 };

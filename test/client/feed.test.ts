@@ -12,7 +12,6 @@ import { murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { RawClient } from "../server/redis/harness.js";
-import { SLOW } from "../slow.js";
 
 /** The settings of each bucket, a write that fits it, and the value that a change then has. */
 const TYPES = {
@@ -110,26 +109,22 @@ test("keys that are larger than the response to a batch are listed and watched",
   await watch.return();
 });
 
-test(
-  "a reader that stops after any change of a listing goes on from its cursor, and misses nothing",
-  SLOW,
-  async () => {
-    const wide = node.db.bucket("wide");
-    const cells = [1, 9, 2, 1, 5, 1].flatMap((count, key) =>
-      Array.from({ length: count }, (_, at) => [`k${key}`, `s${at}`]),
-    );
-    for (const [key = "", sort] of cells) await wide.put(key, 1, { sort });
-    const all = await allChanges(wide, { limit: 4 });
-    const expected = ["reset", ...cells.map(([key, sort]) => `put ${key} ${sort} 1`)].sort();
-    assert.deepEqual(briefly(all).sort(), expected);
-    for (const [index, { cursor }] of all.entries()) {
-      const rest = briefly(await allChanges(wide, { after: cursor, limit: 3 }));
-      assert.deepEqual([...new Set([...briefly(all.slice(0, index + 1)), ...rest])].sort(), expected);
-      assert.ok(!rest.includes("reset"));
-    }
-    assert.equal(briefly(await allChanges(wide, { key: "k1", limit: 4 })).length, 1 + 9);
-  },
-);
+test("a reader that stops after any change of a listing goes on from its cursor, and misses nothing", async () => {
+  const wide = node.db.bucket("wide");
+  const cells = [1, 9, 2, 1, 5, 1].flatMap((count, key) =>
+    Array.from({ length: count }, (_, at) => [`k${key}`, `s${at}`]),
+  );
+  for (const [key = "", sort] of cells) await wide.put(key, 1, { sort });
+  const all = await allChanges(wide, { limit: 4 });
+  const expected = ["reset", ...cells.map(([key, sort]) => `put ${key} ${sort} 1`)].sort();
+  assert.deepEqual(briefly(all).sort(), expected);
+  for (const [index, { cursor }] of all.entries()) {
+    const rest = briefly(await allChanges(wide, { after: cursor, limit: 3 }));
+    assert.deepEqual([...new Set([...briefly(all.slice(0, index + 1)), ...rest])].sort(), expected);
+    assert.ok(!rest.includes("reset"));
+  }
+  assert.equal(briefly(await allChanges(wide, { key: "k1", limit: 4 })).length, 1 + 9);
+});
 
 test("a feed begins in a bucket that has data, selects by prefix, and tells when its cursor has expired", async () => {
   const bucket = node.db.bucket("orders");
@@ -239,7 +234,7 @@ test("murmur changes prints values as they are stored, and goes on from its curs
   assert.equal(readFileSync(file, "utf8"), "my notes");
 });
 
-test("examples/search.js keeps its index in step from one run to the next", SLOW, async () => {
+test("examples/search.js keeps its index in step from one run to the next", async () => {
   const articles = node.db.bucket("articles");
   const program = fileURLToPath(new URL("../../../examples/search.js", import.meta.url));
   const cwd = temporaryFolder();

@@ -6,7 +6,6 @@ import { MurmurClient } from "../../src/client/client.js";
 import * as errors from "../../src/client/errors.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
-import { SLOW } from "../slow.js";
 import { FakeCluster, LONG_MS } from "./fake-cluster.js";
 
 const SECRET = "s3cret";
@@ -27,7 +26,7 @@ test("instanceof holds across copies of the client, and still tells classes apar
   assert.deepEqual([new Own({ code: "own", detail: "" }) instanceof Own, all[0] instanceof Own], [true, false]);
 });
 
-test("a token may end with a line break, and inspect shows it on no kind of connection", SLOW, async (context) => {
+test("a token may end with a line break, and inspect shows it on no kind of connection", async (context) => {
   const cluster = await FakeCluster.start(1);
   context.after(() => cluster.stop());
   const node = cluster.node("n1");

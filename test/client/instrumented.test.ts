@@ -7,17 +7,12 @@ import { promisify } from "node:util";
 import { writeTokens } from "../../src/testing/tokens.js";
 import { temporaryFolder } from "../cli/harness.js";
 import { startOneNode } from "../one-node.js";
-import { SLOW } from "../slow.js";
 
 const PROGRAM = fileURLToPath(new URL("./instrumented-program.js", import.meta.url));
 
-test(
-  "conditions, types, tokens and traces are right under OpenTelemetry's HTTP instrumentation",
-  SLOW,
-  async (context) => {
-    const { file, tokens } = writeTokens(temporaryFolder(), { program: ["admin"] });
-    const node = await startOneNode(`security: { tokensFile: ${JSON.stringify(file)} }`);
-    context.after(() => node.stop());
-    await promisify(execFile)(process.execPath, [PROGRAM, node.url, tokens.program as string]);
-  },
-);
+test("conditions, types, tokens and traces are right under OpenTelemetry's HTTP instrumentation", async (context) => {
+  const { file, tokens } = writeTokens(temporaryFolder(), { program: ["admin"] });
+  const node = await startOneNode(`security: { tokensFile: ${JSON.stringify(file)} }`);
+  context.after(() => node.stop());
+  await promisify(execFile)(process.execPath, [PROGRAM, node.url, tokens.program as string]);
+});

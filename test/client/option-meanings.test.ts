@@ -10,7 +10,6 @@ import type { ServerResponse } from "node:http";
 import { after, before, test } from "node:test";
 import { forgetWarnings, OPTION_NAMES } from "../../src/client/checks/option-checks.js";
 import { BadRequestError, type Bucket, MurmurClient } from "../../src/client/client.js";
-import { SLOW } from "../slow.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 
 /** What options ask for. `harmless`: no result depends on it, in a call that does not take it. */
@@ -258,12 +257,12 @@ test("the tables have each option and each call of the client", () => {
 });
 
 for (const [call, [matters, run]] of Object.entries(CALLS)) {
-  test(`each option of ${call} works, is harmless, or is refused`, SLOW, async () => {
+  test(`each option of ${call} works, is harmless, or is refused`, async () => {
     assert.deepEqual(await mistakesOf(matters, (options) => run(db.bucket("b"), options, db)), []);
   });
 }
 
-test("each option of the constructor works, is harmless, or is refused", SLOW, async () => {
+test("each option of the constructor works, is harmless, or is refused", async () => {
   const run = async (options: never) => {
     const other = new MurmurClient(spread({ nodes: cluster.urls, timeoutMs: 60_000 }, options));
     try {

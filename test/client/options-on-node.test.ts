@@ -12,7 +12,6 @@ import { type RunningNode, type StartOutcome, startNode } from "../../src/server
 import { freePorts } from "../../src/testing/processes.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
-import { SLOW } from "../slow.js";
 import { FakeCluster, problem, reply } from "./fake-cluster.js";
 
 const BUCKETS = `
@@ -139,7 +138,7 @@ test("countCells adds up the counts of several requests", () =>
     assert.equal(await client.bucket("b").countCells("k"), 42);
   }));
 
-test("deleteAllCells deletes all cells of each type, and deleteCells one page", SLOW, async () => {
+test("deleteAllCells deletes all cells of each type, and deleteCells one page", async () => {
   const sorts = Array.from({ length: 230 }, (_, index) => String(1000 + index));
   for (const name of Object.keys(WRITES) as (keyof typeof WRITES)[]) {
     const bucket = db.bucket(name);

@@ -11,7 +11,6 @@ import { happens, pick, SeededRandom } from "../../src/util/seeded-random.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { PATIENCE_MS } from "../patience.js";
-import { SLOW } from "../slow.js";
 
 let node: OneNode;
 before(async () => {
@@ -53,40 +52,36 @@ test("a session has the calls on one key of every type, and no others", async ()
   assert.equal("keys" in row, false);
 });
 
-test(
-  "at the only replica no call finds its session ahead, with any context, idempotency key or repetition",
-  SLOW,
-  async () => {
-    const random = new SeededRandom("sessions");
-    const session = node.db.session();
-    for (const name of ["b", "siblings", "counter", "set", "map"]) {
-      const bucket = session.bucket(name);
-      const contexts: string[] = [];
-      for (let step = 0; step < 40; step++) {
-        const key = `mixed ${step >> 3}`;
-        if (step % 8 === 0) contexts.length = 0;
-        const context = happens(random, 0.5) ? contexts.at(pick(random, [-1, -2])) : undefined;
-        const options = { context, idempotencyKey: happens(random, 0.4) ? `id-${step}` : undefined };
-        const part = pick(random, ["a", "b"]);
-        const removes = happens(random, 0.4);
-        const change = () => {
-          if (name === "counter") return bucket.add(key, 1, options);
-          if (name === "set") return bucket.editSet(key, removes ? { remove: [part] } : { add: [part] }, options);
-          if (name !== "map") return bucket.put(key, step, options);
-          return bucket.editMap(key, removes ? { remove: [part] } : { counters: { [part]: 1 } }, options);
-        };
-        const write = happens(random, 0.3) ? () => bucket.delete(key, options) : change;
-        for (let times = pick(random, [1, 1, 2]); times > 0; times--) {
-          await write().catch((error) => assert.equal(error.code, "outdated-context", error.message));
-          const read = await bucket.get(key);
-          contexts.push(read.context);
-          const what = `${name}, step ${step}, ${write === change ? "change" : "delete"} ${JSON.stringify(options)}`;
-          assert.equal(read.reset, undefined, what);
-        }
+test("at the only replica no call finds its session ahead, with any context, idempotency key or repetition", async () => {
+  const random = new SeededRandom("sessions");
+  const session = node.db.session();
+  for (const name of ["b", "siblings", "counter", "set", "map"]) {
+    const bucket = session.bucket(name);
+    const contexts: string[] = [];
+    for (let step = 0; step < 40; step++) {
+      const key = `mixed ${step >> 3}`;
+      if (step % 8 === 0) contexts.length = 0;
+      const context = happens(random, 0.5) ? contexts.at(pick(random, [-1, -2])) : undefined;
+      const options = { context, idempotencyKey: happens(random, 0.4) ? `id-${step}` : undefined };
+      const part = pick(random, ["a", "b"]);
+      const removes = happens(random, 0.4);
+      const change = () => {
+        if (name === "counter") return bucket.add(key, 1, options);
+        if (name === "set") return bucket.editSet(key, removes ? { remove: [part] } : { add: [part] }, options);
+        if (name !== "map") return bucket.put(key, step, options);
+        return bucket.editMap(key, removes ? { remove: [part] } : { counters: { [part]: 1 } }, options);
+      };
+      const write = happens(random, 0.3) ? () => bucket.delete(key, options) : change;
+      for (let times = pick(random, [1, 1, 2]); times > 0; times--) {
+        await write().catch((error) => assert.equal(error.code, "outdated-context", error.message));
+        const read = await bucket.get(key);
+        contexts.push(read.context);
+        const what = `${name}, step ${step}, ${write === change ? "change" : "delete"} ${JSON.stringify(options)}`;
+        assert.equal(read.reset, undefined, what);
       }
     }
-  },
-);
+  }
+});
 
 test("a bucket of a session keeps its schema and its type", async () => {
   const users = node.db.session().bucket("users", { schema: z.object({ name: z.string().default("Ada") }) });
@@ -193,25 +188,21 @@ async function cookieAfterPuts(keys: readonly string[], cookies: readonly string
 
 const SAVED_KEYS = Array.from({ length: 320 }, (_, index) => `key-${index}`);
 
-test(
-  "any number of overlapping saves leave 1 KB of cookies, and whichever arrives last covers their keys",
-  SLOW,
-  async () => {
-    const jar = new Map<string, string>();
-    for (const key of SAVED_KEYS) {
-      const { name, value } = await cookieAfterPuts([key]);
-      jar.set(name, value);
-      assert.ok(needsQuorum(callWith([value], key)));
-    }
-    assert.ok(SAVED_KEYS.every((key) => needsQuorum(callWith(jar.values(), key))));
+test("any number of overlapping saves leave 1 KB of cookies, and whichever arrives last covers their keys", async () => {
+  const jar = new Map<string, string>();
+  for (const key of SAVED_KEYS) {
+    const { name, value } = await cookieAfterPuts([key]);
+    jar.set(name, value);
+    assert.ok(needsQuorum(callWith([value], key)));
+  }
+  assert.ok(SAVED_KEYS.every((key) => needsQuorum(callWith(jar.values(), key))));
 
-    const ofMany = await cookieAfterPuts(SAVED_KEYS.slice(0, 5), [...jar.values()]);
-    assert.ok(SAVED_KEYS.every((key) => needsQuorum(callWith([ofMany.value], key))));
-    jar.set(ofMany.name, ofMany.value);
-    assert.equal(jar.size, 33);
-    assert.ok([...jar].map((pair) => pair.join("=")).join("; ").length <= 1000);
-  },
-);
+  const ofMany = await cookieAfterPuts(SAVED_KEYS.slice(0, 5), [...jar.values()]);
+  assert.ok(SAVED_KEYS.every((key) => needsQuorum(callWith([ofMany.value], key))));
+  jar.set(ofMany.name, ofMany.value);
+  assert.equal(jar.size, 33);
+  assert.ok([...jar].map((pair) => pair.join("=")).join("; ").length <= 1000);
+});
 
 test("the cookie of a save leaves most other keys to one replica, and ends with the session's ttl", async () => {
   const { value, maxAgeMs } = await cookieAfterPuts(["one"]);

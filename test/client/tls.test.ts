@@ -10,7 +10,6 @@ import { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { makeAuthority, makeCertificate } from "../certificates.js";
 import { Deadline, eventually } from "../eventually.js";
-import { SLOW } from "../slow.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 import { SimWorld } from "./sim-world.js";
@@ -105,7 +104,7 @@ test("options that mix http and https are refused", () => {
   }
 });
 
-test("an address in the certificate is accepted, also where Node.js refuses all of them", SLOW, async (context) => {
+test("an address in the certificate is accepted, also where Node.js refuses all of them", async (context) => {
   context.mock.method(nodeTls, "checkServerIdentity", () => new Error("refused by Node.js"));
   const db = new SimWorld().client({ nodes: cluster.urls, ca });
   await db.bucket("users").put("ada", 1);

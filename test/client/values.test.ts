@@ -4,7 +4,6 @@ import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { decodeValue, encodeValue } from "../../src/client/values/values.js";
-import { SLOW } from "../slow.js";
 
 const circle: { self?: unknown } = {};
 circle.self = [circle];
@@ -105,7 +104,7 @@ test("bytes share no memory with others, neither those sent nor those received",
   assert.deepEqual(encodeValue(runInNewContext("new Uint8Array([1, 2])")).bytes, Uint8Array.of(1, 2));
 });
 
-test("every string and every list of bytes is kept or refused", SLOW, () => {
+test("every string and every list of bytes is kept or refused", () => {
   const kept = (value: unknown) => {
     const { bytes, contentType } = encodeValue(value);
     assert.deepEqual(decodeValue(bytes, contentType), value);

@@ -10,7 +10,6 @@ import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
 import type { WriteRequest } from "../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { utf8 } from "../../src/util/bytes.js";
-import { SLOW } from "../slow.js";
 import { IndexedCluster, NO_REPAIRS, putOf } from "./indexed-cluster.js";
 
 const FEW = 200;
@@ -85,7 +84,7 @@ function costsWith(members: number): Map<string, number> {
   return costs;
 }
 
-test("the calls of the recipes for followers and a leaderboard cost the same at any size", SLOW, (context) => {
+test("the calls of the recipes for followers and a leaderboard cost the same at any size", (context) => {
   const [few, many] = [costsWith(FEW), costsWith(MANY)];
   for (const [name, bytes] of few) {
     const line = `${name}: ${bytes} bytes with ${FEW} members, ${many.get(name)} with ${MANY}`;

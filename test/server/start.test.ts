@@ -13,7 +13,6 @@ import { factsOf, type RunningNode, type StartOutcome, startNode } from "../../s
 import { freePorts } from "../../src/testing/processes.js";
 import { Deadline } from "../eventually.js";
 import { PATIENT, withPace } from "../patience.js";
-import { SLOW } from "../slow.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-start-"));
 after(() => rmSync(folder, { recursive: true }));
@@ -117,7 +116,7 @@ test("a node that the others refuse stops completely", async () => {
   await assert.rejects(fetch(`http://127.0.0.1:${ports[2]}/health/live`));
 });
 
-test("a node that the others refuse answers no client", SLOW, async () => {
+test("a node that the others refuse answers no client", async () => {
   const ports = await freePorts(4);
   const nodes = ["n1", "n2"].map(
     (id, index) => `{ id: ${id}, host: 127.0.0.1, http: ${ports[2 * index]}, peer: ${ports[2 * index + 1]} }`,

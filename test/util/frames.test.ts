@@ -4,7 +4,6 @@ import fc from "fast-check";
 import { SimRandom } from "../../src/sim/random.js";
 import { FRAME_HEADER_BYTES, FrameParser, type ParsedFrames, packFrames } from "../../src/util/frames.js";
 import { below } from "../../src/util/seeded-random.js";
-import { SLOW } from "../slow.js";
 
 const PAYLOAD_BYTES_MAX = 40_000;
 
@@ -84,7 +83,7 @@ test("a damaged stream gives the same frames and the same error, however it is c
   );
 });
 
-test("forty thousand mutated frames never crash the parser nor give a wrong payload", SLOW, () => {
+test("forty thousand mutated frames never crash the parser nor give a wrong payload", () => {
   const random = new SimRandom("mutated frames");
   let refused = 0;
   for (let round = 0; round < 40_000; round++) {

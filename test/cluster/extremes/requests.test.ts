@@ -3,10 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { REQUEST_BYTES_MAX } from "../../../src/util/request-frames.js";
-import { SLOW } from "../../slow.js";
 import { withNodes } from "./sweep.js";
 
-test("nodes answer extreme durations and frames, and serve on", SLOW, (context) =>
+test("nodes answer extreme durations and frames, and serve on", (context) =>
   withNodes(context, async (sender) => {
     const get = { method: "GET", target: "/v1/buckets/register/keys/none", headers: {}, body: NO_BYTES };
     assert.equal(await sender.overHttp({ ...get, target: `${get.target}?hedge=600h` }), 404);
@@ -27,5 +26,4 @@ test("nodes answer extreme durations and frames, and serve on", SLOW, (context) 
     assert.equal(await sender.inFrame({ ...get, target: "" }), 400);
     assert.equal(await sender.inFrame({ ...get, target: `/${long}` }), 414);
     assert.equal(await sender.inFrame({ ...get, method: "PUT", body: utf8(long) }), 204);
-  }),
-);
+  }));

@@ -12,7 +12,6 @@ import { ALL_AGREEMENTS } from "../../../src/core/replica/agreement/acceptor.js"
 import { ALL_RECORDS, ownKey, ownRecord } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8, Writer } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 
 const KEY = { bucket: "locks", key: utf8("daily"), timeoutMs: 2000 } as const;
 
@@ -125,7 +124,7 @@ test("the owner of the queue is killed: another one makes the changes, with one 
   }
 });
 
-test("an owner with a new disk takes part again after a minute, and knows what was decided", SLOW, () => {
+test("an owner with a new disk takes part again after a minute, and knows what was decided", () => {
   const cluster = clusterOf();
   assert.equal(kindOf(put(cluster, "n1", "a")), "ok");
   cluster.crash("n1");

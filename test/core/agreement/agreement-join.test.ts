@@ -6,10 +6,9 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { put } from "../feed/feed-cluster.js";
 
-test("an old copy asks the other owners without a pause between them, however many they are", SLOW, () => {
+test("an old copy asks the other owners without a pause between them, however many they are", () => {
   const cluster = new SimCluster({ seed: 1, nodes: 8, partitions: 32, types: [AGREED_BUCKET] });
   cluster.startAll(5000);
   const write = { bucket: AGREED_BUCKET, op: put("1"), context: EMPTY_CONTEXT, timeoutMs: 2000 };

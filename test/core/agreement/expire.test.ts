@@ -15,7 +15,6 @@ import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { below, between, happens, pick } from "../../../src/util/seeded-random.js";
 import { SEED } from "../../seed.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
-import { SLOW } from "../../slow.js";
 import { FeedCluster, Follower } from "../feed/feed-cluster.js";
 import { putOf } from "../indexed-cluster.js";
 import { LIMITS, recordsOfAll } from "../replica/tombstone-cluster.js";
@@ -64,7 +63,7 @@ for (const [observer, finds] of Object.entries(OBSERVERS)) {
   });
 }
 
-test("a range through many cells that are due can answer with a part, and skips no living cell", SLOW, () => {
+test("a range through many cells that are due can answer with a part, and skips no living cell", () => {
   for (const isReverse of [false, true]) {
     // Under this limit a range responds after its first page, as it does when its time is mostly over.
     const limits = { reapIntervalMs: HOUR_MS, listRowsMax: 100 };
@@ -247,7 +246,7 @@ function walk(seed: string): number {
   return checker.expiries.size;
 }
 
-test("in random walks with jumping clocks, values expire on time and never come back", SLOW, () => {
+test("in random walks with jumping clocks, values expire on time and never come back", () => {
   let expiries = 0;
   for (let index = 0; index < WALKS; index++) expiries += walk(`${SEED}/${index}`);
   assert.ok(expiries > WALKS, `only ${expiries} expiries were seen`);

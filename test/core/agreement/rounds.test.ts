@@ -7,7 +7,6 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Topology } from "../../../src/core/ring/topology.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
-import { SLOW } from "../../slow.js";
 import { BusyCluster, HOT, idOf } from "./busy-cluster.js";
 import { kindOf, putOf, QUORUM } from "./transactions/transaction-cluster.js";
 
@@ -23,7 +22,7 @@ test("a slow round is waited for", () => {
   assert.deepEqual([countOf(messages, "prepare"), countOf(messages, "accept")], [0, 2]);
 });
 
-test("a write through a distant node does not starve, with an id, without, or in a transaction", SLOW, () => {
+test("a write through a distant node does not starve, with an id, without, or in a transaction", () => {
   const cluster = new BusyCluster();
   const [near, , far] = cluster.owners;
   cluster.network.distanceMs = (from, to) => (from === far || to === far ? 20 : 0);

@@ -6,7 +6,6 @@ import { type Declarations, NO_FEATURES } from "../../../src/core/config/bucket-
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
 import type { Topology } from "../../../src/core/ring/topology.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { SLOW } from "../../slow.js";
 import { founded, propose, settle } from "./logged-cluster.js";
 
 const FEED_ON: FeatureChange = { kind: "feed-on", bucket: "orders" };
@@ -68,7 +67,7 @@ for (const nodes of [1, 3]) {
   });
 }
 
-test("nothing is altered while a member runs an earlier release or has not shown its release", SLOW, () => {
+test("nothing is altered while a member runs an earlier release or has not shown its release", () => {
   const cluster = new SimCluster({ seed: 1, hasLog: true, types: ["register"], bucket: { feed: true } });
   cluster.network.lacking.set("n3", ["feed", "indexes"]);
   cluster.startAll();

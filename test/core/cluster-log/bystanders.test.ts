@@ -10,7 +10,6 @@ import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { layoutFor } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
-import { SLOW } from "../../slow.js";
 import { DELETE, putOf, readOf, write } from "../replica/tombstone-cluster.js";
 import { founded, propose, settle, stateOf } from "./logged-cluster.js";
 
@@ -50,7 +49,7 @@ test("a node is spared only if nothing changes in its partitions, and a majority
   assert.deepEqual(spared([bystander], { ...next, members }), []);
 });
 
-test("a change waits for a dead owner of a moving partition, though that owner stays", SLOW, () => {
+test("a change waits for a dead owner of a moving partition, though that owner stays", () => {
   const { cluster, next, stayer, bystander } = scene();
   cluster.crash(stayer);
   assert.equal(propose(cluster, bystander, { kind: "plan", layout: next, dead: [] }).kind, "done");
@@ -58,37 +57,33 @@ test("a change waits for a dead owner of a moving partition, though that owner s
   assert.equal(cluster.topology.phase, "copy");
 });
 
-test(
-  "a node that is cut off during a whole change serves nothing outdated, and its hints reach the new owners",
-  SLOW,
-  () => {
-    const { cluster, next, leaver, stayer, bystander } = scene();
-    const [changed, deleted, hinted] = KEYS.filter((key) => ownersOf(next, key).includes("n7")) as [
-      string,
-      string,
-      string,
-    ];
-    const others = cluster.ids.filter((id) => id !== bystander);
-    cluster.network.partition([[bystander], others]);
-    cluster.run(5000);
-    assert.equal(propose(cluster, stayer, { kind: "plan", layout: next, dead: [] }).kind, "done");
-    cluster.runUntil(() => isOver(cluster, stayer));
-    assert.ok(write(cluster, stayer, changed, putOf("after"), "ALL").ok);
-    assert.ok(write(cluster, stayer, deleted, DELETE, "ALL").ok);
-    assert.ok(write(cluster, bystander, hinted, putOf("hinted"), "ANY").ok);
-    cluster.network.heal();
-    // It asks the owners of the old layout, until it has learnt the new one.
-    for (let tries = 0; tries < 20; tries++) {
-      const read = { bucket: "b", key: utf8(changed), timeoutMs: 100, hedge: DEFAULT_HEDGE, readRepair: true };
-      const outcome = cluster.read(bystander, { ...read, level: "ONE" });
-      if (outcome.ok) assert.equal(Buffer.from(outcome.view.contents[0]?.value ?? []).toString(), "after");
-      cluster.run(20);
-    }
-    settle(cluster);
-    const expected = (key: string) => ({ [changed]: "after", [hinted]: "hinted" })[key] ?? "before";
-    for (const key of KEYS) assert.equal(readOf(cluster, bystander, key), key === deleted ? undefined : expected(key));
-    assert.deepEqual(cluster.member(bystander).hints(), []);
-    assert.ok(!cluster.members.includes(leaver));
-    assert.equal(whyDiverged(cluster), undefined);
-  },
-);
+test("a node that is cut off during a whole change serves nothing outdated, and its hints reach the new owners", () => {
+  const { cluster, next, leaver, stayer, bystander } = scene();
+  const [changed, deleted, hinted] = KEYS.filter((key) => ownersOf(next, key).includes("n7")) as [
+    string,
+    string,
+    string,
+  ];
+  const others = cluster.ids.filter((id) => id !== bystander);
+  cluster.network.partition([[bystander], others]);
+  cluster.run(5000);
+  assert.equal(propose(cluster, stayer, { kind: "plan", layout: next, dead: [] }).kind, "done");
+  cluster.runUntil(() => isOver(cluster, stayer));
+  assert.ok(write(cluster, stayer, changed, putOf("after"), "ALL").ok);
+  assert.ok(write(cluster, stayer, deleted, DELETE, "ALL").ok);
+  assert.ok(write(cluster, bystander, hinted, putOf("hinted"), "ANY").ok);
+  cluster.network.heal();
+  // It asks the owners of the old layout, until it has learnt the new one.
+  for (let tries = 0; tries < 20; tries++) {
+    const read = { bucket: "b", key: utf8(changed), timeoutMs: 100, hedge: DEFAULT_HEDGE, readRepair: true };
+    const outcome = cluster.read(bystander, { ...read, level: "ONE" });
+    if (outcome.ok) assert.equal(Buffer.from(outcome.view.contents[0]?.value ?? []).toString(), "after");
+    cluster.run(20);
+  }
+  settle(cluster);
+  const expected = (key: string) => ({ [changed]: "after", [hinted]: "hinted" })[key] ?? "before";
+  for (const key of KEYS) assert.equal(readOf(cluster, bystander, key), key === deleted ? undefined : expected(key));
+  assert.deepEqual(cluster.member(bystander).hints(), []);
+  assert.ok(!cluster.members.includes(leaver));
+  assert.equal(whyDiverged(cluster), undefined);
+});

@@ -11,7 +11,6 @@ import { StorageDamage } from "../../../src/core/ports.js";
 import { whyNoLeader } from "../../../src/sim/invariants.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
 import {
   clusterLogOf,
@@ -25,7 +24,7 @@ import {
   votersOf,
 } from "./logged-cluster.js";
 
-test("a new bucket does not send the others to any node, also while writes go on", SLOW, () => {
+test("a new bucket does not send the others to any node, also while writes go on", () => {
   const buckets = Object.fromEntries(Array.from({ length: 200 }, (_, number) => [`tenant${number}`, {}]));
   const cluster = founded({ nodes: 7, buckets, commitMs: 3 });
   let longest = 0;

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Raft } from "../../../src/core/cluster-log/raft.js";
-import { SLOW } from "../../slow.js";
 import { mutatedRaft, RAFT_MUTANTS } from "./raft-mutants.js";
 import { Group, walk } from "./walk.js";
 
@@ -17,7 +16,7 @@ function founded(): Group {
   return group;
 }
 
-test("no walk violates safety, each ends with a leader, and walks get somewhere", SLOW, () => {
+test("no walk violates safety, each ends with a leader, and walks get somewhere", () => {
   const groups = Array.from({ length: WALKS }, (_, seed) => walk(seed));
   for (const [seed, { violation }] of groups.entries()) assert.equal(violation, undefined, `seed ${seed}`);
   assert.ok(groups.filter(({ committed, reads }) => committed.length > 5 && reads > 0).length > WALKS / 4);

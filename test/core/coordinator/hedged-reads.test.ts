@@ -7,7 +7,6 @@ import { parseHedgePolicy } from "../../../src/core/config/hedge-policy.js";
 import type { ReadOutcome, ReadRequest } from "../../../src/core/coordinator/requests.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 
 const DEADLINE_MS = 2000;
 
@@ -94,23 +93,19 @@ function report(context: TestContext, neverMs: number, { p999Ms, extra }: { p999
 
 const PLENTY = { reads: 20_000, everyMs: 1 };
 
-test(
-  "a replica that stalls 15 % of the time hardly changes the p99.9, at the cost of a few extra reads; without hedging it does",
-  SLOW,
-  (context) => {
-    const results = ["never", "max(p95,2ms)"].map((text) => {
-      const cluster = clusterOf();
-      stall(cluster, "n2", 20);
-      const sorted = load(cluster, { ...PLENTY, hedge: hedgeOf(text) });
-      return { p999Ms: at(sorted, 0.999), extra: hedgesOf(cluster, "sent") / PLENTY.reads };
-    });
-    const [never, hedged] = results as [(typeof results)[0], (typeof results)[0]];
-    assert.equal(never.extra, 0);
-    report(context, never.p999Ms, hedged);
-    assert.ok(hedged.p999Ms < 10, `hedged p99.9 is ${hedged.p999Ms} ms`);
-    assert.ok(hedged.extra < 0.02, `${hedged.extra} extra`);
-  },
-);
+test("a replica that stalls 15 % of the time hardly changes the p99.9, at the cost of a few extra reads; without hedging it does", (context) => {
+  const results = ["never", "max(p95,2ms)"].map((text) => {
+    const cluster = clusterOf();
+    stall(cluster, "n2", 20);
+    const sorted = load(cluster, { ...PLENTY, hedge: hedgeOf(text) });
+    return { p999Ms: at(sorted, 0.999), extra: hedgesOf(cluster, "sent") / PLENTY.reads };
+  });
+  const [never, hedged] = results as [(typeof results)[0], (typeof results)[0]];
+  assert.equal(never.extra, 0);
+  report(context, never.p999Ms, hedged);
+  assert.ok(hedged.p999Ms < 10, `hedged p99.9 is ${hedged.p999Ms} ms`);
+  assert.ok(hedged.extra < 0.02, `${hedged.extra} extra`);
+});
 
 test("with a fixed time as policy, a spare is asked after that time", () => {
   const cluster = clusterOf();
@@ -120,7 +115,7 @@ test("with a fixed time as policy, a spare is asked after that time", () => {
   assert.ok(slowestMs >= 10 && slowestMs < 15, `${slowestMs} ms`);
 });
 
-test("if one answer in fifty is late by 100 ms, the p99.9 is a fraction of that without hedging", SLOW, (context) => {
+test("if one answer in fifty is late by 100 ms, the p99.9 is a fraction of that without hedging", (context) => {
   const results = ["never", "max(p95,2ms)"].map((text) => {
     const cluster = clusterOf();
     let frames = 0;
@@ -136,18 +131,14 @@ test("if one answer in fifty is late by 100 ms, the p99.9 is a fraction of that 
   assert.ok(hedged.extra < 0.04, `${hedged.extra} extra`);
 });
 
-test(
-  "with few reads and a replica that is always late, most reads are fast although only a few may be hedged",
-  SLOW,
-  () => {
-    const cluster = clusterOf({ limits: { hedgeTokensMax: 5 } });
-    cluster.network.slow("n2", 300);
-    const sorted = load(cluster, { reads: 1000, everyMs: 200, hedge: DEFAULT_HEDGE });
-    assert.ok(at(sorted, 0.95) < 10, `p95 is ${at(sorted, 0.95)} ms`);
-  },
-);
+test("with few reads and a replica that is always late, most reads are fast although only a few may be hedged", () => {
+  const cluster = clusterOf({ limits: { hedgeTokensMax: 5 } });
+  cluster.network.slow("n2", 300);
+  const sorted = load(cluster, { reads: 1000, everyMs: 200, hedge: DEFAULT_HEDGE });
+  assert.ok(at(sorted, 0.95) < 10, `p95 is ${at(sorted, 0.95)} ms`);
+});
 
-test("when all replicas are slow, no more reads are hedged than the budget allows", SLOW, () => {
+test("when all replicas are slow, no more reads are hedged than the budget allows", () => {
   const cluster = clusterOf({ limits: { hedgeTokensMax: 10 } });
   load(cluster, { reads: 1000, everyMs: 1, hedge: hedgeOf("2ms") });
   for (const node of ["n2", "n3"]) cluster.network.slow(node, 100);
@@ -159,7 +150,7 @@ test("when all replicas are slow, no more reads are hedged than the budget allow
   assert.ok(hedgesOf(cluster, "refused") > 1000);
 });
 
-test("each spare is counted as won or wasted, and the client sees which replica was hedged", SLOW, () => {
+test("each spare is counted as won or wasted, and the client sees which replica was hedged", () => {
   const cluster = clusterOf();
   stall(cluster, "n2", 5);
   load(cluster, { reads: 5000, everyMs: 1, hedge: hedgeOf("2ms") });
@@ -198,7 +189,7 @@ test("an overdue owner is not asked first until it answers again", () => {
   assert.ok(nodesAsked(cluster).includes(preferred));
 });
 
-test("only one key of a batch probes a late replica: the spares for all keys would empty the budget", SLOW, () => {
+test("only one key of a batch probes a late replica: the spares for all keys would empty the budget", () => {
   const cluster = clusterOf();
   const reads = Array.from({ length: 100 }, (_, index) => requestOf(`key ${index}`, DEFAULT_HEDGE));
   const ask = () => {

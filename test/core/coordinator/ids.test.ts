@@ -12,7 +12,6 @@ import { ALL_RECORDS, stateOfRecord } from "../../../src/core/replica/storage-ke
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
-import { SLOW } from "../../slow.js";
 
 const KEY = utf8("ada");
 /** Ids are kept for one second, and removed 700 ms after the owners first agree, at the earliest. */
@@ -92,7 +91,7 @@ test("another operation with the same id is refused by every node", () => {
   assert.equal(countAt(cluster, "n1"), 5);
 });
 
-test("a change counts exactly once, even if its owner crashes before, during or after its commit", SLOW, () => {
+test("a change counts exactly once, even if its owner crashes before, during or after its commit", () => {
   for (let afterMs = 0; afterMs < 30; afterMs += 2.5) {
     const cluster = clusterOf("counter", `dies after ${afterMs}`, { commitMs: 8 });
     const owners = ownersOf(cluster);
@@ -289,7 +288,7 @@ test("no id is removed while one owner is down", () => {
 });
 
 // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
-test("a counter in use stays exact while its ids are removed and owners restart", SLOW, () => {
+test("a counter in use stays exact while its ids are removed and owners restart", () => {
   for (let seed = 0; seed < 3; seed++) {
     const cluster = clusterOf("counter", `in use ${seed}`, { limits: FORGETFUL, commitMs: 5 });
     let deleted = 0;

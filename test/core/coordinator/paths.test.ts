@@ -11,7 +11,6 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
-import { SLOW } from "../../slow.js";
 
 const KEY = utf8("ada");
 const DEADLINE_MS = 2000;
@@ -219,7 +218,7 @@ test("a write after one from a clock that was ahead is seen: it is superseded, s
   for (const id of cluster.ids) assert.equal(textOf(get(cluster, id, "QUORUM")), "later");
 });
 
-test("a write is never hidden by an earlier acknowledged one that some owners missed", SLOW, () => {
+test("a write is never hidden by an earlier acknowledged one that some owners missed", () => {
   // Found by a random search: Z was stamped again above the first superseding stamp alone, and lay between Y and X.
   for (let round = 0; round < 20; round++) {
     const cluster = new SimCluster({ seed: `buried ${round}`, nodes: 5, limits: { syncIntervalMs: 3_000_000 } });
@@ -441,7 +440,7 @@ test("two damaged rows of one partition are repaired one after the other", () =>
   for (const key of ["k1", "k2"]) assert.ok(cluster.read("n1", { ...read, key: utf8(key) }).ok);
 });
 
-test("an acknowledged QUORUM write survives the crash of all nodes", SLOW, () => {
+test("an acknowledged QUORUM write survives the crash of all nodes", () => {
   for (let round = 0; round < 20; round++) {
     const cluster = clusterOf({ seed: `crash ${round}` });
     assert.ok(put(cluster, "n2", `round ${round}`, "QUORUM").ok);

@@ -17,7 +17,6 @@ import type { ChangeId, Op, StampedChange } from "../../../src/core/crdt/operati
 import type { Actor, Stamp } from "../../../src/core/crdt/stamp.js";
 import { equalBytes, NO_BYTES } from "../../../src/util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
-import { SLOW } from "../../slow.js";
 import { RUNS } from "./arbitraries.js";
 import { checkChangeInBytes, checkMergeInBytes } from "./packed/partial-decoding.js";
 
@@ -60,7 +59,7 @@ const STEPS_MAX = 30;
 export function testHistories<State, Facts>(lattice: Lattice<State>, histories: Histories<State, Facts>): void {
   const seed = fc.integer({ min: 0, max: 2 ** 32 - 1 });
   const steps = fc.integer({ min: 1, max: STEPS_MAX });
-  test(`${lattice.name}: ${RUNS} random histories end in the state of a slow model`, SLOW, () => {
+  test(`${lattice.name}: ${RUNS} random histories end in the state of a slow model`, () => {
     fc.assert(
       fc.property(seed, steps, (seed, steps) => new History(lattice, histories, new SeededRandom(seed)).run(steps)),
       { numRuns: RUNS, includeErrorInReport: true, examples: histories.failedOnce ?? [] },

@@ -1,7 +1,6 @@
 /** What the pages of a reader that is behind cost in a cluster with many nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SLOW } from "../../slow.js";
 import { FeedCluster, Follower } from "./feed-cluster.js";
 
 const LIMIT = 40;
@@ -15,7 +14,7 @@ function readAfter(nodes: number, keys: readonly string[]): { changes: string[];
   return { changes, entries: cluster.counted("murmur_feed_entries_read_total") };
 }
 
-test("a change costs no more than twice as many entries among 24 nodes as among 6", SLOW, () => {
+test("a change costs no more than twice as many entries among 24 nodes as among 6", () => {
   const keys = Array.from({ length: 400 }, (_, number) => `k${number}`);
   const [few, many] = [6, 24].map((nodes) => {
     const { changes, entries } = readAfter(nodes, keys);

@@ -10,7 +10,6 @@ import { ALL_JOURNALS } from "../../../src/core/feed/journal.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { BUCKET, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
 
 const kindOf = (outcome: ChangesOutcome | undefined) =>
@@ -250,7 +249,7 @@ test("a journal is trimmed by age and by size, and readers that needed those ent
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
 });
 
-test("trimming keeps up with bulk writes", SLOW, () => {
+test("trimming keeps up with bulk writes", () => {
   const cluster = new FeedCluster({ nodes: 1, limits: { feedBytesMax: 2000, reapIntervalMs: 1 } });
   const how = { bucket: BUCKET, op: put("v"), context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 2000 } as const;
   const writes = Array.from({ length: 1000 }, (_, index) => ({ ...how, key: utf8(`k${index}`) }));

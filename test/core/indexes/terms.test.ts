@@ -24,7 +24,6 @@ import {
   termOf,
 } from "../../../src/core/indexes/terms.js";
 import { type Tuple, tuplesOf } from "../../../src/core/indexes/tuples.js";
-import { SLOW } from "../../slow.js";
 import "../../seed.js";
 
 const RUNS = { numRuns: 1500 };
@@ -76,7 +75,7 @@ test("terms order as their values do, field by field, whatever is stored behind 
   fc.assert(property, RUNS);
 });
 
-test("the bounds of a query have every value that matches, and others only beside a long text", SLOW, () => {
+test("the bounds of a query have every value that matches, and others only beside a long text", () => {
   const maybe = <Value>(drawn: fc.Arbitrary<Value>) => fc.option(drawn, { nil: undefined, freq: 2 });
   const ranges: fc.Arbitrary<IndexQuery> = fc.oneof(
     fc.record({ from: maybe(texts), to: maybe(texts), prefix: maybe(texts) }),

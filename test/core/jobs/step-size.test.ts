@@ -6,7 +6,6 @@ import { Throttle } from "../../../src/core/jobs/throttle.js";
 import type { Write } from "../../../src/core/ports.js";
 import { SPACE } from "../../../src/core/replica/storage-keys.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
-import { SLOW } from "../../slow.js";
 import { BUCKET, IndexedCluster, NO_REPAIRS, putOf } from "../indexed-cluster.js";
 import { recordCountOf } from "../replica/tombstone-cluster.js";
 
@@ -161,7 +160,7 @@ function largestTurnOf(chore: Chore, records = RECORDS, padding = ""): TurnSize 
 }
 
 for (const [name, chore] of Object.entries(CHORES)) {
-  test(`${name} makes short steps only while the nodes are busy`, SLOW, (context) => {
+  test(`${name} makes short steps only while the nodes are busy`, (context) => {
     setBusy(context, () => false);
     const idle = largestTurnOf(chore);
     assert.ok(idle.written > chore.writtenMax, JSON.stringify(idle));
@@ -174,13 +173,13 @@ for (const [name, chore] of Object.entries(CHORES)) {
   });
 }
 
-test("no chore misses a record while the size of its steps keeps changing", SLOW, (context) => {
+test("no chore misses a record while the size of its steps keeps changing", (context) => {
   let calls = 0;
   setBusy(context, () => ++calls % 5 < 3);
   for (const chore of Object.values(CHORES)) largestTurnOf(chore);
 });
 
-test("a node that stops gives up the fetched records that wait for their steps", SLOW, (context) => {
+test("a node that stops gives up the fetched records that wait for their steps", (context) => {
   setBusy(context, () => true);
   const cluster = new IndexedCluster({ partitions: 4, limits: { syncFetchRowsMin: 1 } }).fill(RECORDS);
   replaceDisk(cluster);

@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { planOf, propose } from "../cluster-log/logged-cluster.js";
 
 /** Three nodes. The clock of n2 is so far ahead, and all have noticed it. */
@@ -25,20 +24,16 @@ function put(cluster: SimCluster, at: string, level: "ONE" | "QUORUM"): string {
   return outcome.ok ? "ok" : outcome.failure.kind;
 }
 
-test(
-  "of two nodes whose clocks differ, the one with the right clock serves, if a third node has shown which it is",
-  SLOW,
-  () => {
-    for (const aheadMs of [15_000, 60_000]) {
-      const cluster = withWrongClock(aheadMs);
-      cluster.crash("n3");
-      for (const forMs of [10_000, 600_000]) {
-        cluster.run(forMs);
-        assert.deepEqual([put(cluster, "n1", "ONE"), put(cluster, "n2", "ONE")], ["ok", "clock-skew"]);
-      }
+test("of two nodes whose clocks differ, the one with the right clock serves, if a third node has shown which it is", () => {
+  for (const aheadMs of [15_000, 60_000]) {
+    const cluster = withWrongClock(aheadMs);
+    cluster.crash("n3");
+    for (const forMs of [10_000, 600_000]) {
+      cluster.run(forMs);
+      assert.deepEqual([put(cluster, "n1", "ONE"), put(cluster, "n2", "ONE")], ["ok", "clock-skew"]);
     }
-  },
-);
+  }
+});
 
 test("a node whose clock is wrong does not trust it while it reaches no peer, but does once it is set", () => {
   const cluster = withWrongClock(3_600_000);

@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { encodeTable, type MemberStatus } from "../../../src/core/membership/member-table.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { Flock, type FlockOptions } from "./simulated-members.js";
 
 function flockOf(options: Partial<FlockOptions> = {}): Flock {
@@ -129,7 +128,7 @@ test("a node that hears nothing for a while suspects itself first, and no other 
   assert.ok(flock.isWhole());
 });
 
-test("with a tenth of all packets lost, no node is taken for dead", SLOW, () => {
+test("with a tenth of all packets lost, no node is taken for dead", () => {
   const flock = flockOf({ nodes: 10, weather: { lossRate: 0.1 } });
   flock.run(60_000);
   assert.equal(flock.sum("murmur_members_dead_total"), 0);
@@ -150,7 +149,7 @@ test("the ready partitions that a peer reported count until the table of members
   assert.deepEqual(peers.readyPartitionsReportedBy("n2"), [Buffer.of(0)]);
 });
 
-test("what a node sends does not grow with the cluster", SLOW, () => {
+test("what a node sends does not grow with the cluster", () => {
   const bytesPerSecond = [10, 40].map((nodes) => {
     const flock = flockOf({ nodes });
     flock.run(60_000);
@@ -171,24 +170,20 @@ test("a run is a function of its seed", () => {
   assert.deepEqual(sent[0], sent[1]);
 });
 
-test(
-  "a node that was paused for minutes notices within seconds that a peer has crashed meanwhile, though it reads old answers first",
-  SLOW,
-  () => {
-    for (let round = 0; round < 20; round += 3) {
-      // With these delays a response is mostly on its way.
-      const flock = flockOf({ nodes: 3, seed: `slept ${round}`, weather: { delayMsMin: 200, delayMsMax: 300 } });
-      flock.run(50 * round);
-      flock.pause("n1", true);
-      flock.run(1000);
-      flock.of("n3").clock.stop();
-      flock.network.detach("n3", true);
-      flock.run(600_000);
-      flock.pause("n1", false);
-      assert.ok(flock.runUntil(() => !isAliveAt(flock, "n1", "n3"), 10_000) !== undefined, `round ${round}`);
-    }
-  },
-);
+test("a node that was paused for minutes notices within seconds that a peer has crashed meanwhile, though it reads old answers first", () => {
+  for (let round = 0; round < 20; round += 3) {
+    // With these delays a response is mostly on its way.
+    const flock = flockOf({ nodes: 3, seed: `slept ${round}`, weather: { delayMsMin: 200, delayMsMax: 300 } });
+    flock.run(50 * round);
+    flock.pause("n1", true);
+    flock.run(1000);
+    flock.of("n3").clock.stop();
+    flock.network.detach("n3", true);
+    flock.run(600_000);
+    flock.pause("n1", false);
+    assert.ok(flock.runUntil(() => !isAliveAt(flock, "n1", "n3"), 10_000) !== undefined, `round ${round}`);
+  }
+});
 
 test("a member can refute a suspicion of its highest possible version", () => {
   const flock = flockOf();

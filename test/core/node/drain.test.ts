@@ -10,7 +10,6 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
-import { SLOW } from "../../slow.js";
 
 const PUT: Op = { kind: "put", contentType: "", value: utf8("1"), expiresAtMs: undefined };
 const OPS: Readonly<Record<string, Op>> = {
@@ -88,7 +87,7 @@ const singly = (cluster: SimCluster, bucket: string, level?: Level) =>
 const unknownOf = (failures: readonly Failure[]) => failures.flatMap((it) => (it.mayHaveApplied ? it.detail : []));
 
 for (const bucket of Object.keys(OPS)) {
-  test(`no write of a bucket "${bucket}" is unknown when an owner stops`, SLOW, () => {
+  test(`no write of a bucket "${bucket}" is unknown when an owner stops`, () => {
     const cluster = clusterOf();
     const failures = failuresAroundStop(cluster, singly(cluster, bucket));
     assert.deepEqual(unknownOf(failures), []);
@@ -97,13 +96,13 @@ for (const bucket of Object.keys(OPS)) {
   });
 }
 
-test("no write of a batch fails when an owner stops", SLOW, () => {
+test("no write of a batch fails when an owner stops", () => {
   const cluster = clusterOf();
   const batches = keysOf(cluster).map((key) => ["counter", "set", "register"].map((bucket) => writeOf(bucket, key)));
   assert.deepEqual(failuresAroundStop(cluster, batches), []);
 });
 
-test("writes that need the leaver are made, or refused before they begin", SLOW, () => {
+test("writes that need the leaver are made, or refused before they begin", () => {
   const cluster = clusterOf();
   const failures = failuresAroundStop(cluster, [
     ...singly(cluster, "counter", "ALL"),
@@ -113,7 +112,7 @@ test("writes that need the leaver are made, or refused before they begin", SLOW,
   assert.deepEqual([...new Set(failures.map(({ kind }) => kind))], ["unavailable"]);
 });
 
-test("no write to another datacenter fails when one of its relays stops", SLOW, () => {
+test("no write to another datacenter fails when one of its relays stops", () => {
   const place = (index: number) => ({ datacenter: index < 3 ? "dc1" : "dc2", rack: `r${index}` });
   const cluster = clusterOf({ nodes: 6, replication: { dc1: 3, dc2: 3 }, place, distanceMs: 40 });
   const lists = [...singly(cluster, "counter", "EACH_QUORUM"), ...singly(cluster, "register", "EACH_QUORUM")];
@@ -129,7 +128,7 @@ test("a distant proposer that stops is waited for, so that an unmet condition is
   assert.deepEqual(unknownOf(failuresAroundStop(cluster, keysOf(cluster).map(ifAbsent), 2000)), []);
 });
 
-test("peers of an earlier release get time for their writes too", SLOW, () => {
+test("peers of an earlier release get time for their writes too", () => {
   const cluster = clusterOf();
   for (const id of cluster.ids) if (id !== LEAVER) cluster.network.lacking.set(id, ["stopping"]);
   assert.deepEqual(

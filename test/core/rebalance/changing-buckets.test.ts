@@ -5,7 +5,6 @@ import { test } from "node:test";
 import type { Command } from "../../../src/core/cluster-log/state.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { layoutFor } from "../../../src/sim/topologies.js";
-import { SLOW } from "../../slow.js";
 
 /** Three datacenters, so that it takes longer to meet all peers than to create a bucket. */
 const FAR: Partial<SimClusterOptions> = {
@@ -42,7 +41,7 @@ function msUntil(cluster: SimCluster, isDone: () => boolean, bucketEveryMs: numb
   assert.fail(`not done after ${mostMs} ms`);
 }
 
-test("a join beside new buckets takes at most three times as long as one without", SLOW, () => {
+test("a join beside new buckets takes at most three times as long as one without", () => {
   const join = (bucketEveryMs: number, mostMs: number) => {
     const cluster = started({ ...FAR, nodes: 10, spares: 1 });
     const layout = layoutFor(cluster.config, cluster.topology.old, { members: cluster.ids });

@@ -15,7 +15,6 @@ import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import { Deadline } from "../../eventually.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
-import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, recordCountOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
@@ -162,7 +161,7 @@ test("a dead node is replaced, and its successor takes part in agreements", () =
   assert.ok(write(it.cluster, "n4", "new", putOf("new")).ok);
 });
 
-test("a damaged record does not hold up the replacement of a dead node", SLOW, () => {
+test("a damaged record does not hold up the replacement of a dead node", () => {
   const it = new Changing({});
   it.cluster.crash("n3");
   const disk = it.cluster.disk("n2");
@@ -284,24 +283,20 @@ test("a row that no owner can read does not hold a change up for ever", () => {
   assert.equal(it.cluster.member("n4").progress().unreadyNew, 0);
 });
 
-test(
-  "a leaver that was not copied from hands over what only it has, however old, and no tombstone is forgotten before",
-  SLOW,
-  () => {
-    const it = new Changing({});
-    const [gone, ...kept] = KEYS as [string, ...string[]];
-    it.writeOnlyAt("n3", "lone");
-    assert.ok(write(it.cluster, "n1", gone, DELETE).ok);
-    it.plan(REPLACED).goTo("stable");
-    it.enter({ ...it.topology, leaving: ["n3"] });
-    it.cluster.run(10 * WAIT_MS);
-    assert.equal(recordCountOf(it.cluster, "n1"), KEYS.length);
-    it.cluster.start("n3");
-    it.finish().cluster.run(120_000);
-    assert.equal(readOf(it.cluster, "n1", gone), undefined);
-    it.assertComplete([...kept, "lone"]);
-  },
-);
+test("a leaver that was not copied from hands over what only it has, however old, and no tombstone is forgotten before", () => {
+  const it = new Changing({});
+  const [gone, ...kept] = KEYS as [string, ...string[]];
+  it.writeOnlyAt("n3", "lone");
+  assert.ok(write(it.cluster, "n1", gone, DELETE).ok);
+  it.plan(REPLACED).goTo("stable");
+  it.enter({ ...it.topology, leaving: ["n3"] });
+  it.cluster.run(10 * WAIT_MS);
+  assert.equal(recordCountOf(it.cluster, "n1"), KEYS.length);
+  it.cluster.start("n3");
+  it.finish().cluster.run(120_000);
+  assert.equal(readOf(it.cluster, "n1", gone), undefined);
+  it.assertComplete([...kept, "lone"]);
+});
 
 for (const kind of ["files", "snapshot"] as const) {
   test(`an old copy (${kind}) of a node that has left brings nothing back`, () => {

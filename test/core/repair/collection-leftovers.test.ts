@@ -6,7 +6,6 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, recordsOfAll, scheduleOf, write } from "../replica/tombstone-cluster.js";
 
 const HOUR_MS = 3_600_000;
@@ -34,7 +33,7 @@ function largeHash(cluster: SimCluster, ttlMs: number): Op {
   };
 }
 
-test("deleted and expired keys of all types leave no row and no entry, with and without idempotency keys", SLOW, () => {
+test("deleted and expired keys of all types leave no row and no entry, with and without idempotency keys", () => {
   const types = ["siblings", "counter", "set", "map", "redis"];
   const buckets = { agreed: { isAgreed: true } };
   const cluster = clusterOf({ seed: "types", partitions: 2, types, buckets, limits: { idKeptMs: 2000 } });
@@ -60,7 +59,7 @@ test("deleted and expired keys of all types leave no row and no entry, with and 
   assert.deepEqual([...recordsOfAll(cluster), scheduled(cluster)], [0, 0, 0, 0]);
 });
 
-test("a delete is collected although its commit was pending when the row was looked at", SLOW, () => {
+test("a delete is collected although its commit was pending when the row was looked at", () => {
   const limits = { idKeptMs: 2000, reapIntervalMs: 100 };
   const cluster = clusterOf({ seed: "pending", nodes: 1, partitions: 1, commitMs: 45, limits });
   for (let index = 0; index < 100; index++) {

@@ -5,7 +5,6 @@ import type { Write } from "../../../src/core/ports.js";
 import { ALL_RECORDS, ownKey, ownRecord, SPACE, stateOfRecord } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { founded, planOf, propose, settle } from "../cluster-log/logged-cluster.js";
 import { FeedCluster, Follower } from "../feed/feed-cluster.js";
 import {
@@ -37,7 +36,7 @@ function readsDuring(t: TestContext, cluster: SimCluster, spaces: number[], act:
   return records.filter(({ key }) => spaces.includes(key[0] as number)).length;
 }
 
-test("where nothing can be collected nothing is read, and a delete costs the same beside many values", SLOW, (t) => {
+test("where nothing can be collected nothing is read, and a delete costs the same beside many values", (t) => {
   const cluster = clusterOf({ seed: "idle", partitions: 4 });
   cluster.run(FIRST_SCRUB_MS);
   writeMany(cluster, "lasting", 500, putOf("x"));
@@ -54,7 +53,7 @@ test("where nothing can be collected nothing is read, and a delete costs the sam
   assert.equal(cluster.meter("n1").sum("murmur_job_records_total", { name: "tombstone-search" }), 0);
 });
 
-test("a node that is down holds up only its own rows, which are counted and not read again", SLOW, (t) => {
+test("a node that is down holds up only its own rows, which are counted and not read again", (t) => {
   const cluster = clusterOf({ seed: "lanes", nodes: 5, partitions: 16 });
   cluster.crash("n5");
   cluster.run(FIRST_SCRUB_MS);
@@ -100,7 +99,7 @@ test("tombstones that an earlier release has written are found", () => {
   assert.deepEqual([recordCountOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
 });
 
-test("nodes collect in the partitions that they have come to lead, and keep no entries of others", SLOW, () => {
+test("nodes collect in the partitions that they have come to lead, and keep no entries of others", () => {
   const cluster = founded({ nodes: 4, partitions: 8, limits: LIMITS });
   writeMany(cluster, "key", 100, expiringIn(cluster, 30_000));
   propose(cluster, "n1", planOf(cluster, "n1", ["n1", "n2", "n3"]));
@@ -151,25 +150,21 @@ test("deletes do not fill the reserve with entries, and are collected when there
   assert.deepEqual([recordCountOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
 });
 
-test(
-  "agreed keys expire into their feed at once beside many other keys, also while their last replica is down",
-  SLOW,
-  () => {
-    const limits = { scanRowsMax: 16, reapIntervalMs: 1000 };
-    const cluster = new FeedCluster({
-      partitions: 1,
-      limits,
-      bucket: {},
-      buckets: { leases: { isAgreed: true, feed: true } },
-    });
-    writeMany(cluster, "other", 1000, putOf("x"));
-    const [at, , last] = cluster.member("n1").ring.replicasOf(0, 0) as [string, string, string];
-    const lease = expiringIn(cluster, 5000);
-    for (let index = 0; index < 100; index++) cluster.change(`lease ${index}`, lease, { bucket: "leases" });
-    cluster.run(1000);
-    const follower = Object.assign(new Follower(cluster, { bucket: "leases" }), { at });
-    cluster.crash(last);
-    cluster.run(6000);
-    assert.equal(new Set(follower.catchUp().filter((change) => change.endsWith("deleted"))).size, 100);
-  },
-);
+test("agreed keys expire into their feed at once beside many other keys, also while their last replica is down", () => {
+  const limits = { scanRowsMax: 16, reapIntervalMs: 1000 };
+  const cluster = new FeedCluster({
+    partitions: 1,
+    limits,
+    bucket: {},
+    buckets: { leases: { isAgreed: true, feed: true } },
+  });
+  writeMany(cluster, "other", 1000, putOf("x"));
+  const [at, , last] = cluster.member("n1").ring.replicasOf(0, 0) as [string, string, string];
+  const lease = expiringIn(cluster, 5000);
+  for (let index = 0; index < 100; index++) cluster.change(`lease ${index}`, lease, { bucket: "leases" });
+  cluster.run(1000);
+  const follower = Object.assign(new Follower(cluster, { bucket: "leases" }), { at });
+  cluster.crash(last);
+  cluster.run(6000);
+  assert.equal(new Set(follower.catchUp().filter((change) => change.endsWith("deleted"))).size, 100);
+});

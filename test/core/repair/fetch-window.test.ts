@@ -10,7 +10,6 @@ import { recordBounds } from "../../../src/core/replica/storage-keys.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
-import { SLOW } from "../../slow.js";
 import { putOf, recordCountOf, writeMany } from "../replica/tombstone-cluster.js";
 
 const MIB = 1024 * 1024;
@@ -92,7 +91,7 @@ function joinMs(limits: Partial<Limits>): number {
   return copyMs;
 }
 
-test("a refill from 200 ms away takes less than half the time, also if each block is small", SLOW, (context) => {
+test("a refill from 200 ms away takes less than half the time, also if each block is small", (context) => {
   const serialMs = refillMs(ONE_AT_A_TIME);
   for (const limits of [{}, { syncFetchRowsMin: RECORDS / 8 }]) {
     const durationMs = refillMs(limits);
@@ -101,13 +100,13 @@ test("a refill from 200 ms away takes less than half the time, also if each bloc
   }
 });
 
-test("a join from 200 ms away takes less than half the time", SLOW, (context) => {
+test("a join from 200 ms away takes less than half the time", (context) => {
   const [serialMs, durationMs] = [joinMs(ONE_AT_A_TIME), joinMs({})];
   context.diagnostic(`${durationMs} ms instead of ${serialMs} ms`);
   assert.ok(durationMs < serialMs / 2);
 });
 
-test("a session whose peer dies with pages in flight ends once, and another fetches the rest", SLOW, (context) => {
+test("a session whose peer dies with pages in flight ends once, and another fetches the rest", (context) => {
   const cluster = farApart(3, {});
   const ends = context.mock.method(SyncSession.prototype as unknown as { end(end: string): void }, "end").mock;
   replaceDisk(cluster);

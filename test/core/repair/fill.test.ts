@@ -6,7 +6,6 @@ import type { Priority } from "../../../src/core/jobs/throttle.js";
 import type { NodeDeps } from "../../../src/core/node/wiring.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { SLOW } from "../../slow.js";
 import { clusterOf, putOf, recordCountOf, writeMany } from "../replica/tombstone-cluster.js";
 
 const PAGE_RECORDS = 8;
@@ -34,7 +33,7 @@ function movedRecords(cluster: SimCluster): number {
   return cluster.ids.reduce((sum, id) => sum + cluster.meter(id).sum("murmur_sync_rows_total"), 0);
 }
 
-test("a disk is filled in less time than one peer after the other would need, and each row comes once", SLOW, () => {
+test("a disk is filled in less time than one peer after the other would need, and each row comes once", () => {
   const { cluster, records } = wiped(6);
   const beganMs = cluster.clock.nowMs();
   awaitReady(cluster);
@@ -67,7 +66,7 @@ test("while the node's throttle gives no turn, it takes the rows of only one pee
   assert.equal(recordCountOf(cluster, "n2"), records);
 });
 
-test("the share of a source that dies is fetched from another, and a peer that cannot fetch takes none", SLOW, () => {
+test("the share of a source that dies is fetched from another, and a peer that cannot fetch takes none", () => {
   const { cluster, records } = wiped(6);
   cluster.network.lacking.set("n3", ["fetch"]);
   cluster.runUntil(() => movedRecords(cluster) > records / 4);

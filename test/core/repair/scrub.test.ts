@@ -7,7 +7,6 @@ import { StorageDamage } from "../../../src/core/ports.js";
 import { keyIn } from "../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 
 const ALL = [Uint8Array.of(1), Uint8Array.of(2), 1_000_000] as const;
 const NODES = ["n1", "n2", "n3"];
@@ -99,7 +98,7 @@ test("the rows of a copy of a running store are read once, for the hash trees an
   assert.equal(cluster.member("n2").describe().rows, KEYS);
 });
 
-test("a row whose key has a flipped bit is deleted, and the original comes back from the peers", SLOW, () => {
+test("a row whose key has a flipped bit is deleted, and the original comes back from the peers", () => {
   // The highest and the lowest byte of the token, the length of the bucket's name, the bucket, the key, the placement.
   for (const byte of [2, 9, 10, 11, 14, 1]) {
     const cluster = filled(`stray ${byte}`);
@@ -186,7 +185,7 @@ test("damaged keys all over a store renew the incarnation once in the walk after
   assert.equal(cluster.meter("n2").sum("murmur_incarnations_total"), 1);
 });
 
-test("the slow walk checks every row once in its interval, however often the node is restarted", SLOW, () => {
+test("the slow walk checks every row once in its interval, however often the node is restarted", () => {
   const cluster = filled("steady", { scrubIntervalMs: 40_000 });
   const scrubbed = () => cluster.meter("n1").sum("murmur_scrubbed_rows_total");
   const before = scrubbed();

@@ -11,7 +11,6 @@ import { SimRandom } from "../../../src/sim/random.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { below } from "../../../src/util/seeded-random.js";
-import { SLOW } from "../../slow.js";
 
 /** All records of a node, as one text. */
 function dumpOf(cluster: SimCluster, node: string): string {
@@ -54,7 +53,7 @@ function filled(keys: number, seed: string): SimCluster {
   return cluster;
 }
 
-test("replicas that differ become byte-equal by themselves", SLOW, () => {
+test("replicas that differ become byte-equal by themselves", () => {
   for (let round = 0; round < 3; round++) {
     const cluster = filled(300, `apart ${round}`);
     const random = new SimRandom(round);
@@ -115,64 +114,56 @@ function refill(cluster: SimCluster, meanwhile = () => {}): number {
   return cluster.network.statistics.sent - before;
 }
 
-test(
-  "a wiped node fetches each row once without lists of them, and from nodes of earlier releases with lists",
-  SLOW,
-  () => {
-    const cluster = filled(2000, "fetched");
-    cluster.run(5000);
-    const searchedRecords = (work: () => void) => {
-      let records = 0;
-      for (const disk of [cluster.disk("n1"), cluster.disk("n3")]) {
-        disk.read = (key) => {
-          records += key.startsWith("\u0001") ? 1 : 0;
-          return SimDisk.prototype.read.call(disk, key);
-        };
-      }
-      work();
-      return records;
-    };
-    assert.equal(
-      searchedRecords(() => refill(cluster)),
-      0,
-      "no row is searched for by its key",
-    );
-    assert.equal(movedRecords(cluster), 2000);
-    assert.ok(areEqual(cluster));
-    for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
-    assert.ok(searchedRecords(() => refill(cluster)) >= 2000);
-    assert.ok(areEqual(cluster));
-  },
-);
+test("a wiped node fetches each row once without lists of them, and from nodes of earlier releases with lists", () => {
+  const cluster = filled(2000, "fetched");
+  cluster.run(5000);
+  const searchedRecords = (work: () => void) => {
+    let records = 0;
+    for (const disk of [cluster.disk("n1"), cluster.disk("n3")]) {
+      disk.read = (key) => {
+        records += key.startsWith("\u0001") ? 1 : 0;
+        return SimDisk.prototype.read.call(disk, key);
+      };
+    }
+    work();
+    return records;
+  };
+  assert.equal(
+    searchedRecords(() => refill(cluster)),
+    0,
+    "no row is searched for by its key",
+  );
+  assert.equal(movedRecords(cluster), 2000);
+  assert.ok(areEqual(cluster));
+  for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
+  assert.ok(searchedRecords(() => refill(cluster)) >= 2000);
+  assert.ok(areEqual(cluster));
+});
 
-test(
-  "a fetch leaves out a damaged row and may lose its source, while clients write, and still all rows arrive",
-  SLOW,
-  () => {
-    const cluster = filled(2000, "disturbed");
-    const records = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
-    for (const [index, node] of ["n1", "n3"].entries()) {
-      cluster.disk(node).flip(records[100 + 200 * index]?.key as Uint8Array, 8 * 37);
-      cluster.disk(node).damage(records[700 + 300 * index]?.key as Uint8Array);
-    }
-    let count = 0;
-    let isCut = false;
-    refill(cluster, () => {
-      if (count++ % 10 === 0) put(cluster, "n1", `key ${count % 2500}`, "second");
-      if (isCut || cluster.member("n2").describe().rows < 500) return;
-      isCut = true;
-      cluster.network.partition([["n1", "n3"], ["n2"]]);
-      cluster.run(DEFAULT_LIMITS.syncDeadlineMs);
-      cluster.network.heal();
-    });
-    cluster.run(5000);
-    const [source, filledAgain] = ["n1", "n2"].map((id) => cluster.member(id).describe().rows);
-    assert.deepEqual([isCut, filledAgain, cluster.member("n2").treeFault()], [true, source, undefined]);
-    for (const { key, value } of cluster.storage("n2").scan(Uint8Array.of(1), Uint8Array.of(2), 3000)) {
-      assert.ok(isSoundRecord(key, value) && /(first|second)$/.test(Buffer.from(value).toString()));
-    }
-  },
-);
+test("a fetch leaves out a damaged row and may lose its source, while clients write, and still all rows arrive", () => {
+  const cluster = filled(2000, "disturbed");
+  const records = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
+  for (const [index, node] of ["n1", "n3"].entries()) {
+    cluster.disk(node).flip(records[100 + 200 * index]?.key as Uint8Array, 8 * 37);
+    cluster.disk(node).damage(records[700 + 300 * index]?.key as Uint8Array);
+  }
+  let count = 0;
+  let isCut = false;
+  refill(cluster, () => {
+    if (count++ % 10 === 0) put(cluster, "n1", `key ${count % 2500}`, "second");
+    if (isCut || cluster.member("n2").describe().rows < 500) return;
+    isCut = true;
+    cluster.network.partition([["n1", "n3"], ["n2"]]);
+    cluster.run(DEFAULT_LIMITS.syncDeadlineMs);
+    cluster.network.heal();
+  });
+  cluster.run(5000);
+  const [source, filledAgain] = ["n1", "n2"].map((id) => cluster.member(id).describe().rows);
+  assert.deepEqual([isCut, filledAgain, cluster.member("n2").treeFault()], [true, source, undefined]);
+  for (const { key, value } of cluster.storage("n2").scan(Uint8Array.of(1), Uint8Array.of(2), 3000)) {
+    assert.ok(isSoundRecord(key, value) && /(first|second)$/.test(Buffer.from(value).toString()));
+  }
+});
 
 test("a ready node that lacks most rows gets them once, also if its peers notice it first", () => {
   const cluster = new SimCluster({ seed: "behind", partitions: 16, limits: { hintRowsMax: 0 } });
@@ -212,7 +203,7 @@ function putCell(cluster: SimCluster, key: string, sort: string, value: string):
   cluster.member("n1").write({ ...cell, op, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 1000 }, () => {});
 }
 
-test("a wiped node gets all cells of a key, though one message cannot list them and new writes come", SLOW, () => {
+test("a wiped node gets all cells of a key, though one message cannot list them and new writes come", () => {
   const cluster = withWideRow("wide and wiped");
   cluster.crash("n2");
   cluster.wipe("n2");
@@ -222,7 +213,7 @@ test("a wiped node gets all cells of a key, though one message cannot list them 
   assert.ok(areEqual(cluster));
 });
 
-test("differing cells of such a key are found wherever they are, and no others are moved", SLOW, () => {
+test("differing cells of such a key are found wherever they are, and no others are moved", () => {
   const cluster = withWideRow("wide and apart");
   cluster.network.partition([["n1", "n2"], ["n3"]]);
   for (const index of [0, 700, CELLS - 1]) putCell(cluster, "wide", `cell ${index}`, "second");
@@ -304,7 +295,7 @@ test("a sync without differences costs the same for many rows as for few", () =>
   assert.ok(Math.abs(many - few) < few * 0.05, `${few} frames a minute at 10 keys, ${many} at 1,000`);
 });
 
-test("few differences among many rows cost few messages", SLOW, () => {
+test("few differences among many rows cost few messages", () => {
   const cluster = filled(3000, "few");
   cluster.run(10_000);
   cluster.network.partition([["n1", "n2"], ["n3"]]);
@@ -377,7 +368,7 @@ test("a node that was down gets each row once, not from every peer", () => {
   assert.equal(movedRecords(cluster) - before, 200);
 });
 
-test("a sync finds all differences with few leaves in the hash trees as well as with many", SLOW, () => {
+test("a sync finds all differences with few leaves in the hash trees as well as with many", () => {
   for (const treeLeavesMax of [1, 16, 65_536]) {
     const cluster = new SimCluster({ seed: "leaves", partitions: 4, limits: { treeLeavesMax, syncBlockRowsMax: 8 } });
     cluster.startAll();

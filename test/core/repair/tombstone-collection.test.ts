@@ -8,24 +8,19 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { StoreEntry } from "../../../src/core/ports.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, recordCountOf, write } from "../replica/tombstone-cluster.js";
 
-test(
-  "when more rows expire than regular slices could collect, slices come sooner, and the store does not grow",
-  SLOW,
-  () => {
-    const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
-    const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
-    // In regular slices each owner would check 16 records a second, and 40 come.
-    for (let count = 0; count < 1200; count++) {
-      assert.ok(write(cluster, "n1", `key ${count}`, putOf("brief", cluster.clock.wallMs() + 100)).ok);
-      cluster.run(25);
-    }
-    const records = recordCountOf(cluster, "n2");
-    assert.ok(records < 400, `${records} rows`);
-  },
-);
+test("when more rows expire than regular slices could collect, slices come sooner, and the store does not grow", () => {
+  const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
+  const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
+  // In regular slices each owner would check 16 records a second, and 40 come.
+  for (let count = 0; count < 1200; count++) {
+    assert.ok(write(cluster, "n1", `key ${count}`, putOf("brief", cluster.clock.wallMs() + 100)).ok);
+    cluster.run(25);
+  }
+  const records = recordCountOf(cluster, "n2");
+  assert.ok(records < 400, `${records} rows`);
+});
 
 test("tombstones behind an unreadable row are collected", () => {
   const cluster = clusterOf({ seed: "unreadable", nodes: 3, partitions: 1 });
@@ -42,7 +37,7 @@ test("tombstones behind an unreadable row are collected", () => {
   for (const other of others) assert.equal(recordCountOf(cluster, other), 0);
 });
 
-test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", SLOW, () => {
+test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", () => {
   const deleted = () => {
     const cluster = clusterOf({ seed: "flipped", partitions: 1, bucket: { isAgreed: true } });
     const request = { bucket: "b", key: utf8("k"), context: EMPTY_CONTEXT, level: "QUORUM", timeoutMs: 1000 } as const;

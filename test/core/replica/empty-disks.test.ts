@@ -8,7 +8,6 @@ import type { Op } from "../../../src/core/crdt/operation.js";
 import type { NodeId } from "../../../src/core/ports.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 
 const OPS: Readonly<Record<string, Op>> = {
   b: { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined },
@@ -117,7 +116,7 @@ test("if a majority of a partition's disks was replaced at once, all nodes know 
   assert.ok(!read(cluster, "n1").includes("data-lost"));
 });
 
-test("if all disks of a partition were replaced at once, a missing key is not reported as never written", SLOW, () => {
+test("if all disks of a partition were replaced at once, a missing key is not reported as never written", () => {
   const cluster = clusterOf(5);
   fill(cluster);
   const before = read(cluster, "n1").length;

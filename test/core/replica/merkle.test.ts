@@ -21,7 +21,6 @@ import { ALL_RECORDS, SPACE, TOKEN_BITS } from "../../../src/core/replica/storag
 import { Turn } from "../../../src/core/turn.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 
 import { Bench, filled, KEY_MAX, LIMITS, OWNERS, recordsReadAtStart, storageKeyOf } from "./merkle-bench.js";
 
@@ -75,7 +74,7 @@ function take(bench: Bench, deed: Step): void {
   }
 }
 
-test("the trees are the sums of the stored rows after any sequence of events", SLOW, () => {
+test("the trees are the sums of the stored rows after any sequence of events", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: "max" }), (steps) => {
       const bench = new Bench();

@@ -7,7 +7,6 @@ import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
 import { Deadline } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, recordsOfAll, write } from "./tombstone-cluster.js";
 
 function untilAllReady(cluster: SimCluster): void {
@@ -99,7 +98,7 @@ test("a disk that was restored while the whole cluster was down is recognized by
   for (const key of keys) assert.equal(readOf(cluster, "n1", key), '{"value":111}');
 });
 for (const how of ["wiped", "an old copy too"]) {
-  test(`a restored disk does not bring back collected rows through another rebuilding replica, ${how}`, SLOW, () => {
+  test(`a restored disk does not bring back collected rows through another rebuilding replica, ${how}`, () => {
     // The records of the restored disk may arrive before the other replica is ready, or after.
     for (let slowness = 10; slowness < 30; slowness++) {
       const cluster = clusterOf({ seed: `two rebuild ${slowness}`, nodes: 4, replication: 4, partitions: 1 });

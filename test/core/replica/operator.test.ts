@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { SLOW } from "../../slow.js";
 import { Operator } from "./operator.js";
 
 /** One for each shape. */
@@ -27,7 +26,7 @@ for (const [what, isCareful, firstSeed] of [
   ["nothing is lost and no loss is reported while enough disks have their data", true, 300],
   ["a loss with too many disks is reported", false, 360],
 ] as const) {
-  test(`whatever an operator does, ${what}`, SLOW, () => {
+  test(`whatever an operator does, ${what}`, () => {
     for (let seed = firstSeed; seed < firstSeed + SEEDS; seed++) {
       const shape = SHAPES[seed % SHAPES.length];
       const newCluster = isCareful && shape?.newCluster === true;

@@ -6,7 +6,6 @@ import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import type { NodeId } from "../../../src/core/ports.js";
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 
 import { clusterOf, DELETE, putOf, readOf, recordCountOf, recordsOfAll, WAIT_MS, write } from "./tombstone-cluster.js";
 
@@ -32,7 +31,7 @@ test("an expired value is collected like a tombstone, and one that has not expir
   assert.equal(readOf(cluster, "n2", "long"), "y");
 });
 
-test("a key that is created again keeps its value, whenever that happens", SLOW, () => {
+test("a key that is created again keeps its value, whenever that happens", () => {
   for (let afterMs = 0; afterMs < 3000; afterMs += 37) {
     const cluster = clusterOf({ seed: `anew ${afterMs}` });
     // With slow messages, some keys are written between the last vote and the deletion.

@@ -13,7 +13,6 @@ import {
   type LayoutMember,
   type LayoutSpec,
 } from "../../../src/core/ring/layout.js";
-import { SLOW } from "../../slow.js";
 import { bestLoad, fewestMoves, loadsOf, movesBetween, rackOf, sumOf } from "./ideal.js";
 
 /** Members m000, m001, … dealt over racks r0, r1, … */
@@ -190,7 +189,7 @@ function checkBalance(layout: Layout, replicas: number): void {
   }
 }
 
-test("a layout of 65,536 partitions on 1,000 members is balanced and quick, also after a join", SLOW, () => {
+test("a layout of 65,536 partitions on 1,000 members is balanced and quick, also after a join", () => {
   const spec = specOf(membersOf(1000, 10), 3, 65_536);
   const startedUs = process.cpuUsage();
   const layout = layoutOf(undefined, spec);

@@ -17,7 +17,6 @@ import { backupsIn, filesOf, type NodeBackup } from "../../../src/server/storage
 import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
-import { SLOW } from "../../slow.js";
 import { ArchivedCluster, readiness, timeAt } from "./archived-cluster.js";
 
 const MIB = 1024 * 1024;
@@ -37,7 +36,7 @@ async function assertRefused(cluster: ArchivedCluster, seconds: number, nearest:
   return stderr;
 }
 
-test("at each cut, backup and archive equal the disk", SLOW, async (context) => {
+test("at each cut, backup and archive equal the disk", async (context) => {
   const cluster = await started(context);
   const [node] = cluster.nodes;
   const random = new SimRandom("archive");
@@ -75,7 +74,7 @@ test("at each cut, backup and archive equal the disk", SLOW, async (context) => 
   }
 });
 
-test("a time has no later write, even if the timer is late, and other times are refused", SLOW, async (context) => {
+test("a time has no later write, even if the timer is late, and other times are refused", async (context) => {
   const cluster = await started(context);
   await cluster.put("a", "good");
   await cluster.put("b", "good");
@@ -99,7 +98,7 @@ test("a time has no later write, even if the timer is late, and other times are 
   assert.equal(await cluster.values(30, "--archive", moved), "a=good b=good");
 });
 
-test("a minority is refused until the next backup", SLOW, async (context) => {
+test("a minority is refused until the next backup", async (context) => {
   const cluster = await started(context);
   const [n1, n2, n3] = cluster.nodes;
   await cluster.put("a", "1", [n2, n3]);
@@ -127,7 +126,7 @@ test("a replica that was rebuilding does not stand in for a missing one", async 
   assert.match((await cluster.export(30)).stderr, /does not reach/);
 });
 
-test("a run outlasts a stop, but not a process without the archive", SLOW, async (context) => {
+test("a run outlasts a stop, but not a process without the archive", async (context) => {
   const cluster = await started(context);
   await cluster.put("a", "1");
   await cluster.stop();
@@ -165,7 +164,7 @@ test("a damaged or deleted file ends what its node reaches", async (context) => 
   assert.match(await assertRefused(cluster, 60, 40), /n1: .*3-\d+\.gz cannot be read/);
 });
 
-test("a wrong clock, a jump and a rebuild each end the run", SLOW, async (context) => {
+test("a wrong clock, a jump and a rebuild each end the run", async (context) => {
   const cluster = await started(context, "1h");
   const [n1, n2, n3] = cluster.nodes;
   n1.condition = { skewMs: 60_000, isWrong: true };
@@ -217,7 +216,7 @@ test("a file is not written into the last free room of a disk", () => {
   assert.match(folder.write({ header, changes }).error ?? "", /its disk has less than .* free/);
 });
 
-test("a hung folder costs bounded memory and the run, but no write", SLOW, async (context) => {
+test("a hung folder costs bounded memory and the run, but no write", async (context) => {
   const cluster = await started(context);
   const [node] = cluster.nodes;
   node.isHung = true;
@@ -233,7 +232,7 @@ test("a hung folder costs bounded memory and the run, but no write", SLOW, async
   assert.deepEqual(node.recorder?.status(), { lagMs: 1, needsBackup: true, failure: undefined });
 });
 
-test("a file goes only when no time within keep needs it", SLOW, async (context) => {
+test("a file goes only when no time within keep needs it", async (context) => {
   const cluster = await started(context, "1m");
   const [n1, , n3] = cluster.nodes;
   await cluster.put("a", "1");
@@ -252,7 +251,7 @@ test("a file goes only when no time within keep needs it", SLOW, async (context)
   assert.equal(await cluster.values(260), "a=1");
 });
 
-test("a restore says whether transactions are whole, and keeps later revocations", SLOW, async (context) => {
+test("a restore says whether transactions are whole, and keeps later revocations", async (context) => {
   const cluster = await started(context);
   const [n1, , n3] = cluster.nodes;
   await cluster.commit(...new RequiredAbilities(n1.storage, () => {}).writesFor("transactions"));

@@ -9,7 +9,6 @@ import { forksIn, type History, relationOf } from "../../../src/server/archive/h
 import { backupsIn } from "../../../src/server/storage/backup-folder.js";
 import { Writer } from "../../../src/util/bytes.js";
 import { murmur, type Ran, temporaryFolder } from "../../cli/harness.js";
-import { SLOW } from "../../slow.js";
 import { ArchivedCluster, ArchivedNode, timeAt } from "./archived-cluster.js";
 
 async function started(context: TestContext, keep = "7d"): Promise<ArchivedCluster> {
@@ -104,7 +103,7 @@ test("restores, new disks and wrong clocks are no forks", () => {
   }
 });
 
-test("the times of a drill under the same name are refused until its folders have gone", SLOW, async (context) => {
+test("the times of a drill under the same name are refused until its folders have gone", async (context) => {
   const cluster = await started(context);
   await cluster.put("b", "2");
   await cluster.stop();
@@ -130,7 +129,7 @@ test("the times of a drill under the same name are refused until its folders hav
   for (const seconds of [60, 110]) assert.equal(await cluster.values(seconds), "a=1 b=2");
 });
 
-test("a drill that outlives production does not become latest, even in a later run", SLOW, async (context) => {
+test("a drill that outlives production does not become latest, even in a later run", async (context) => {
   const cluster = await started(context);
   const drill = await startDrill(cluster);
   await cluster.runTo(60);
@@ -142,7 +141,7 @@ test("a drill that outlives production does not become latest, even in a later r
   assert.equal(cluster.periods(), "20-30");
 });
 
-test("--archive needs --source beside a copy, but not beside an unrelated cluster", SLOW, async (context) => {
+test("--archive needs --source beside a copy, but not beside an unrelated cluster", async (context) => {
   const cluster = await started(context);
   const root = cluster.archive.folder;
   const unrelated = new ArchivedCluster("7d");
@@ -172,45 +171,41 @@ test("--archive needs --source beside a copy, but not beside an unrelated cluste
     await assertRefused(murmur([...command.split(" "), "--source", "shop", "--config", file]), /--source goes with/);
 });
 
-test(
-  "a start with empty disks blocks latest only for keep, and the list says when it may go",
-  SLOW,
-  async (context) => {
-    const cluster = await started(context, "1m");
-    const { clusterId } = cluster;
-    const loseDisks = async () => {
-      for (const node of cluster.nodes) await node.kill();
-      rmSync(cluster.config.data, { recursive: true });
-    };
-    await loseDisks();
-    await cluster.found();
-    await cluster.backUpThemselves();
-    await cluster.runTo(60);
-    await loseDisks();
-    const source = ["--source", `shop/${clusterId}`];
-    assert.deepEqual((await listOf(cluster, ...source)).leftovers, []);
-    assert.equal((await murmur(["restore", "--as-of", "latest", ...source, "--config", cluster.file])).code, 0);
+test("a start with empty disks blocks latest only for keep, and the list says when it may go", async (context) => {
+  const cluster = await started(context, "1m");
+  const { clusterId } = cluster;
+  const loseDisks = async () => {
+    for (const node of cluster.nodes) await node.kill();
+    rmSync(cluster.config.data, { recursive: true });
+  };
+  await loseDisks();
+  await cluster.found();
+  await cluster.backUpThemselves();
+  await cluster.runTo(60);
+  await loseDisks();
+  const source = ["--source", `shop/${clusterId}`];
+  assert.deepEqual((await listOf(cluster, ...source)).leftovers, []);
+  assert.equal((await murmur(["restore", "--as-of", "latest", ...source, "--config", cluster.file])).code, 0);
 
-    cluster.clusterId = clusterId;
-    for (const node of cluster.nodes) node.start();
-    await cluster.backUpThemselves();
-    await cluster.runTo(120);
-    await assertRefused(cluster.export("latest"), /several clusters.*--source shop\/ID/);
-    assert.match((await listOf(cluster)).leftovers[0]?.mayGo ?? "", new RegExp(`^after ${timeAt(120)}`));
+  cluster.clusterId = clusterId;
+  for (const node of cluster.nodes) node.start();
+  await cluster.backUpThemselves();
+  await cluster.runTo(120);
+  await assertRefused(cluster.export("latest"), /several clusters.*--source shop\/ID/);
+  assert.match((await listOf(cluster)).leftovers[0]?.mayGo ?? "", new RegExp(`^after ${timeAt(120)}`));
 
-    await cluster.runTo(130);
-    assert.equal(await cluster.values("latest"), "a=1");
-    const { leftovers } = await listOf(cluster);
-    assert.deepEqual(
-      leftovers.map(({ mayGo }) => mayGo.startsWith("now")),
-      [true, true, true],
-    );
-    for (const { path } of leftovers) rmSync(path, { recursive: true });
-    assert.deepEqual([await cluster.values(80), (await listOf(cluster)).leftovers], ["a=1", []]);
-  },
-);
+  await cluster.runTo(130);
+  assert.equal(await cluster.values("latest"), "a=1");
+  const { leftovers } = await listOf(cluster);
+  assert.deepEqual(
+    leftovers.map(({ mayGo }) => mayGo.startsWith("now")),
+    [true, true, true],
+  );
+  for (const { path } of leftovers) rmSync(path, { recursive: true });
+  assert.deepEqual([await cluster.values(80), (await listOf(cluster)).leftovers], ["a=1", []]);
+});
 
-test("the folder of a removed member may go after keep, and that of a dead one stays", SLOW, async (context) => {
+test("the folder of a removed member may go after keep, and that of a dead one stays", async (context) => {
   const cluster = await started(context, "1m");
   await cluster.nodes[2].kill();
   await cluster.runTo(50);
@@ -223,7 +218,7 @@ test("the folder of a removed member may go after keep, and that of a dead one s
   assert.match(stdout, new RegExp(`Leftovers.*\n.*n3\n.*it may go after ${timeAt(90)}.*\n\nRESTORABLE`));
 });
 
-test("a backup without a readable manifest hides no other, and stops no copy", SLOW, async (context) => {
+test("a backup without a readable manifest hides no other, and stops no copy", async (context) => {
   const cluster = await started(context);
   await cluster.backUpThemselves();
   await cluster.runTo(50);
@@ -249,7 +244,7 @@ test("a backup without a readable manifest hides no other, and stops no copy", S
   assert.equal(await cluster.values(70), "a=1");
 });
 
-test("a restore that would give no member any data is refused, with or without --as-of", SLOW, async (context) => {
+test("a restore that would give no member any data is refused, with or without --as-of", async (context) => {
   const cluster = await started(context);
   cluster.backUp();
   const data = join(temporaryFolder(), "data");

@@ -18,7 +18,6 @@ import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
 import { lockDirectory } from "../../../src/server/storage/open.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
-import { SLOW } from "../../slow.js";
 import { ArchivedCluster, type ArchivedNode, QUIET, timeAt } from "./archived-cluster.js";
 
 const MINUTE_MS = 60_000;
@@ -109,7 +108,7 @@ test("a copy waits for a ready node, a working folder, and all members' upgrade"
   assert.equal(schedule.backup.status().problem, undefined);
 });
 
-test("a node copies at its time of day, never twice at once, and ends the copy when it stops", SLOW, () => {
+test("a node copies at its time of day, never twice at once, and ends the copy when it stops", () => {
   const schedule = new Schedule();
   for (let minute = 0; minute < 120; minute++) {
     assert.equal(schedule.run(MINUTE_MS), 1);
@@ -172,7 +171,7 @@ test("a node that keeps crashing or failing stops copying, and a calm one copies
   assert.equal(schedule.run(1000), 9);
 });
 
-test("own backups restore the times after two crashes, with no folder of backups named", SLOW, async (context) => {
+test("own backups restore the times after two crashes, with no folder of backups named", async (context) => {
   const cluster = await started(context);
   const [n1, n2, n3] = cluster.nodes;
   await cluster.put("a", "1");
@@ -208,7 +207,7 @@ test("own backups restore the times after two crashes, with no folder of backups
   assert.match(elsewhere.stderr, /2 records exported/);
 });
 
-test("a series goes only when a complete later one of its cluster covers all of keep", SLOW, async (context) => {
+test("a series goes only when a complete later one of its cluster covers all of keep", async (context) => {
   const cluster = await started(context, "1m");
   const [n1, n2, n3] = cluster.nodes;
   await cluster.put("a", "1");
@@ -242,7 +241,7 @@ test("a series goes only when a complete later one of its cluster covers all of 
   assert.equal(await cluster.values(250), "a=1");
 });
 
-test("a single murmur backup keeps no files once the node's own backups cover keep", SLOW, async (context) => {
+test("a single murmur backup keeps no files once the node's own backups cover keep", async (context) => {
   const cluster = await started(context, "1m");
   cluster.backUp();
   for (let seconds = 100; seconds <= 400; seconds += 100) {
@@ -253,7 +252,7 @@ test("a single murmur backup keeps no files once the node's own backups cover ke
   assert.equal(await cluster.values(340), "");
 });
 
-test("young own backups do not let go the files of a backup whose note is lost", SLOW, async (context) => {
+test("young own backups do not let go the files of a backup whose note is lost", async (context) => {
   const cluster = new ArchivedCluster("3m");
   context.after(() => cluster.stop());
   await cluster.start();
@@ -264,7 +263,7 @@ test("young own backups do not let go the files of a backup whose note is lost",
   assert.equal(cluster.periods(), "20-300");
 });
 
-test("a series from before the id of a new cluster had settled is replaced like any other", SLOW, async (context) => {
+test("a series from before the id of a new cluster had settled is replaced like any other", async (context) => {
   const cluster = await started(context, "1m");
   cluster.clusterId = "settled";
   await cluster.backUpThemselves();
@@ -272,7 +271,7 @@ test("a series from before the id of a new cluster had settled is replaced like 
   assert.equal(cluster.nodes[0].series().length, 1);
 });
 
-test("a node notices that its base, or a file after it, was deleted", SLOW, async (context) => {
+test("a node notices that its base, or a file after it, was deleted", async (context) => {
   const cluster = await started(context);
   const [n1, n2] = cluster.nodes;
   const [series] = n1.series() as [string];
@@ -289,29 +288,25 @@ test("a node notices that its base, or a file after it, was deleted", SLOW, asyn
   );
 });
 
-test(
-  "a copy needs room and the lock, writes nothing beneath a mount point, and leaves nothing unfinished",
-  SLOW,
-  async (context) => {
-    const cluster = await started(context);
-    const [node] = cluster.nodes;
-    const [series] = node.series() as [string];
-    const before = readdirSync(series);
+test("a copy needs room and the lock, writes nothing beneath a mount point, and leaves nothing unfinished", async (context) => {
+  const cluster = await started(context);
+  const [node] = cluster.nodes;
+  const [series] = node.series() as [string];
+  const before = readdirSync(series);
 
-    const lock = lockDirectory(backupsFolderOf(node.folder));
-    await assert.rejects(backUp(node.order), { code: "SQLITE_BUSY" });
-    lock.close();
+  const lock = lockDirectory(backupsFolderOf(node.folder));
+  await assert.rejects(backUp(node.order), { code: "SQLITE_BUSY" });
+  lock.close();
 
-    const mountPoint = temporaryFolder();
-    await assert.rejects(backUp({ ...node.order, nodeFolder: join(mountPoint, "shop", "n1") }), { code: "ENOENT" });
-    assert.deepEqual(readdirSync(mountPoint), []);
+  const mountPoint = temporaryFolder();
+  await assert.rejects(backUp({ ...node.order, nodeFolder: join(mountPoint, "shop", "n1") }), { code: "ENOENT" });
+  assert.deepEqual(readdirSync(mountPoint), []);
 
-    const interrupted = [series, join(backupsFolderOf(node.folder), "2000-01-01T00-00-00Z")];
-    for (const folder of interrupted) mkdirSync(join(folder, "unfinished"), { recursive: true });
-    await node.stop().then(() => node.start());
-    assert.deepEqual([node.series(), readdirSync(series)], [[series], before]);
-  },
-);
+  const interrupted = [series, join(backupsFolderOf(node.folder), "2000-01-01T00-00-00Z")];
+  for (const folder of interrupted) mkdirSync(join(folder, "unfinished"), { recursive: true });
+  await node.stop().then(() => node.start());
+  assert.deepEqual([node.series(), readdirSync(series)], [[series], before]);
+});
 
 test("a copy does not begin unless a day of the archive still fits", {
   skip: process.platform !== "linux",
@@ -325,7 +320,7 @@ test("a copy does not begin unless a day of the archive still fits", {
   await backUp({ ...node.order, nowMs: node.order.nowMs + DAY_MS });
 });
 
-test("an increment is made where a full copy has no room", SLOW, async (context) => {
+test("an increment is made where a full copy has no room", async (context) => {
   const cluster = await started(context);
   const [node] = cluster.nodes;
   await cluster.put("large", "x".repeat(500_000));
@@ -347,7 +342,7 @@ test("loading the cluster file, as each start and each command does, touches not
   assert.ok(paths.length > 0 && !paths.some((path) => path.startsWith(archive.folder)), paths.join());
 });
 
-test("the process that copies ends with its node, also if it has only just been started", SLOW, async (context) => {
+test("the process that copies ends with its node, also if it has only just been started", async (context) => {
   const [node] = (await started(context)).nodes;
   const file = new URL("../../../src/server/archive/self-backup-process.js", import.meta.url);
   const child = fork(file, { execArgv: [], serialization: "advanced" });

@@ -6,7 +6,6 @@ import { type TestContext, test } from "node:test";
 import { ArchiveFolder } from "../../../src/server/archive/folder.js";
 import { backupsIn } from "../../../src/server/storage/backup-folder.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
-import { SLOW } from "../../slow.js";
 import { ArchivedCluster, timeAt } from "./archived-cluster.js";
 
 async function started(context: TestContext, keep = "7d"): Promise<ArchivedCluster> {
@@ -31,37 +30,33 @@ async function crashAll(cluster: ArchivedCluster, fromSeconds: number, toSeconds
   for (const node of cluster.nodes) node.start();
 }
 
-test(
-  "latest refuses to leave out more than a minute, and --force crosses the gaps of one store",
-  SLOW,
-  async (context) => {
-    const cluster = await started(context);
-    await cluster.put("a", "1");
-    await cluster.runTo(32);
-    await cluster.put("lost", "1");
-    await crashAll(cluster, 35, 45);
-    // This run ends before it has a file.
-    await crashAll(cluster, 46, 47);
-    await cluster.put("b", "2");
-    await cluster.runTo(90);
-    assert.equal(await cluster.values("latest"), "a=1");
+test("latest refuses to leave out more than a minute, and --force crosses the gaps of one store", async (context) => {
+  const cluster = await started(context);
+  await cluster.put("a", "1");
+  await cluster.runTo(32);
+  await cluster.put("lost", "1");
+  await crashAll(cluster, 35, 45);
+  // This run ends before it has a file.
+  await crashAll(cluster, 46, 47);
+  await cluster.put("b", "2");
+  await cluster.runTo(90);
+  assert.equal(await cluster.values("latest"), "a=1");
 
-    await cluster.runTo(100);
-    const text = await refusal(cluster, "latest");
-    assert.match(text, new RegExp(`last complete time is ${timeAt(30)}, which would leave out 1 m 10 s`));
-    assert.match(text, new RegExp(`n2: its files break off at ${timeAt(30)}[^]*\n${timeAt(20)} +${timeAt(30)}\n`));
+  await cluster.runTo(100);
+  const text = await refusal(cluster, "latest");
+  assert.match(text, new RegExp(`last complete time is ${timeAt(30)}, which would leave out 1 m 10 s`));
+  assert.match(text, new RegExp(`n2: its files break off at ${timeAt(30)}[^]*\n${timeAt(20)} +${timeAt(30)}\n`));
 
-    assert.equal(await cluster.values("latest", "--force"), "a=1 b=2");
-    const { stderr } = await cluster.export(60, "--force");
-    assert.match(
-      stderr,
-      new RegExp(`n1 from ${timeAt(30)} to \\S+:${timeAt(47).slice(-3, -1)}\\S+ may be missing, and deletes`),
-    );
-    assert.equal(await cluster.values(40, "--force"), "a=1");
-  },
-);
+  assert.equal(await cluster.values("latest", "--force"), "a=1 b=2");
+  const { stderr } = await cluster.export(60, "--force");
+  assert.match(
+    stderr,
+    new RegExp(`n1 from ${timeAt(30)} to \\S+:${timeAt(47).slice(-3, -1)}\\S+ may be missing, and deletes`),
+  );
+  assert.equal(await cluster.values(40, "--force"), "a=1");
+});
 
-test("--force crosses no restore and no new disk", SLOW, async (context) => {
+test("--force crosses no restore and no new disk", async (context) => {
   const cluster = await started(context);
   await cluster.runTo(22);
   await cluster.put("a", "given up");
@@ -78,7 +73,7 @@ test("--force crosses no restore and no new disk", SLOW, async (context) => {
   assert.equal((await refusal(cluster, 70, "--force")).match(/not proved to be of the same store/g)?.length, 3);
 });
 
-test("--force leaves out what a store had lost when it went on", SLOW, async (context) => {
+test("--force leaves out what a store had lost when it went on", async (context) => {
   const cluster = await started(context);
   const copies = temporaryFolder();
   await cluster.put("a", "1");
@@ -94,7 +89,7 @@ test("--force leaves out what a store had lost when it went on", SLOW, async (co
   assert.equal(await cluster.values(80, "--force"), "a=1 c=3");
 });
 
-test("--force skips a damaged file, and says so", SLOW, async (context) => {
+test("--force skips a damaged file, and says so", async (context) => {
   const cluster = await started(context);
   await cluster.put("a", "1");
   await cluster.runTo(40);
@@ -109,7 +104,7 @@ test("--force skips a damaged file, and says so", SLOW, async (context) => {
   );
 });
 
-test("a refusal names the time before the wanted one first, although a later one is nearer", SLOW, async (context) => {
+test("a refusal names the time before the wanted one first, although a later one is nearer", async (context) => {
   const cluster = await started(context);
   await crashAll(cluster, 30, 35);
   await cluster.runTo(80);
@@ -119,7 +114,7 @@ test("a refusal names the time before the wanted one first, although a later one
   assert.match(await refusal(cluster, 90), new RegExp(advice));
 });
 
-test("latest does not choose among clusters of one name, and a named time finds its own", SLOW, async (context) => {
+test("latest does not choose among clusters of one name, and a named time finds its own", async (context) => {
   const cluster = await started(context);
   await cluster.put("a", "1");
   await cluster.runTo(30);
@@ -155,7 +150,7 @@ test("a missing base backup is named, and fails the list until a later one is wh
   }
 });
 
-test("the periods follow the layout and the readiness since the last backup", SLOW, async (context) => {
+test("the periods follow the layout and the readiness since the last backup", async (context) => {
   const cluster = await started(context);
   const [n1, , n3] = cluster.nodes;
   await n3.kill();
@@ -174,7 +169,7 @@ test("the periods follow the layout and the readiness since the last backup", SL
   assert.equal(cluster.periods(), "20-30 70-90");
 });
 
-test("an empty mount point and an unreadable volume make changes wait, also after a restart", SLOW, async (context) => {
+test("an empty mount point and an unreadable volume make changes wait, also after a restart", async (context) => {
   const cluster = await started(context);
   const { folder } = cluster.archive;
   const failures = () => new Set(cluster.nodes.map(({ recorder }) => recorder?.status().failure));
@@ -214,7 +209,7 @@ test("a node creates its folder only at its first start with that folder", () =>
   assert.equal(errorAt("second", false), "its folder is missing");
 });
 
-test("a node that has lost the notes of its backups deletes no file", SLOW, async (context) => {
+test("a node that has lost the notes of its backups deletes no file", async (context) => {
   const cluster = await started(context, "1m");
   await cluster.put("a", "1");
   for (const { dataDir } of cluster.nodes) rmSync(join(dataDir, "backups.json"));

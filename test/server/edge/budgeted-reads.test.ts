@@ -6,9 +6,8 @@ import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
 import { BudgetedReads } from "../../../src/server/edge/budgeted-reads.js";
 import { ReadBudget } from "../../../src/server/edge/read-budget.js";
 import { BUCKET, FeedCluster, Follower } from "../../core/feed/feed-cluster.js";
-import { SLOW } from "../../slow.js";
 
-test("a feed advances although the journals of many nodes send more than a batch may fetch", SLOW, () => {
+test("a feed advances although the journals of many nodes send more than a batch may fetch", () => {
   const cluster = new FeedCluster({ nodes: 19, replication: 19 });
   const { cursor: after } = new Follower(cluster);
   for (const key of ["a", "b"]) cluster.put(key, "x".repeat(1_000_000), "n1", "ALL");

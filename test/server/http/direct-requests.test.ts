@@ -13,7 +13,6 @@ import { DirectResponseDecoder, encodeDirectResponse } from "../../../src/util/d
 import { CANCEL, DIRECT_FRAMES, encodeKeyedRequest, REQUEST_FRAMES } from "../../../src/util/request-frames.js";
 import { eventually } from "../../eventually.js";
 import "../../seed.js";
-import { SLOW } from "../../slow.js";
 import { connectWith, type FramedAnswer, keyedTargetOf, NO_BODY } from "./framed.js";
 import { type Changes, configOf, NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
@@ -145,7 +144,7 @@ function directCount({ meter }: TestEdge): number {
   return meter.readings("murmur_requests_direct_total")[0]?.value ?? 0;
 }
 
-test("the same requests get the same answers, and leave the same rows and metrics, on both paths", SLOW, async () => {
+test("the same requests get the same answers, and leave the same rows and metrics, on both paths", async () => {
   for (const [index, setup] of SETUPS.entries()) {
     const [requests = []] = fc.sample(fc.array(REQUEST, { minLength: 100, maxLength: 100 }), {
       numRuns: 1,
@@ -226,7 +225,7 @@ function damaged(whole: Uint8Array): fc.Arbitrary<Uint8Array> {
   });
 }
 
-test("damaged requests meet no internal error, and leave nothing pending", SLOW, async () => {
+test("damaged requests meet no internal error, and leave nothing pending", async () => {
   const edge = await startEdge();
   const headers = ["Content-Type", "text/plain", "Murmur-Began", String(NOW_MS * 1000), "Murmur-Context", "AwAAAAAB"];
   const keyed = (method: string, path: string, named: readonly string[], body = NO_BODY) =>

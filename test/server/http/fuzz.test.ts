@@ -8,13 +8,12 @@ import { test } from "node:test";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { HttpGarbage, verdictOn } from "../../cluster/torture/garbage-http.js";
 import { SEED } from "../../seed.js";
-import { SLOW } from "../../slow.js";
 import { startEdge } from "./harness.js";
 
 const REQUESTS = process.env.MURMUR_REQUIRE_ALL === "1" ? 4000 : 1000;
 const AT_ONCE = 32;
 
-test(`${REQUESTS} pieces of garbage are refused, and the server survives`, SLOW, async () => {
+test(`${REQUESTS} pieces of garbage are refused, and the server survives`, async () => {
   const edge = await startEdge({ limits: { drainMsMax: 10 } });
   const garbage = new HttpGarbage(new SeededRandom(SEED));
   // Sends one piece and ends the sending side, so that the node does not wait for missing bytes.

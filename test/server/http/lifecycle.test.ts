@@ -7,7 +7,6 @@ import { test } from "node:test";
 import { createHttpServer } from "../../../src/server/http/server/server.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { bodyOf, configOf, FakeStore, startEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -145,7 +144,7 @@ test("a change whose body ends after its 408 was sent is not made", async () => 
   await edge.stop();
 });
 
-test("a node survives pipelined requests on connections that break", SLOW, async () => {
+test("a node survives pipelined requests on connections that break", async () => {
   const torn = await startEdge({ limits: { drainMsMax: 10 } });
   const refusedAtOnce = "POST /v1/buckets/%/keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4\r\n\r\nabcd";
   const refusedAndClosed = "GET /v1/batch HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n";

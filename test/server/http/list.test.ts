@@ -9,7 +9,6 @@ import { readPageToken } from "../../../src/server/http/routes/list.js";
 import { NO_BYTES, utf8, Writer } from "../../../src/util/bytes.js";
 import { hash128, tokenOf } from "../../../src/util/hash.js";
 import { pageToken } from "../../../src/util/page-token.js";
-import { SLOW } from "../../slow.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
 const LIST = "/v1/buckets/users/keys";
@@ -101,7 +100,7 @@ test("a forged page token is refused even if its checksum is right", async () =>
   assert.equal((await edge.ask("GET", `${LIST}?after=${forged}`)).status, 400);
 });
 
-test("every position can be read from its page token, and no other text is one", SLOW, () => {
+test("every position can be read from its page token, and no other text is one", () => {
   const name = fc.stringMatching(/^[A-Za-z0-9_.-]{1,64}$/);
   const keyed = fc
     .string({ unit: "binary", minLength: 1, maxLength: 50 })

@@ -11,7 +11,6 @@ import { ClientActivity } from "../../../src/core/jobs/client-activity.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { startOneNode } from "../../one-node.js";
-import { SLOW } from "../../slow.js";
 import { type Changes, NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -110,7 +109,7 @@ test("the wait is in neither the slow log nor the durations", async (context) =>
   assert.equal(Math.round((seconds * 1000) / waitedMs), 1);
 });
 
-test("a background client and the bulk commands send no normal request", SLOW, async (context) => {
+test("a background client and the bulk commands send no normal request", async (context) => {
   const node = await startOneNode("buckets: { rows: { type: row } }");
   const db = new MurmurClient({ nodes: [node.url], priority: "background", limits: { framesAfter: 0 } });
   const sender = new Sender({ urls: [node.url], priority: "background" }, "ONE", new AbortController().signal);

@@ -7,7 +7,6 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { after, before, beforeEach, test } from "node:test";
 import { eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { bodyOf, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -82,7 +81,7 @@ test("a request line may have the whole URL, whose host counts in place of the h
   assert.match(await ask("ftp://localhost/health/live"), /^HTTP\/1.1 400 /);
 });
 
-test("HEAD is taken wherever GET is, and other methods are told which there are", SLOW, async () => {
+test("HEAD is taken wherever GET is, and other methods are told which there are", async () => {
   const { json } = await edge.ask("GET", "/openapi.json");
   for (const [template, item] of Object.entries(json.paths as Record<string, object>)) {
     const bucket = template.includes("partitions") ? "row" : "users";

@@ -10,7 +10,6 @@ import { PromMeter } from "../../../src/server/system/meter.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { startOneNode } from "../../one-node.js";
-import { SLOW } from "../../slow.js";
 import { RawClient } from "../redis/harness.js";
 import { type Changes, FakeStore, startEdge, type TestEdge } from "./harness.js";
 
@@ -29,62 +28,58 @@ function nameOf({ operation, buckets, key = "-" }: SlowRequest): string {
   return `${operation} ${buckets}/${key}`;
 }
 
-test(
-  "each kind of request is kept without its values, but no long poll; Redis' errors are counted",
-  SLOW,
-  async (context) => {
-    const node = await startOneNode("redis: { keys: exact }\nbuckets: { a: { writes: agreed }, r: { type: row } }");
-    const redis = await RawClient.to(node.port);
-    context.after(() => {
-      redis.socket.destroy();
-      return node.stop();
-    });
-    const ask = async (path: string, init?: RequestInit) => (await fetch(node.url + path, init)).text();
-    const slow = async () => (JSON.parse(await ask(PATH)) as SlowReport).requests;
-    const takes = context.mock.method(SlowLog.prototype, "takes", () => true);
-    await eventually(async () => {
-      // On the direct path only a request that is slow indeed comes to the log.
-      await node.db.bucket("a").put("ada", "secret");
-      return (await slow())[0]?.protocol === "frames";
-    });
-    const before = (await slow()).length;
-    await node.db.batch({ reads: ["ada", "eve"].map((key) => ({ bucket: "users", key })) });
-    const body = JSON.stringify({ reads: [{ bucket: "a", key: "k" }] });
-    await ask("/v1/transaction", { method: "POST", headers: { "content-type": "application/json" }, body });
-    for (const path of ["r/partitions/p", "users/keys", "users/indexes/i", "users/changes", "users/changes?wait=1ms"]) {
-      await ask(`/v1/buckets/${path}`);
-    }
-    await ask("/v1/publish?channel=c", { method: "POST", body: "secret" });
-    for (const command of [
-      "AUTH secret",
-      "CLIENT SETNAME shop",
-      "MSET k secret l secret",
-      "MULTI",
-      "INCR k",
-      "EXEC",
-      "SCAN 0",
-      "HGET k f",
-    ]) {
-      await redis.ask(command);
-    }
-    takes.mock.restore();
-    const requests = (await slow()).toReversed().slice(before);
-    assert.doesNotMatch(JSON.stringify(await slow()), /secret|AUTH/);
-    assert.deepEqual(requests.filter(({ protocol }) => protocol !== "redis").map(nameOf), [
-      ...["batch users/ada", "transaction a/k", "range r/p", "list users/-", "find users/-", "changes users/-"],
-      "publish /-",
-    ]);
-    const commands = requests.filter(({ clientName, buckets }) => clientName === "shop" && buckets.length > 0);
-    assert.deepEqual(
-      commands.map(({ operation, key = "-", keys, result }) => `${operation} ${key} ${keys} ${result}`),
-      ["MSET k 2 OK", "EXEC k 1 OK", "SCAN - 0 OK", "HGET k 1 WRONGTYPE"],
-    );
-    const metrics = await ask("/metrics");
-    for (const code of ["ERR", "WRONGTYPE"])
-      assert.ok(metrics.includes(`murmur_redis_errors_total{code="${code}"}`), code);
-    assert.match(metrics, /murmur_pages_total\{operation="list",result="ok"\} 2/);
-  },
-);
+test("each kind of request is kept without its values, but no long poll; Redis' errors are counted", async (context) => {
+  const node = await startOneNode("redis: { keys: exact }\nbuckets: { a: { writes: agreed }, r: { type: row } }");
+  const redis = await RawClient.to(node.port);
+  context.after(() => {
+    redis.socket.destroy();
+    return node.stop();
+  });
+  const ask = async (path: string, init?: RequestInit) => (await fetch(node.url + path, init)).text();
+  const slow = async () => (JSON.parse(await ask(PATH)) as SlowReport).requests;
+  const takes = context.mock.method(SlowLog.prototype, "takes", () => true);
+  await eventually(async () => {
+    // On the direct path only a request that is slow indeed comes to the log.
+    await node.db.bucket("a").put("ada", "secret");
+    return (await slow())[0]?.protocol === "frames";
+  });
+  const before = (await slow()).length;
+  await node.db.batch({ reads: ["ada", "eve"].map((key) => ({ bucket: "users", key })) });
+  const body = JSON.stringify({ reads: [{ bucket: "a", key: "k" }] });
+  await ask("/v1/transaction", { method: "POST", headers: { "content-type": "application/json" }, body });
+  for (const path of ["r/partitions/p", "users/keys", "users/indexes/i", "users/changes", "users/changes?wait=1ms"]) {
+    await ask(`/v1/buckets/${path}`);
+  }
+  await ask("/v1/publish?channel=c", { method: "POST", body: "secret" });
+  for (const command of [
+    "AUTH secret",
+    "CLIENT SETNAME shop",
+    "MSET k secret l secret",
+    "MULTI",
+    "INCR k",
+    "EXEC",
+    "SCAN 0",
+    "HGET k f",
+  ]) {
+    await redis.ask(command);
+  }
+  takes.mock.restore();
+  const requests = (await slow()).toReversed().slice(before);
+  assert.doesNotMatch(JSON.stringify(await slow()), /secret|AUTH/);
+  assert.deepEqual(requests.filter(({ protocol }) => protocol !== "redis").map(nameOf), [
+    ...["batch users/ada", "transaction a/k", "range r/p", "list users/-", "find users/-", "changes users/-"],
+    "publish /-",
+  ]);
+  const commands = requests.filter(({ clientName, buckets }) => clientName === "shop" && buckets.length > 0);
+  assert.deepEqual(
+    commands.map(({ operation, key = "-", keys, result }) => `${operation} ${key} ${keys} ${result}`),
+    ["MSET k 2 OK", "EXEC k 1 OK", "SCAN - 0 OK", "HGET k 1 WRONGTYPE"],
+  );
+  const metrics = await ask("/metrics");
+  for (const code of ["ERR", "WRONGTYPE"])
+    assert.ok(metrics.includes(`murmur_redis_errors_total{code="${code}"}`), code);
+  assert.match(metrics, /murmur_pages_total\{operation="list",result="ok"\} 2/);
+});
 
 test("a token sees the requests of its buckets, and keys only if it may read them", async (context) => {
   const tokens = new Map(["admin", "metrics", "read:users", "write"].map((grant) => [grant, newToken()]));

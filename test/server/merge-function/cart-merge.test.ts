@@ -9,7 +9,6 @@ import type { View } from "../../../src/core/crdt/lattice.js";
 import { type MergeFunction, siblingsOf } from "../../../src/server/merge-function/contract.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { SLOW } from "../../slow.js";
 import { CART_TYPE, type Cart, EMPTY, EXAMPLE, withLine, withoutLine } from "./carts.js";
 
 const { default: mergeFunction } = (await import(EXAMPLE.href)) as { default: MergeFunction };
@@ -120,7 +119,7 @@ function readCart(cluster: SimCluster, at: string, level: "ONE" | "ALL"): View |
   return outcome.ok ? outcome.view : undefined;
 }
 
-test("with stale contexts and partitions, added lines are in the cart, and removed ones are not", SLOW, () => {
+test("with stale contexts and partitions, added lines are in the cart, and removed ones are not", () => {
   const step: fc.Arbitrary<Step> = fc.record({
     client: fc.nat({ max: 3 }),
     node: fc.nat({ max: NODES - 1 }),

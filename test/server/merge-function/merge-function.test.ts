@@ -12,7 +12,6 @@ import { type MergeRefusal, Mergers } from "../../../src/server/merge-function/r
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { configOf } from "../http/harness.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-merge-"));
@@ -108,7 +107,7 @@ test("values are parsed by their content types, and the returned value is encode
   }
 });
 
-test("a file without a merge function is refused at the start, and the error says where and why", SLOW, async () => {
+test("a file without a merge function is refused at the start, and the error says where and why", async () => {
   const table: [name: string, text: string, expected: RegExp][] = [
     [
       "syntax.js",
@@ -164,37 +163,33 @@ test("if a function throws, or returns nothing or too much, the siblings stay, a
   opened.close();
 });
 
-test(
-  "a function that takes too much time or memory is ended and started again, and other calls do not wait too long",
-  SLOW,
-  async () => {
-    const text = `export default ([{ value: [kind] }]) => {
+test("a function that takes too much time or memory is ended and started again, and other calls do not wait too long", async () => {
+  const text = `export default ([{ value: [kind] }]) => {
   while (kind === 1);
   const hoard = [];
   while (kind === 2) hoard.push(new Array(100_000).fill({}));
   return "done";
 };
 `;
-    const opened = await open("hangs.js", text, { mergeMsMax: 400, mergeHeapBytesMax: 8 * 1024 * 1024 });
-    const merged = async (): Promise<void> => {
-      // Until the next thread has started, there is no merged value.
-      await eventually(async () => (await opened.merge([json([0]), json([0])])) !== undefined);
-    };
-    await merged();
-    const hanging = opened.merge([json([1]), json([0])]);
-    const waiting = opened.merge(TWO);
-    assert.deepEqual(await Promise.all([hanging, waiting]), [undefined, undefined]);
-    assert.deepEqual([opened.counted("timeout")], [1]);
-    assert.match(opened.warnings[0] ?? "", /hangs\.js: no answer in 400 ms \(mergeMsMax\); its thread is ended$/);
-    await merged();
-    const before = opened.counted("failed") + opened.counted("timeout");
-    assert.equal(await opened.merge([json([2]), json([0])]), undefined);
-    assert.equal(opened.counted("failed") + opened.counted("timeout"), before + 1);
-    await merged();
-    opened.close();
-    assert.equal(await opened.merge(TWO), undefined);
-  },
-);
+  const opened = await open("hangs.js", text, { mergeMsMax: 400, mergeHeapBytesMax: 8 * 1024 * 1024 });
+  const merged = async (): Promise<void> => {
+    // Until the next thread has started, there is no merged value.
+    await eventually(async () => (await opened.merge([json([0]), json([0])])) !== undefined);
+  };
+  await merged();
+  const hanging = opened.merge([json([1]), json([0])]);
+  const waiting = opened.merge(TWO);
+  assert.deepEqual(await Promise.all([hanging, waiting]), [undefined, undefined]);
+  assert.deepEqual([opened.counted("timeout")], [1]);
+  assert.match(opened.warnings[0] ?? "", /hangs\.js: no answer in 400 ms \(mergeMsMax\); its thread is ended$/);
+  await merged();
+  const before = opened.counted("failed") + opened.counted("timeout");
+  assert.equal(await opened.merge([json([2]), json([0])]), undefined);
+  assert.equal(opened.counted("failed") + opened.counted("timeout"), before + 1);
+  await merged();
+  opened.close();
+  assert.equal(await opened.merge(TWO), undefined);
+});
 
 test("the queue is limited, and calls that wait when the node stops get no merged value", async () => {
   const never = "export default () => new Promise(() => {});";

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { nodeFor, scanned } from "./harness.js";
 
 test("an expiry of an agreed key counts in both protocols, whichever has set it", async (context) => {
@@ -17,7 +16,7 @@ test("an expiry of an agreed key counts in both protocols, whichever has set it"
   await client.expect(["SET x:lock you NX", "+OK"], ["TTL x:lock", -1]);
 });
 
-test("what fits without an expiry fits with one", SLOW, async (context) => {
+test("what fits without an expiry fits with one", async (context) => {
   const node = await nodeFor(context, "  keys: exact");
   const client = await node.open();
   const bytesMax = 1024 * 1024;

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { type OneNode, startOneNode } from "../../one-node.js";
-import { SLOW } from "../../slow.js";
 import { lua, RawClient } from "./harness.js";
 
 const SETTINGS = `buckets: { exact: { writes: agreed, ttl: 5h }, plain: { ttl: 5h } }
@@ -33,7 +32,7 @@ test("a string that never expires stays so until it is replaced", async () => {
   }
 });
 
-test("a change, a move or a copy gives no expiry to a key that has none", SLOW, async () => {
+test("a change, a move or a copy gives no expiry to a key that has none", async () => {
   await client.expect(["INCR n", 1], ["TTL n", OF_BUCKET], ["PERSIST n", 1], ["INCR n", 2], ["APPEND n 0", 2]);
   await client.expect(["RENAME n moved", "+OK"], ["TTL moved", -1]);
   await client.expect(["SADD s a", 1], ["TTL s", OF_BUCKET], ["PERSIST s", 1], ["SADD s b", 1], ["COPY s copy", 1]);

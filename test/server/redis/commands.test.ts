@@ -7,10 +7,9 @@ import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.
 import { noteRedisRules } from "../../../src/server/data-directory.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { nodeFor, type Shown, scanned } from "./harness.js";
 
-test("commands on a node of its own", SLOW, async (context) => {
+test("commands on a node of its own", async (context) => {
   const { open, url } = await nodeFor(context, "limits: { valueBytesMax: 2048, stateBytesMax: 65536 }");
   const client = await open();
   const other = await open();

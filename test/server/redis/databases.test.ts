@@ -8,7 +8,6 @@ import { MurmurClient } from "../../../src/client/client.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { Deadline, eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { folderFor, nodeFor, type RawClient, scanned } from "./harness.js";
 
 /** The second is what Spring sends for "greeting". The third and fourth look like stored keys of other databases. */
@@ -37,7 +36,7 @@ async function assertFilled(client: RawClient): Promise<void> {
   }
 }
 
-test("databases and keys of any bytes are apart, and listings, export and import carry them", SLOW, async (context) => {
+test("databases and keys of any bytes are apart, and listings, export and import carry them", async (context) => {
   const { open, url } = await nodeFor(context);
   const client = await open();
   await fill(client);

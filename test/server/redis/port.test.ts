@@ -11,7 +11,6 @@ import { writeTokens } from "../../../src/testing/tokens.js";
 import { makeAuthority, makeCertificate } from "../../certificates.js";
 import { Deadline, eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
-import { SLOW } from "../../slow.js";
 import { encoded, folderFor, nodeFor, RawClient } from "./harness.js";
 
 test("requests are the same however their bytes are cut, and one that is too large is dropped alone", () => {
@@ -34,7 +33,7 @@ test("requests are the same however their bytes are cut, and one that is too lar
   fc.assert(property, { seed: SEED });
 });
 
-test("the port of a node of its own", SLOW, async (context) => {
+test("the port of a node of its own", async (context) => {
   const limits = "limits: { headersDeadlineMs: 60000, requestsPendingMax: 20, subscriberBytesPendingMax: 1048576 }";
   const { open, url, stop } = await nodeFor(context, limits);
   const client = await open();

@@ -5,13 +5,12 @@ import { test } from "node:test";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { Deadline } from "../../eventually.js";
 import { PATIENCE_MS } from "../../patience.js";
-import { SLOW } from "../../slow.js";
 import { folderFor, lua, nodeFor, type Shown } from "./harness.js";
 
 const WRITE = "redis.call('SET', KEYS[1], 'written')";
 const say = (text: string): string => `redis.call('PUBLISH', 'news', ${text})`;
 
-test("the scripts of libraries", SLOW, async (context) => {
+test("the scripts of libraries", async (context) => {
   const roles = { all: ["read", "write"], scoped: ["read:exact", "write:exact"] };
   const { file, tokens } = writeTokens(folderFor(context), roles);
   const lines = `security: { tokensFile: ${JSON.stringify(file)} }\nlimits: { scriptMsMax: ${PATIENCE_MS} }`;

@@ -5,14 +5,13 @@ import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { PATIENCE_MS } from "../../patience.js";
-import { SLOW } from "../../slow.js";
 import { folderFor, lua, nodeFor } from "./harness.js";
 
 const shaOf = (source: string) => createHash("sha1").update(source).digest("hex");
 const INCR = "return redis.call('INCR', KEYS[1])";
 const WRITE = "redis.call('SET', KEYS[1], 'written')";
 
-test("scripts", SLOW, async (context) => {
+test("scripts", async (context) => {
   const { open } = await nodeFor(context, `limits: { scriptMsMax: ${PATIENCE_MS}, scriptCacheBytesMax: 65536 }`);
   const client = await open();
 
@@ -137,7 +136,7 @@ test("scripts", SLOW, async (context) => {
   });
 });
 
-test("an endless script is stopped and changes nothing, and the commands beside it run once", SLOW, async (context) => {
+test("an endless script is stopped and changes nothing, and the commands beside it run once", async (context) => {
   const client = await (await nodeFor(context)).open();
   const endless = lua(`${WRITE} while true do pcall(function() while true do end end) end`, "1 x:a");
   const [before, stopped, ...after] = await client.pipeline([
@@ -150,7 +149,7 @@ test("an endless script is stopped and changes nothing, and the commands beside 
   assert.deepEqual([before, ...after], [1, 2, 1]);
 });
 
-test("a script needs the roles read and write, and a read-only one the role read", SLOW, async (context) => {
+test("a script needs the roles read and write, and a read-only one the role read", async (context) => {
   const roles = { reader: ["read:exact"], writer: ["write:exact"], both: ["read:exact", "write:exact"] };
   const { file, tokens } = writeTokens(folderFor(context), roles);
   const lines = `security: { tokensFile: ${JSON.stringify(file)} }\nlimits: { scriptMsMax: ${PATIENCE_MS} }`;

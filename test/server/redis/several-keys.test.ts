@@ -3,12 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { writeTokens } from "../../../src/testing/tokens.js";
-import { SLOW } from "../../slow.js";
 import { folderFor, nodeFor } from "./harness.js";
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, index) => `many${index}`);
 
-test("several exact keys", SLOW, async (context) => {
+test("several exact keys", async (context) => {
   const { open, warnings } = await nodeFor(context, "  keys: exact\n");
   const client = await open();
   const other = await open();

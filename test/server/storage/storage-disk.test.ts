@@ -13,7 +13,6 @@ import { StorageDamage } from "../../../src/core/ports.js";
 import { commitErrorOf, DiskBroken, StorageOpenError } from "../../../src/server/storage/errors.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
 import { Deadline, eventually } from "../../eventually.js";
-import { SLOW } from "../../slow.js";
 import { barrier, commit, put, remove, text } from "./storage-harness.js";
 import { close, filesOf, headerOf, makeTemporaryDirectory, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
 
@@ -51,7 +50,7 @@ async function writeUntilFolded(storage: SqliteStorage): Promise<number> {
 }
 
 describe("a power cut", () => {
-  test("the acknowledged rows are there, whatever happens to the unsynced end of the log", SLOW, async () => {
+  test("the acknowledged rows are there, whatever happens to the unsynced end of the log", async () => {
     const dir = newDirectory();
     const storage = open(dir);
     // After a checkpoint the log has old frames behind its end.
@@ -114,7 +113,7 @@ describe("processes", () => {
     return { child, lines, nextLine: () => once(reader, "line") };
   }
 
-  test("kill -9 loses no acknowledged row, and leaves no lock", SLOW, async () => {
+  test("kill -9 loses no acknowledged row, and leaves no lock", async () => {
     const dir = newDirectory();
     const { child, lines, nextLine } = start("write", dir);
     for (const deadline = new Deadline(); lines.length < 1000; deadline.check()) await nextLine();

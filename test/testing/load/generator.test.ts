@@ -17,7 +17,6 @@ import { allErrors, type LoadReport, merged } from "../../../src/testing/load/re
 import { hedgesAmong, NEVER_SENT, NO_RESPONSE } from "../../../src/testing/load/sender.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { problem } from "../../cli/harness.js";
-import { SLOW } from "../../slow.js";
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
@@ -90,49 +89,44 @@ test("a stall counts for all requests that were due during it, not only for thos
   assert.ok(shareAbove * reads.count > 25, `${shareAbove * reads.count} of ${reads.count} were slow`);
 });
 
-test(
-  "sides alternate on one schedule, without a wait for responses, and the warm-up does not count",
-  SLOW,
-  async () => {
-    const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), 20, 3000);
-    const due: number[] = [];
-    for (let dueMs = schedule.next(0); dueMs !== undefined; dueMs = schedule.next(0))
-      due.push(Math.floor(dueMs / 1000));
-    const [warmUp, hedged, floor] = [0, 1, 2].map((slot) => due.filter((each) => each === slot).length) as number[];
-    const held: ServerResponse[] = [];
-    const policies: Array<string | undefined> = [];
-    const url = await serve((request, response) => {
-      policies.push(/hedge=(\w+)/.exec(request.url ?? "")?.[1]);
-      response.setHeader(
-        "Server-Timing",
-        'n1;dur=1;desc="self same", n2;dur=1;desc="first same", n3;start=2;desc="late pending"',
-      );
-      // No request gets a response before the last one has arrived.
-      if (held.push(response) === Number(warmUp) + Number(hedged)) for (const each of held) each.end();
-    });
-    const plan = planFor(url, {
-      sides: [{ kind: "cluster", hedge: "never" }, { kind: "cluster", hedge: "p95" }, { kind: "floor" }],
-      slots: [
-        { side: 0, round: undefined },
-        { side: 1, round: 0 },
-        { side: 2, round: 0 },
-      ],
-      arrivals: { kind: "poisson", perSecond: 20 },
-      lastingMs: 3000,
-      underWayMax: 1000,
-    });
-    const reports = await new Generator(plan).run();
-    assert.deepEqual(
-      reports.map(({ answered, nodeHedges }) => [answered, nodeHedges]),
-      [
-        [0, 0],
-        [hedged, hedged],
-        [floor, 0],
-      ],
+test("sides alternate on one schedule, without a wait for responses, and the warm-up does not count", async () => {
+  const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), 20, 3000);
+  const due: number[] = [];
+  for (let dueMs = schedule.next(0); dueMs !== undefined; dueMs = schedule.next(0)) due.push(Math.floor(dueMs / 1000));
+  const [warmUp, hedged, floor] = [0, 1, 2].map((slot) => due.filter((each) => each === slot).length) as number[];
+  const held: ServerResponse[] = [];
+  const policies: Array<string | undefined> = [];
+  const url = await serve((request, response) => {
+    policies.push(/hedge=(\w+)/.exec(request.url ?? "")?.[1]);
+    response.setHeader(
+      "Server-Timing",
+      'n1;dur=1;desc="self same", n2;dur=1;desc="first same", n3;start=2;desc="late pending"',
     );
-    assert.equal(policies.filter((policy) => policy === "never").length, warmUp);
-  },
-);
+    // No request gets a response before the last one has arrived.
+    if (held.push(response) === Number(warmUp) + Number(hedged)) for (const each of held) each.end();
+  });
+  const plan = planFor(url, {
+    sides: [{ kind: "cluster", hedge: "never" }, { kind: "cluster", hedge: "p95" }, { kind: "floor" }],
+    slots: [
+      { side: 0, round: undefined },
+      { side: 1, round: 0 },
+      { side: 2, round: 0 },
+    ],
+    arrivals: { kind: "poisson", perSecond: 20 },
+    lastingMs: 3000,
+    underWayMax: 1000,
+  });
+  const reports = await new Generator(plan).run();
+  assert.deepEqual(
+    reports.map(({ answered, nodeHedges }) => [answered, nodeHedges]),
+    [
+      [0, 0],
+      [hedged, hedged],
+      [floor, 0],
+    ],
+  );
+  assert.equal(policies.filter((policy) => policy === "never").length, warmUp);
+});
 
 test("a hedge counts whether or not its spare has replied, a spare for a failed replica does not", () => {
   const count = (...calls: string[]) =>
@@ -259,7 +253,7 @@ test("with `each`, every key is written once, with a value of the right length",
   assert.deepEqual([keys.length, new Set(keys).size], [50, 50]);
 });
 
-test("a load process runs one plan after another, and reports progress and results", SLOW, async () => {
+test("a load process runs one plan after another, and reports progress and results", async () => {
   const url = await serve((_request, response) => response.end());
   const load = new LoadProcess();
   try {
@@ -279,7 +273,7 @@ test("a load process runs one plan after another, and reports progress and resul
   }
 });
 
-test("a run that is stopped early still reports its results", SLOW, async () => {
+test("a run that is stopped early still reports its results", async () => {
   const load = new LoadProcess();
   let isAsked = false;
   const url = await serve((_request, response) => {

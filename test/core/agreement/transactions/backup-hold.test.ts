@@ -13,7 +13,6 @@ import { partitionOf, replicasIn } from "../../../../src/core/ring/layout.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
-import { SLOW } from "../../../slow.js";
 
 const HOLD_MS = 20_000;
 /** Longer than a hold waits for running attempts. */
@@ -258,7 +257,7 @@ function restoredAtCut(hasArchive: boolean, early: "first" | "other", beginMs: n
   return String(scene.restored(scene[early], () => {}, skewMs));
 }
 
-test("a transaction is whole at a cut of the archive, although the clocks differ", SLOW, () => {
+test("a transaction is whole at a cut of the archive, although the clocks differ", () => {
   assert.equal(restoredAtCut(false, "first", 0), "old,new");
   const outcomes = (["first", "other"] as const).flatMap((early) =>
     [-20, -12, -8, -4, 0, 4].map((beginMs) => restoredAtCut(true, early, beginMs)),
@@ -266,7 +265,7 @@ test("a transaction is whole at a cut of the archive, although the clocks differ
   assert.deepEqual(new Set(outcomes), new Set(["old,old", "new,new"]));
 });
 
-test("the cuts of the archive cost transactions less than a twentieth of their rate", SLOW, (context) => {
+test("the cuts of the archive cost transactions less than a twentieth of their rate", (context) => {
   const [off, on] = [{}, { archive: ARCHIVE }].map((options) => {
     const scene = new Scene({ ...options, commitMs: 5 });
     const { clock } = scene.cluster;

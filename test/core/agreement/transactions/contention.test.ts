@@ -4,7 +4,6 @@ import { test } from "node:test";
 import { lastStampOf } from "../../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../../src/core/crdt/stamp.js";
-import { SLOW } from "../../../slow.js";
 import { Contention } from "./contention.js";
 import { kindOf, putOf, TransactionCluster } from "./transaction-cluster.js";
 
@@ -104,7 +103,7 @@ for (const style of ["transaction", "update"] as const) {
   });
 }
 
-test("the death of any node holds up the queue for less than a timeout", SLOW, () => {
+test("the death of any node holds up the queue for less than a timeout", () => {
   for (const index of [0, 1, 2]) {
     const load = new Contention(10);
     const { cluster } = load;

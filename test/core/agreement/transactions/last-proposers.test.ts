@@ -8,7 +8,6 @@ import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
-import { SLOW } from "../../../slow.js";
 import { Contention } from "./contention.js";
 import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";
 
@@ -166,7 +165,7 @@ test("a coordinator gives way to a first replica that keeps outbidding it", () =
   scene.commit("n2", keys);
 });
 
-test("the keeper takes contended keys over, so the transactions that it coordinates forward nothing", SLOW, () => {
+test("the keeper takes contended keys over, so the transactions that it coordinates forward nothing", () => {
   const contention = new Contention(1);
   const { cluster } = contention;
   const deps = cluster.partsOf("n1").coordinators.single;

@@ -9,7 +9,6 @@ import { ALL_AGREEMENTS } from "../../../../src/core/replica/agreement/acceptor.
 import { stateInRecord } from "../../../../src/core/replica/derived.js";
 import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
-import { SLOW } from "../../../slow.js";
 import { Follower } from "../../feed/feed-cluster.js";
 import { BUCKET, keyOf, kindOf, putOf, QUORUM, TransactionCluster, textIn } from "./transaction-cluster.js";
 
@@ -88,7 +87,7 @@ test("deletes keep the record of a commit, and do not take a locked key for abse
   assert.deepEqual(cluster.values("n2", [first, deleted, kept]), [undefined, undefined, VALUE]);
 });
 
-test("upkeep finishes what nobody meets, and the tombstones of an aborted attempt are collected", SLOW, () => {
+test("upkeep finishes what nobody meets, and the tombstones of an aborted attempt are collected", () => {
   const cluster = clusterOf({ limits: { carrierAgeMaxMs: 2000, clockSkewMsMax: 100 } });
   cluster.abandon("n4", "resolve", { writes });
   cluster.abandon("n4", "decide", { writes: [putOf("x", VALUE), putOf("y", VALUE)] });

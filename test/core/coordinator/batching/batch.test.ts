@@ -11,7 +11,6 @@ import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../../src/core/crdt/operation.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
-import { SLOW } from "../../../slow.js";
 
 const DEADLINE_MS = 1000;
 
@@ -194,7 +193,7 @@ test("a large batch begins over several turns, with the same outcomes", () => {
   assert.ok(mixed.writes.every(({ ok }) => ok));
 });
 
-test("a batch finds the same as single reads, after any writes, and whichever owners missed them", SLOW, () => {
+test("a batch finds the same as single reads, after any writes, and whichever owners missed them", () => {
   const nodes = ["n1", "n2", "n3"];
   const step = fc.record({
     at: fc.constantFrom(...nodes),

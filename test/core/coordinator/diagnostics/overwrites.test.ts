@@ -11,7 +11,6 @@ import type { Op } from "../../../../src/core/crdt/operation.js";
 import { CLIENT, type Stamp } from "../../../../src/core/crdt/stamp.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
-import { SLOW } from "../../../slow.js";
 
 const KEY = utf8("ada");
 const SETTLE_MS = 100;
@@ -282,7 +281,7 @@ test("the list is bounded, the newest first, and blind writes do not push the ot
   assert.deepEqual(keys, ["key 1", "key 0"]);
 });
 
-test("in any history without faults, exactly the values that were replaced unread are counted", SLOW, () => {
+test("in any history without faults, exactly the values that were replaced unread are counted", () => {
   const step = fc.record({
     client: fc.nat({ max: 2 }),
     node: fc.constantFrom("n1", "n2", "n3"),

@@ -16,7 +16,6 @@ import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-clus
 import { textOf, utf8 } from "../../../../src/util/bytes.js";
 import { SEED } from "../../../seed.js";
 import { topologiesOfChange } from "../../../sim/topologies.js";
-import { SLOW } from "../../../slow.js";
 import { NO_REPAIRS } from "../../indexed-cluster.js";
 
 const ASKED = { bucket: "b", level: "QUORUM", timeoutMs: 10_000, hedge: DEFAULT_HEDGE } as const;
@@ -167,7 +166,7 @@ const BUCKETS = [
 ];
 
 for (const [index, bucket] of BUCKETS.entries()) {
-  test(`a walk gives what a listing and a read of each key give: ${JSON.stringify(bucket)}`, SLOW, () => {
+  test(`a walk gives what a listing and a read of each key give: ${JSON.stringify(bucket)}`, () => {
     const property = fc.property(
       RUN,
       ({ seenByAll, missedByOne, at, keysMax, prefix, earlierNodes, changesLayout }) => {
@@ -199,7 +198,7 @@ for (const [index, bucket] of BUCKETS.entries()) {
   });
 }
 
-test("a walk finishes a transaction whose coordinator has died at any moment, as reads do", SLOW, () => {
+test("a walk finishes a transaction whose coordinator has died at any moment, as reads do", () => {
   const outcomes = new Set<string>();
   for (let lifeMs = 1; lifeMs < 16; lifeMs++) {
     const cluster = clusterOf({ nodes: 4, spares: 1, bucket: { isAgreed: true } });
@@ -295,7 +294,7 @@ test("a value without room ends one page, and fails the next one, however many e
   assert.throws(() => pages.next(), /no room/);
 });
 
-test("the work of a page follows its limit", SLOW, () => {
+test("the work of a page follows its limit", () => {
   const cluster = clusterOf({ nodes: 1, partitions: 32 });
   putKeys(cluster, 1000, putOf("x"));
   const storage = cluster.storage("n1");

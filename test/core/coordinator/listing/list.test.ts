@@ -13,7 +13,6 @@ import { SPACE } from "../../../../src/core/replica/storage-keys.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
-import { SLOW } from "../../../slow.js";
 
 const DEADLINE_MS = 1000;
 
@@ -104,7 +103,7 @@ test("an empty bucket is one empty page with no next", () => {
   assert.deepEqual(page(cluster, "n1"), { ok: true, keys: [], next: undefined });
 });
 
-test("four keys in 1,024 partitions take few pages with 200 ms between the nodes", SLOW, () => {
+test("four keys in 1,024 partitions take few pages with 200 ms between the nodes", () => {
   const cluster = clusterOf({ partitions: 1024 });
   const keys = keysNamed(4);
   put(cluster, "n1", keys);
@@ -177,7 +176,7 @@ test("a key that one owner missed is listed, and repaired there; a key whose del
   assert.deepEqual(listAll(cluster, "n3", { level: "ONE" }), inTokenOrder(missed));
 });
 
-test("values on which owners differ are not read all at once, however large the page is", SLOW, () => {
+test("values on which owners differ are not read all at once, however large the page is", () => {
   const cluster = clusterOf({
     limits: {
       batchAnswerBytesMax: 600_000,
@@ -264,7 +263,7 @@ test("with too few owners an empty page fails as a read would, and a page with k
   assert.deepEqual(listed, inTokenOrder(keys).slice(0, listed.length));
 });
 
-test("a bucket with a few keys among thousands of deleted ones gets short pages, and comes to an end", SLOW, () => {
+test("a bucket with a few keys among thousands of deleted ones gets short pages, and comes to an end", () => {
   const cluster = clusterOf({ partitions: 64, limits: { listRowsMax: 1024, scanRowsMax: 64 } });
   for (let round = 0; round < 4; round++)
     change(cluster, "n1", keysNamed(1000, `gone ${round}`), "b", { kind: "delete" });
@@ -320,7 +319,7 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
   assert.ok(outcome.ok && outcome.keys.length === keys.length);
 });
 
-test("keys that exist the whole time are listed once each, while others are written and deleted", SLOW, () => {
+test("keys that exist the whole time are listed once each, while others are written and deleted", () => {
   const value = { kind: "put", contentType: "", value: utf8("y"), expiresAtMs: undefined } as const;
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 30 }), fc.array(fc.nat({ max: 99 })), (seed, keysMax, changed) => {
@@ -343,43 +342,34 @@ test("keys that exist the whole time are listed once each, while others are writ
   );
 });
 
-test(
-  "a listing equals that of a simple model, after any writes and deletes, and whichever owners missed them",
-  SLOW,
-  () => {
-    const nodes = ["n1", "n2", "n3"];
-    const step = fc.record({
-      without: fc.option(fc.constantFrom("n2", "n3"), { nil: undefined }),
-      puts: fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 15 }),
-      deletes: fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 15 }),
-    });
-    fc.assert(
-      fc.property(
-        fc.array(step, { maxLength: 6 }),
-        fc.nat(),
-        fc.integer({ min: 1, max: 20 }),
-        (steps, seed, keysMax) => {
-          const cluster = clusterOf({ seed, partitions: 4, limits: { scanRowsMax: 16 } });
-          const model = new Set<string>();
-          for (const { without, puts, deletes } of steps) {
-            if (without !== undefined) {
-              cluster.network.partition([nodes.filter((id) => id !== without), [without]]);
-            }
-            const named = (numbers: readonly number[]) => numbers.map((number) => `key ${number}`);
-            put(cluster, "n1", named(puts));
-            change(cluster, "n1", named(deletes), "b", { kind: "delete" });
-            for (const key of named(puts)) model.add(key);
-            for (const key of named(deletes)) model.delete(key);
-            cluster.network.heal();
-            cluster.run(50);
-          }
-          for (const at of nodes) assert.deepEqual(listAll(cluster, at, { keysMax }), inTokenOrder(model));
-        },
-      ),
-      { numRuns: 60 },
-    );
-  },
-);
+test("a listing equals that of a simple model, after any writes and deletes, and whichever owners missed them", () => {
+  const nodes = ["n1", "n2", "n3"];
+  const step = fc.record({
+    without: fc.option(fc.constantFrom("n2", "n3"), { nil: undefined }),
+    puts: fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 15 }),
+    deletes: fc.uniqueArray(fc.nat({ max: 40 }), { maxLength: 15 }),
+  });
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 6 }), fc.nat(), fc.integer({ min: 1, max: 20 }), (steps, seed, keysMax) => {
+      const cluster = clusterOf({ seed, partitions: 4, limits: { scanRowsMax: 16 } });
+      const model = new Set<string>();
+      for (const { without, puts, deletes } of steps) {
+        if (without !== undefined) {
+          cluster.network.partition([nodes.filter((id) => id !== without), [without]]);
+        }
+        const named = (numbers: readonly number[]) => numbers.map((number) => `key ${number}`);
+        put(cluster, "n1", named(puts));
+        change(cluster, "n1", named(deletes), "b", { kind: "delete" });
+        for (const key of named(puts)) model.add(key);
+        for (const key of named(deletes)) model.delete(key);
+        cluster.network.heal();
+        cluster.run(50);
+      }
+      for (const at of nodes) assert.deepEqual(listAll(cluster, at, { keysMax }), inTokenOrder(model));
+    }),
+    { numRuns: 60 },
+  );
+});
 
 test("a key with many cells is listed once if one of them exists, even if the owners differ", () => {
   const cluster = clusterOf({ bucket: { type: "row", cells: "register" }, limits: { scanRowsMax: 16 } });

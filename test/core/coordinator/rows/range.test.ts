@@ -22,7 +22,6 @@ import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-clus
 import { bytesToMapKey, compareBytes, utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
 import { below, happens, pick, SeededRandom } from "../../../../src/util/seeded-random.js";
-import { SLOW } from "../../../slow.js";
 import { messageIn } from "../datacenter-cluster.js";
 
 const DEADLINE_MS = 1000;
@@ -330,7 +329,7 @@ test("too few owners reachable: unavailable; a silent majority: a timeout, with 
   assert.deepEqual(page(cluster, "n1", { level: "ONE" }), asCells(["a"]));
 });
 
-test("cells that exist the whole time are returned once each, whatever is written between two pages", SLOW, () => {
+test("cells that exist the whole time are returned once each, whatever is written between two pages", () => {
   for (let seed = 0; seed < 10; seed++) {
     const cluster = clusterOf({ seed });
     const random = new SeededRandom(seed);
@@ -366,7 +365,7 @@ function slowModel(cluster: SimCluster): Map<string, Register> {
   return new Map(cells.map(({ sort, state }) => [Buffer.from(sort).toString(), state]));
 }
 
-test("a range at ALL returns the same as a slow merge of all disks, whatever the owners differ in", SLOW, () => {
+test("a range at ALL returns the same as a slow merge of all disks, whatever the owners differ in", () => {
   const numbers = fc.record({ seed: fc.nat(), steps: fc.nat({ max: 40 }), cellsMax: fc.integer({ min: 1, max: 12 }) });
   fc.assert(
     fc.property(numbers, ({ seed, steps, cellsMax }) => {

@@ -18,7 +18,6 @@ import { latticeNamed } from "../../../../src/core/crdt/registry.js";
 import { set } from "../../../../src/core/crdt/set.js";
 import { equalBytes, MalformedBytes } from "../../../../src/util/bytes.js";
 import { SEED } from "../../../seed.js";
-import { SLOW } from "../../../slow.js";
 import { at, changeOf } from "../arbitraries.js";
 import { alwaysPacked, checkChangeInBytes, checkMergeInBytes } from "./partial-decoding.js";
 
@@ -194,7 +193,7 @@ for (const subject of SUBJECTS) {
     assert.ok(largestDecoded() < bytes.length / 4, `${largestDecoded()} of ${bytes.length} bytes`);
   });
 
-  test(`${name}: three owners that change and merge at random get the bytes of whole decoding`, SLOW, () => {
+  test(`${name}: three owners that change and merge at random get the bytes of whole decoding`, () => {
     const change = fc.record({
       op: fc.constantFrom(...changes, ...changes.slice(0, 6), ...subject.grow),
       /** The owner from which the client has read its context. */

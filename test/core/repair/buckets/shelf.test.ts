@@ -14,7 +14,6 @@ import { ownKey } from "../../../../src/core/replica/storage-keys.js";
 import { forgetLayout } from "../../../../src/server/data-directory.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { equalBytes, utf8 } from "../../../../src/util/bytes.js";
-import { SLOW } from "../../../slow.js";
 import { clusterLogOf, planOf, propose, resultOf, settle, stateOf } from "../../cluster-log/logged-cluster.js";
 
 const BUCKET = "carts";
@@ -95,7 +94,7 @@ for (const [name, numbered] of [
   ["further creations", { isDisposable: true }],
   ["unnumbered creations", {}],
 ] as const) {
-  test(`a node that returns after a recovery and ${name} shelves a generation that the log has lost`, SLOW, () => {
+  test(`a node that returns after a recovery and ${name} shelves a generation that the log has lost`, () => {
     const scene = new Scene();
     scene.crash("n3");
     scene.create(BUCKET);
@@ -115,7 +114,7 @@ for (const [name, numbered] of [
   });
 }
 
-test("a write that a node without the cluster's state has stored under a dropped name is shelved", SLOW, () => {
+test("a write that a node without the cluster's state has stored under a dropped name is shelved", () => {
   const scene = new Scene({ newCluster: true, buckets: { [BUCKET]: {} } });
   scene.order(scene.member("n1").dropCommand(BUCKET));
   scene.crash("n3");
@@ -128,7 +127,7 @@ test("a write that a node without the cluster's state has stored under a dropped
   assert.deepEqual(scene.records("n3"), [0, 1]);
 });
 
-test("a hint that is the only copy of a write is shelved when a creation has overtaken it", SLOW, () => {
+test("a hint that is the only copy of a write is shelved when a creation has overtaken it", () => {
   const scene = new Scene(WITH_SPARE);
   scene.network.partition([["n4"], scene.members]);
   scene.run(10_000);
@@ -178,7 +177,7 @@ test("a drop keeps the outcomes of transactions if only a silent node may have t
   assert.match(JSON.stringify(scene.member("n1").dropCommand(BUCKET)), /"isAgreed":true/);
 });
 
-test("the history tells the step of each command", SLOW, () => {
+test("the history tells the step of each command", () => {
   const scene = new Scene(WITH_SPARE);
   scene.create(BUCKET, { isAgreed: true });
   scene.order({ kind: "alter", changes: [{ kind: "feed-on", bucket: BUCKET }] });

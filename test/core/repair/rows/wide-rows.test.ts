@@ -18,7 +18,6 @@ import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-clus
 import { bytesToMapKey, equalBytes, utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
 import { topologiesOfChange } from "../../../sim/topologies.js";
-import { SLOW } from "../../../slow.js";
 
 const CELLS = 4000;
 const KEY = utf8("wide");
@@ -166,7 +165,7 @@ const INTERRUPTIONS: Record<string, (cluster: SimCluster) => void> = {
 };
 
 for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
-  test(`a refill goes on where it was, when again and again ${name}`, SLOW, () => {
+  test(`a refill goes on where it was, when again and again ${name}`, () => {
     const row = new WideRow({ limits: { syncIntervalMs: 500 } });
     const isReady = () => row.cluster.member("n3").describe().rebuilding === 0;
     const cost = row.costOf(() => {
@@ -228,7 +227,7 @@ test("beside nodes of an earlier release all cells are listed, and a broken refi
   row.awaitEqual();
 });
 
-test("a new owner's copy goes on where it was, and the hand-over sends only what differs", SLOW, () => {
+test("a new owner's copy goes on where it was, and the hand-over sends only what differs", () => {
   const row = new WideRow({ nodes: 4, spares: 1 });
   const { cluster } = row;
   const topologies = topologiesOfChange(cluster.config, firstTopology(cluster.layout), { members: ["n1", "n2", "n4"] });
@@ -295,7 +294,7 @@ test("the cleared cells of a node that has missed the clear are not sent, howeve
   row.awaitEqual();
 });
 
-test("a damaged cell is repaired, and the segments of its leaf are made anew", SLOW, () => {
+test("a damaged cell is repaired, and the segments of its leaf are made anew", () => {
   const row = new WideRow({ limits: { scrubIntervalMs: 2000 } });
   row.missAtN3([sortOf(CELLS - 1)]);
   row.awaitEqual();
@@ -339,7 +338,7 @@ test("one session finds all differences, also where they fill more than a page",
   );
 });
 
-test("a cell that has disappeared from the disk comes back, though clients never stop writing to its row", SLOW, () => {
+test("a cell that has disappeared from the disk comes back, though clients never stop writing to its row", () => {
   const row = new WideRow({ limits: { scrubIntervalMs: 1000, scanRowsMax: 16, upkeepRestMsMax: 1 } });
   const { cluster } = row;
   row.missAtN3([sortOf(CELLS - 1)]);

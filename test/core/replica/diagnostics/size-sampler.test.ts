@@ -6,7 +6,6 @@ import type { BucketSize, StoreSizes } from "../../../../src/core/replica/diagno
 import { ALL_RECORDS, bucketIn } from "../../../../src/core/replica/storage-keys.js";
 import { SimCluster } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
-import { SLOW } from "../../../slow.js";
 import { putOf } from "../tombstone-cluster.js";
 
 const WIDE = "row of register";
@@ -58,7 +57,7 @@ test("a small store is counted exactly, and old figures are not given out", () =
   assert.equal(estimated, false);
 });
 
-test("a large store is estimated, also where one key has a third of its rows", SLOW, () => {
+test("a large store is estimated, also where one key has a third of its rows", () => {
   const cluster = oneNode();
   fill(cluster, "users", 120);
   fill(cluster, "photos", 20, 1000);

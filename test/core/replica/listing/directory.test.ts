@@ -22,7 +22,6 @@ import { missingEntry } from "../../../../src/sim/checkers/listings.js";
 import { SimCluster } from "../../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, Reader, utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
-import { SLOW } from "../../../slow.js";
 
 const PUT: Op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined };
 const WRITING = { op: PUT, context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 5000 } as const;
@@ -183,29 +182,25 @@ test("a listing goes past the entries that a kill has left behind, and deletes t
   assert.equal(store.entries("small").length, 1);
 });
 
-test(
-  "after an earlier release has run, listings are complete while the build meets kills and failed commits",
-  SLOW,
-  () => {
-    const store = crowded();
-    store.downgrade();
-    store.start("n1");
+test("after an earlier release has run, listings are complete while the build meets kills and failed commits", () => {
+  const store = crowded();
+  store.downgrade();
+  store.start("n1");
+  assert.deepEqual(store.keys("small"), FEW);
+  store.runUntil(() => store.coverage.build !== undefined);
+  let kills = 0;
+  for (; store.coverage.build !== undefined && kills < 100; kills++) {
     assert.deepEqual(store.keys("small"), FEW);
-    store.runUntil(() => store.coverage.build !== undefined);
-    let kills = 0;
-    for (; store.coverage.build !== undefined && kills < 100; kills++) {
-      assert.deepEqual(store.keys("small"), FEW);
-      store.crash("n1", kills % 2 === 0 ? "torn" : "kept");
-      store.start("n1");
-      store.run(5);
-      store.disk("n1").fail(1, "full");
-      store.run(2);
-      assert.equal(missingEntry(store, new Checks()), undefined);
-    }
-    assert.ok(kills > 2 && kills < 100, `${kills} kills`);
-    store.assertCheap("small", FEW);
-  },
-);
+    store.crash("n1", kills % 2 === 0 ? "torn" : "kept");
+    store.start("n1");
+    store.run(5);
+    store.disk("n1").fail(1, "full");
+    store.run(2);
+    assert.equal(missingEntry(store, new Checks()), undefined);
+  }
+  assert.ok(kills > 2 && kills < 100, `${kills} kills`);
+  store.assertCheap("small", FEW);
+});
 
 test("the first build of an old store waits for room, and soon leaves out a large bucket", () => {
   const store = crowded({ healRetryMs: 1000 });
@@ -295,7 +290,7 @@ test("a large bucket that has shrunk is cheap again, with a row that is pending 
   store.assertCheap("shrunk", [first]);
 });
 
-test("buckets that were large once do not pile up, although nobody lists them", SLOW, () => {
+test("buckets that were large once do not pile up, although nobody lists them", () => {
   const store = new Store();
   for (const bucket of named(34, "day")) {
     store.put(bucket, named(300));

@@ -6,7 +6,6 @@ import { addressOfKey } from "../../../../src/server/dynamodb/items/keys.js";
 import type { KeyType } from "../../../../src/server/dynamodb/tables/table.js";
 import type { Edge } from "../../../../src/server/edge/edge.js";
 import { textOf } from "../../../../src/util/bytes.js";
-import { SLOW } from "../../../slow.js";
 import { globalIndex, SimTable, TableName } from "./sim-table.js";
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
@@ -179,7 +178,7 @@ test("a batch is checked as a whole, and returns what has failed", async () => {
   assert.deepEqual([table.edges[0]?.pending, table.edges[0]?.readBudget.usedBytes], [0, 0]);
 });
 
-test("an item has 400 KB as DynamoDB counts them, however large its JSON is", SLOW, async () => {
+test("an item has 400 KB as DynamoDB counts them, however large its JSON is", async () => {
   const table = new SimTable();
   const itemOf = (length: number, element: object) => ({ ...keyOf("a"), l: { L: Array(length).fill(element) } });
   const largest = itemOf(400 * 1024 - 7, { S: "" });
@@ -190,7 +189,7 @@ test("an item has 400 KB as DynamoDB counts them, however large its JSON is", SL
   assert.match(zeros.message ?? "", /its JSON has \d+ bytes.*stateBytesMax is 4194304/);
 });
 
-test("a transaction has 4 MB as DynamoDB counts them, in puts and in updates", SLOW, async () => {
+test("a transaction has 4 MB as DynamoDB counts them, in puts and in updates", async () => {
   const table = new SimTable({}, 1, { batchAnswerBytesMax: 2 ** 21 });
   const bytes = { B: Buffer.alloc(400_000).toString("base64") };
   const put = (pk: string) => ({ Put: { TableName, Item: { ...keyOf(pk), bytes } } });
