@@ -50,7 +50,8 @@ test("the client's refusals name the call, the bucket, and the way to move its d
     ["transaction", () => db.transaction((tx) => tx.get("plain", "k"))],
   ];
   for (const [name, call] of calls) {
-    await assert.rejects(call, { code: "type-mismatch", detail: REFUSAL }, name);
+    const message = new RegExp(`\\.${name}\\b.*db\\.createBucket\\(NAME, \\{ writes: 'agreed' \\}\\)`);
+    await assert.rejects(call, { code: "type-mismatch", detail: REFUSAL, message });
   }
 });
 
