@@ -310,6 +310,14 @@ test("ttl: Infinity overrules the ttl of a bucket", async () => {
   assert.deepEqual([value, expiresAt], [1, undefined]);
 });
 
+test("the errors of a held lock name its bucket", async () => {
+  await node.db.createBucket("leases", { writes: "agreed" });
+  const lock = await node.db.bucket("leases").lock("k", { ttl: "1h" });
+  await node.db.dropBucket("leases");
+  await assert.rejects(lock.renew(), /bucket\("leases"\)\.lock\(\)\.renew/);
+  await assert.rejects(lock.release(), /bucket\("leases"\)\.lock\(\)\.release/);
+});
+
 test("pageSize is the size of a loop's pages", async () => {
   const rows = node.db.bucket("rows");
   for (const sort of "abc") await rows.put("paged", 1, { sort });

@@ -60,6 +60,7 @@ export class SimLocks {
 }
 
 export class SimClient implements LockKeys {
+  readonly errors = { explain: (error: unknown) => error };
   readonly world: ClientWorld;
   readonly locks: Locks;
   /** The cluster cannot be reached. */

@@ -17,7 +17,7 @@ import { hostname } from "node:os";
 import { parseDurationMs, TIMER_MS_MAX } from "../../util/text.js";
 import { listenForAbort } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
-import { badRequest, ClosedError, closedError, MurmurError } from "../errors.js";
+import { badRequest, ClosedError, closedError, type Explainer, MurmurError } from "../errors.js";
 import { isTransient } from "../requests/retry.js";
 import { callersContext } from "../time/callers-context.js";
 import { atMost, outageMs, pause } from "../time/waiting.js";
@@ -46,6 +46,8 @@ export interface LockKeys {
   remove(key: string, version: string): Promise<object | undefined>;
   /** For how long this version has certainly been there, by the cluster's clock; 0 if that cannot be told. */
   ageMs(version: string, signal: Abort): Promise<number>;
+  /** Names the bucket in the errors of a lock that is held. */
+  readonly errors: Explainer;
 }
 
 /** The share of the ttl after which the signal fires. The rest is for the last steps of the holder. */
@@ -262,9 +264,11 @@ class HeldLock implements Lock {
   }
 
   renew(): Promise<void> {
-    this.renewing ??= this.renewOnce().finally(() => {
-      this.renewing = undefined;
-    });
+    this.renewing ??= this.renewOnce()
+      .catch((error) => Promise.reject(this.keys.errors.explain(error, "lock().renew")))
+      .finally(() => {
+        this.renewing = undefined;
+      });
     return this.renewing;
   }
 
@@ -277,7 +281,8 @@ class HeldLock implements Lock {
       await this.untilSure((version) => (version === undefined ? undefined : this.keys.remove(this.key, version)));
     } catch (error) {
       // The signal has said that the lock ends with its client.
-      if (!(error instanceof ClosedError && this.signal.aborted)) throw error;
+      if (!(error instanceof ClosedError && this.signal.aborted))
+        throw this.keys.errors.explain(error, "lock().release");
     } finally {
       this.onEnded();
     }

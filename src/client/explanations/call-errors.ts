@@ -5,8 +5,7 @@
  *     type-mismatch: bucket("visits").put: this bucket holds counters: change them with add(), …
  *
  * A call passes only its name to the `catch` that it has anyway, so the work is done only for errors.
- * Keys are not added,
- * because many are secrets, such as the ids of sessions.
+ * Keys are not added, because many are secrets, such as the ids of sessions.
  */
 
 import { type Explainer, MurmurError } from "../errors.js";
