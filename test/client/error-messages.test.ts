@@ -238,7 +238,9 @@ test("the first call of a client, which knows no bucket yet, is told the call th
     ["profiles", "add", ["a", 1], /editMap\(\)/],
     ["users", "has", ["ada"], /exists\(key\)/],
     ["rows", "delete", ["k"], /deleteAllCells\(\)/],
-    ["rows", "range", ["k", { gt: "m5" }], /from\? Unlike gt, it includes/],
+    ["rows", "range", ["k", { gt: "m5" }], /after\? It excludes its sort key, and from includes it/],
+    ["rows", "deleteCells", ["k", { after: "m5" }], /not "m5"/],
+    ["jobs", "put", ["k", 1, { "If-Match": "x" }], /unknown option "If-Match"; did you mean version/],
   ];
   for (const [name, call, given, remedy] of cases) {
     const db = new MurmurClient(node.url, { timeoutMs: 30_000 });
@@ -316,6 +318,11 @@ test("the errors of a held lock name its bucket", async () => {
   await node.db.dropBucket("leases");
   await assert.rejects(lock.renew(), /bucket\("leases"\)\.lock\(\)\.renew/);
   await assert.rejects(lock.release(), /bucket\("leases"\)\.lock\(\)\.release/);
+});
+
+test("the constructor and close name themselves", async () => {
+  assert.throws(() => new MurmurClient({ nodes: [node.url] }, { token: SECRET } as never), /options in one object/);
+  await assert.rejects(node.db.close({ drain: true, timeoutMs: -1 }), /close: timeoutMs .* not -1/);
 });
 
 test("pageSize is the size of a loop's pages", async () => {

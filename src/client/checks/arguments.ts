@@ -73,11 +73,11 @@ export function checkedStamp(stamp: number): number {
   );
 }
 
-export function checkedTimeout(timeoutMs: number): number {
+export function checkedTimeout(timeoutMs: number, name = "timeoutMs"): number {
   if (!(Number.isFinite(timeoutMs) && timeoutMs > 0)) {
-    throw badRequest(`timeoutMs is a positive number of milliseconds, not ${shown(timeoutMs)}`);
+    throw badRequest(`${name} is a positive number of milliseconds, not ${shown(timeoutMs)}`);
   }
-  return checkedTimer("timeoutMs", timeoutMs);
+  return checkedTimer(name, timeoutMs);
 }
 
 export function checkedTimer(name: string, delayMs: number): number {

@@ -27,8 +27,11 @@ export function constructorArgumentsOf(
   if (first === undefined || first === null)
     throw new TypeError(`MurmurClient takes a URL such as 'http://127.0.0.1:8101', or options, not ${first}`);
   const text = typeof first === "object" && "href" in first && !("nodes" in first) ? first.href : first;
-  if (typeof text !== "string")
+  if (typeof text !== "string") {
+    if (second !== undefined && !("nowMs" in Object(second)))
+      throw new TypeError("MurmurClient takes all its options in one object, or a URL and then the other options");
     return { options: first as MurmurClientOptions, world: second as ClientWorld | undefined };
+  }
 
   if (typeof (second ?? {}) !== "object")
     throw badRequest(`MurmurClient takes options such as { token } after its URL, not a ${typeof second}`);
@@ -104,5 +107,5 @@ export function drainMsOf(options: CloseOptions | undefined): number | undefined
     warnOnce(`close ignores the unknown option ${JSON.stringify(name)}`, () => "; it takes drain and timeoutMs");
   }
   checkFlag("close: drain", drain);
-  return drain ? checkedTimeout(timeoutMs) : undefined;
+  return drain ? checkedTimeout(timeoutMs, "close: timeoutMs") : undefined;
 }

@@ -345,6 +345,8 @@ const NOTES: Readonly<Record<string, string>> = {
 
 function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined): string {
   const taken = OPTION_NAMES[call];
+  if (name === "pageSize" && taken.has("limit")) return "limit is the size of a page, so give only that";
+  if (name === "gt" && call === "range") return "did you mean after? It excludes its sort key, and from includes it.";
   if (meaning === undefined) {
     const nearest = nearestName(
       name,
@@ -352,9 +354,14 @@ function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined):
     );
     return nearest === undefined ? allOf(call) : `did you mean ${nearest}?`;
   }
-  const ours = OUR_OPTIONS[meaning];
-  const option = ours.find((each) => taken.has(each));
+  const option = OUR_OPTIONS[meaning].find((each) => taken.has(each));
   if (option !== undefined) return `did you mean ${option}?${NOTES[option] ?? ""}`;
+  return remedyWithoutOption(call, name, meaning);
+}
+
+/** What to do instead, where a call has no option of this meaning. */
+function remedyWithoutOption(call: MethodName, name: string, meaning: Meaning): string {
+  const ours = OUR_OPTIONS[meaning];
   if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
   if (call === "getMany" && meaning === "cell") return "name each cell in the list, as { key, sort }";
   if (call === "batch") return `give ${ours[0]} to each item that needs it`;
