@@ -258,5 +258,5 @@ test("Grafana: the delay of the event loop is shown without the interval at whic
 test("the workflow fails if `npm ci` has corrected the lock file", () => {
   const { steps } = parse(pageText(".github/workflows/test.yml")).jobs.test;
   const commands = steps.flatMap(({ run }: { run?: string }) => run ?? []);
-  assert.deepEqual(commands, ["npm ci", "git diff --exit-code -- package-lock.json", "npm test"]);
+  assert.deepEqual(commands, ["npm ci", "git diff --exit-code -- package-lock.json", "npm test -- --all"]);
 });
