@@ -32,6 +32,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "7ec91094", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
   { commit: "ba4bcde2", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
   { commit: "ec7d7813", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
+  { commit: "71799e79", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
