@@ -10,7 +10,7 @@ import { hash128 } from "../../util/hash.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
-import { BODY_BYTES, type ChangeId, type Op } from "../crdt/operation.js";
+import { BODY_BYTES, type ChangeId, type Op, type OpRefusal } from "../crdt/operation.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
@@ -57,7 +57,7 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
  *
  * Some changes need more than one replica's state: a delete covers all that was acknowledged, not only what one replica
  * knows. For these a quorum is read first (read.ts), and the merged state is sent along. The same is done if the
- * replica has no copy of the record (`OtherReplicas`).
+ * replica has no copy of the record (`OtherReplicas`), or refuses the change because of a state that may be stale.
  */
 export class UpdatePath {
   /** Replicas that were asked, and may have made the change. */
@@ -89,16 +89,35 @@ export class UpdatePath {
     return readLevelBefore(this.request.level, this.replicas.length);
   }
 
+  /** The replicas of which `readLevel` needs a majority. */
+  private get readReplicas(): readonly ReplicaNode[] {
+    if (this.readLevel !== "LOCAL_QUORUM") return this.replicas;
+    const here = hereOf(this.deps);
+    return this.replicas.filter(({ datacenter }) => datacenter === here.datacenter);
+  }
+
+  /** Whether the write's own level needs a majority, so that a read before it costs no availability. */
+  private get needsMajority(): boolean {
+    const { required } = planFor(this.request.level, this.replicas, hereOf(this.deps));
+    return required >= quorumOf(this.readReplicas.length);
+  }
+
   begin(): void {
     this.deps.budget.earn(DEFAULT_HEDGE.budgetPercent);
     const { op, context, bucket, id, found, follows } = this.request;
     const known = follows && { state: follows.encoded(), createdAtUs: follows.createdAtUs };
     const change = { storageKey: this.storageKey, op, context, id, known, hasRead: false };
     const lattice = this.deps.latticeOf(bucket);
-    if (id !== undefined || lattice.readsFirst(op, context)) {
+    if (id !== undefined || this.readsFirst(lattice)) {
       if (found === undefined) this.readFirst(lattice, change);
       else this.askWith(lattice, change, found);
     } else this.askNext(change);
+  }
+
+  private readsFirst(lattice: AnyLattice): boolean {
+    if (!lattice.readsFirst(this.request.op, this.request.context)) return false;
+    // Siblings stay deletable without a majority. Such a delete removes what its one replica has.
+    return lattice.name !== "siblings" || this.needsMajority;
   }
 
   private readFirst(lattice: AnyLattice, change: KeyChange): void {
@@ -136,14 +155,9 @@ export class UpdatePath {
   /** Reads the other replicas for one that lacks the record, so that it can make the change on their merged state. */
   private readOtherReplicas(replica: NodeId, change: KeyChange): void {
     const { deps, request, storageKey, calls } = this;
-    const { level } = request;
-    const here = hereOf(deps);
-    const isNear = (replica: ReplicaNode) => replica.datacenter === here.datacenter;
-    const among = this.readLevel === "LOCAL_QUORUM" ? this.replicas.filter(isNear) : this.replicas;
+    const among = this.readReplicas;
     const others = among.filter(({ node }) => node !== replica);
-    const majority = quorumOf(among.length);
-    const isBelow = planFor(level, this.replicas, here).required < majority;
-    const needed = isBelow ? 0 : majority - (among.length - others.length);
+    const needed = this.needsMajority ? quorumOf(among.length) - (among.length - others.length) : 0;
     const read = { lattice: deps.latticeOf(request.bucket), storageKey, others, needed, follows: request.follows };
     new OtherReplicas(deps, read, calls, {
       onRead: (known) => this.askOne(replica, { ...change, known, hasRead: true }),
@@ -206,7 +220,7 @@ export class UpdatePath {
     this.undecided.delete(replica);
     if (result?.status === "absent" && !change.hasRead) return this.readOtherReplicas(replica, change);
     this.calls.setState(replica, "failed");
-    if (result?.status === "refused") return this.host.onNotUpdated(result.kind, result.detail);
+    if (result?.status === "refused") return this.onRefused(replica, change, result);
     const reason = result?.status ?? (reply.kind === "refused" ? reply.reason : "malformed");
     this.reasons.set(replica, reason);
     this.host.onUncounted(replica);
@@ -214,6 +228,25 @@ export class UpdatePath {
     const isBusy = reason === "overloaded" || isOverload(reply);
     if (isBusy && !this.deps.budget.spend()) this.giveUp();
     else this.askNext(change);
+  }
+
+  /**
+   * A replica may refuse a valid change because it has missed a write, such as the delete that made room. So at levels
+   * that need a majority it is asked once more, with the state of a quorum.
+   */
+  private onRefused(replica: NodeId, change: KeyChange, { kind, detail }: OpRefusal): void {
+    const lattice = this.deps.latticeOf(this.request.bucket);
+    const isFinal = change.hasRead || !this.needsMajority || this.isRefusedForNewKey(lattice, change);
+    if (isFinal) return this.host.onNotUpdated(kind, detail);
+    this.candidates.unshift(replica);
+    this.readFirst(lattice, change);
+  }
+
+  /** Whether the change itself is at fault, as with an element that is too long. No other state would help it. */
+  private isRefusedForNewKey(lattice: AnyLattice, { op, context }: KeyChange): boolean {
+    const { hybridClock, limits } = this.deps;
+    if (!lattice.accepts(op.kind)) return true;
+    return lattice.refusal(lattice.bottom, { op, context, stamp: hybridClock.last }, limits) !== undefined;
   }
 
   /** Fails the change, because no replica is left to ask. */

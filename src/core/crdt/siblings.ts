@@ -141,7 +141,7 @@ export const siblings: Lattice<Siblings> = {
   bottom: BOTTOM,
   merge: (a, b) => mergeCausal(VALUES, a, b),
   accepts: (kind) => kind === "put" || kind === "delete",
-  readsFirst: () => false,
+  readsFirst: ({ kind }, context) => kind === "delete" && isEmptyContext(context),
   isRepeatable: ({ kind }, context) => kind === "put" || !isEmptyContext(context),
   refusal,
   mutate,

@@ -305,6 +305,50 @@ test("a delete removes what other owners have acknowledged, even if the owner th
   assert.deepEqual(read(cluster, others[0] as string, "QUORUM", cell).contents, []);
 });
 
+const DELETE: Op = { kind: "delete" };
+const addTo = (element: string): Op => ({ kind: "edit-set", add: [element], remove: [] });
+
+/** Three replicas with small limits. All of them have `shared`, and n3 has missed `missed`. */
+function withStaleReplica(type: string, shared: readonly Op[], missed: Op): SimCluster {
+  const limits = { syncIntervalMs: 3_000_000, hintRowsMax: 0, siblingsMax: 2, siblingsWarn: 2 };
+  const cluster = clusterOf(type, { nodes: 3, limits });
+  for (const op of shared) okOf(cluster.write("n1", change(op, "ALL")));
+  cluster.network.cut("n1", "n3");
+  okOf(cluster.write("n1", change(missed)));
+  cluster.network.heal();
+  return cluster;
+}
+
+test("a delete of siblings removes what its replica has missed, if its level needs a majority", () => {
+  const leftAfter = (level: Level) => {
+    const cluster = withStaleReplica("siblings", [put("shared")], put("missed"));
+    okOf(cluster.write("n3", change(DELETE, level)));
+    return textsOf(read(cluster, "n1", "ALL"));
+  };
+  for (const level of ["TWO", "QUORUM", "LOCAL_QUORUM", "EACH_QUORUM", "ALL"] as const)
+    assert.deepEqual(leftAfter(level), [], level);
+  for (const level of ["ANY", "ONE", "LOCAL_ONE"] as const) assert.deepEqual(leftAfter(level), ["missed"], level);
+});
+
+test("a stale replica's refusal is checked against the others, if the level needs a majority", () => {
+  for (const [type, shared, op, kind] of [
+    ["siblings", [put("a"), put("b")], put("c"), "too-many-siblings"],
+    ["counter", [add(Number.MAX_SAFE_INTEGER)], add(1), "out-of-range"],
+  ] as const) {
+    const cluster = withStaleReplica(type, shared, DELETE);
+    assert.equal(failureOf(cluster.write("n3", change(op, "ONE"))).kind, kind);
+    okOf(cluster.write("n3", change(op)));
+    assert.equal(read(cluster, "n1").contents.length, 1);
+  }
+});
+
+test("a change that no state could take is refused without the other replicas", () => {
+  const cluster = withStaleReplica("set", [addTo("a")], DELETE);
+  cluster.network.partition([["n1", "n2"], ["n3"]]);
+  const tooLong = addTo("x".repeat(DEFAULT_LIMITS.elementBytesMax + 1));
+  assert.equal(failureOf(cluster.write("n3", change(tooLong))).kind, "too-large");
+});
+
 test("a change that must read first, and cannot, has changed nothing", () => {
   const cluster = clusterOf("counter");
   const { owners, others } = placeOf(cluster);

@@ -163,7 +163,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: COORDINATOR,
-        find: "if (id !== undefined || lattice.readsFirst(op, context))",
+        find: "if (id !== undefined || this.readsFirst(lattice))",
         replace: "if (id !== undefined)",
       },
     ],
