@@ -231,7 +231,13 @@ test("if all nodes are down, the call fails within its deadline, and a write was
   await Promise.all(cluster.nodes.map((node) => node.stop()));
   await assert.rejects(db.bucket("b").get("k"), { name: "ConnectionError" });
   const put = db.bucket("b").put("k", 1, { timeoutMs: 50 });
-  await assert.rejects(put, { name: "ConnectionError", mayHaveApplied: false, message: /ECONNREFUSED/ });
+  // The call waits for the cluster once, for half of its time at most.
+  await eventually(() => world.timers.some((dueMs) => dueMs > 0 && dueMs <= 25));
+  await assert.rejects(world.passing(25, put), {
+    name: "ConnectionError",
+    mayHaveApplied: false,
+    message: /ECONNREFUSED/,
+  });
   await Promise.all(cluster.nodes.map((node) => node.listen()));
 });
 

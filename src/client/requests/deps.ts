@@ -47,6 +47,8 @@ export interface RequestDeps extends Admission {
   readonly levels: Levels;
   readonly priority: RequestPriority;
   readonly onYielded: (() => void) | undefined;
+  /** Called when a node has refused an attempt as `overloaded`. */
+  readonly onOverloaded?: () => void;
   readonly mayHedge: boolean;
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;
