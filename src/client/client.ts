@@ -48,7 +48,7 @@ import { RingLearner } from "./cluster/ring-learner.js";
 import type { BucketDescription } from "./cluster/ring-view.js";
 import { CallQueue } from "./conditional/call-queue.js";
 import { Locks } from "./conditional/locks.js";
-import { badRequest, closedError, OverloadedError } from "./errors.js";
+import { badRequest, closedError } from "./errors.js";
 import { ClientErrors, explainFailedItems, wrongType } from "./explanations/call-errors.js";
 import { Watches } from "./feed/watches.js";
 import { publish } from "./messaging/publish.js";
@@ -63,6 +63,7 @@ import type {
 import { learnNow } from "./requests/cluster-call.js";
 import type { Admission, Closable } from "./requests/deps.js";
 import { Drain } from "./requests/drain.js";
+import { OverloadErrors } from "./requests/overload-errors.js";
 import { PlainGets } from "./requests/plain-gets.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
@@ -272,6 +273,7 @@ export class MurmurClient {
   private readonly coalesceMs: number;
   private readonly buckets = new Map<string, ClientBucket>();
   private readonly subscriptions: Subscriptions;
+  private readonly overloadErrors = new OverloadErrors();
   private isClosed = false;
   private isDisconnected = false;
   private nextCheckMs = 0;
@@ -625,7 +627,7 @@ export class MurmurClient {
     const { limits, world, learner, knownNodes } = this.shared;
     if (underWay.size >= limits.requestsPendingMax) {
       const detail = `${underWay.size} calls of this client are under way, which is its limit (requestsPendingMax); for a bulk load, send batches with db.batch, a few at a time`;
-      throw new OverloadedError({ code: "overloaded", detail });
+      throw this.overloadErrors.create(detail, world.nowMs());
     }
     const nowMs = world.nowMs();
     if (nowMs >= this.nextCheckMs) {

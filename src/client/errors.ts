@@ -198,6 +198,8 @@ export async function promised<Result>(
 /** Gives an error the stack of the caller of `callee`. The async function `callee` calls this after an `await`. */
 export function nameCaller(error: MurmurError, callee: (...words: never[]) => unknown): void {
   const { stack = "" } = error;
+  // An error that was made without a trace stays so: see requests/overload-errors.ts.
+  if (!stack.includes("\n")) return;
   Error.captureStackTrace(error, callee);
   // No async function awaits the promise, so the new stack does not name the caller. The first stack may name it, if
   // the arguments were refused before anything was sent.

@@ -49,3 +49,24 @@ test("without an await, the stack of refused arguments names the function that c
   const stack = await new Promise((resolve) => saveOrder().catch((error: MurmurError) => resolve(error.stack)));
   assert.match(`${stack}`, /at saveOrder/);
 });
+
+test("of the calls beyond requestsPendingMax, one in each second pays for a stack trace", async (context) => {
+  const world = new SimWorld();
+  const full = world.client({ nodes: cluster.urls, limits: { requestsPendingMax: 1 } });
+  context.after(() => full.close());
+  const { stackTraceLimit } = Error;
+  const saveOrder = async () => {
+    await full.bucket("b").put("k", 1);
+  };
+  const failure = async () => (await saveOrder().catch((error) => error)) as MurmurError;
+
+  void failure();
+  const [first, second] = [await failure(), await failure()];
+  world.pass(1000);
+  const later = await failure();
+
+  for (const { stack } of [first, later]) assert.match(stack ?? "", /at async saveOrder/);
+  assert.match(second.message, /^overloaded: bucket\("b"\)\.put: .*requestsPendingMax/);
+  assert.equal(second.stack, `OverloadedError: ${second.message}`);
+  assert.equal(Error.stackTraceLimit, stackTraceLimit);
+});

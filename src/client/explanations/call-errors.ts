@@ -122,10 +122,19 @@ function needsExplanation({ isBegun, isForCli }: ExplainerDeps, error: unknown):
   return isOurs && !isBegun && !isForCli && !EXPLAINED.has(error as Error);
 }
 
+const OWN_NAMES = new Map<string, RegExp>();
+
+/** Matches the name of a call at the beginning of a detail. */
+function ownNameOf(call: string): RegExp {
+  const ownName = OWN_NAMES.get(call) ?? new RegExp(`^(?:${call}|${CHECKED_AS[call] ?? call})(?=: | takes | is for )`);
+  OWN_NAMES.set(call, ownName);
+  return ownName;
+}
+
 /** Changes the error itself, because traces and signals may hold it, and a copy would lose the fields of a subclass. */
 function rewritten(error: Error, place: string, call: string, original: string): Error {
   const { message: former, stack } = error;
-  const ownName = new RegExp(`^(?:${call}|${CHECKED_AS[call] ?? call})(?=: | takes | is for )`);
+  const ownName = ownNameOf(call);
   const detail = inClientWords(original).replace(ownName, call);
   const message = `${place}${ownName.test(detail) ? detail.slice(call.length) : `: ${detail}`}`;
   const texts = error instanceof MurmurError ? { detail, message: `${error.code}: ${message}` } : { message };

@@ -35,12 +35,17 @@ const WORDINGS: readonly Wording[] = [
   [/^the body: (?=unknown field|takes)/, "the argument: "],
 ];
 
+/** In an overload or an outage, thousands of errors in a row have the same detail. */
+let last = { detail: "", text: "" };
+
 export function inClientWords(detail: string): string {
+  if (detail === last.detail) return last.text;
   let text = detail;
   for (const [ofNode, ofClient] of WORDINGS) {
     // The compiler chooses another overload of `replace` for each kind.
     text = typeof ofClient === "string" ? text.replace(ofNode, ofClient) : text.replace(ofNode, ofClient);
   }
+  last = { detail, text };
   return text;
 }
 
