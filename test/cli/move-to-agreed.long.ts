@@ -79,29 +79,76 @@ async function contentOf(bucket: string): Promise<object[]> {
   return content;
 }
 
-for (const [name, sort] of [["users"], ["rows", "a cell"]] as const) {
-  test(`the manual's commands move the ${name}, and a running client can then update them`, async () => {
-    const follow = async (lines: string) => {
-      const typed = sort === undefined ? lines : lines.replace("--writes", "--type row --writes");
-      for (const line of typed.replaceAll("users", name).split("\n")) {
-        const { code, stderr } = await run(line);
-        assert.equal(code, 0, stderr);
-      }
-    };
-    if (sort !== undefined) await db.createBucket(name, { type: "row" });
-    const values = { count: 1, json: { name: "Zoë" }, text: "a\nb", bytes: Buffer.of(0, 255) };
-    for (const [key, value] of Object.entries(values))
-      await db.bucket(name).put(key, value, { sort, ttl: key === "text" ? "5h" : undefined });
-    const content = await contentOf(name);
-    assert.equal(content.length, 4);
+const SETTINGS = { ttl: "30d", feed: true, indexes: { byName: ["name"] } };
 
-    for (const [lines, target] of [
-      [TO_NEW_NAME, `${name}-agreed`],
-      [TO_SAME_NAME, name],
-    ] as const) {
-      await follow(lines);
-      assert.deepEqual(await contentOf(target), content);
-      assert.equal(await db.bucket(target).update<number>("count", (count = 0) => count + 1, { sort }), 2);
-    }
-  });
+/** Runs commands that must succeed, and returns what the last one has said. */
+async function follow(lines: string): Promise<string> {
+  let said = "";
+  for (const line of lines.split("\n")) {
+    const { code, stderr } = await run(line);
+    assert.equal(code, 0, stderr);
+    said = stderr;
+  }
+  return said;
 }
+
+async function fill(bucket: string, sort?: string): Promise<object[]> {
+  const values = { count: 1, json: { name: "Zoë" }, text: "a\nb", bytes: Buffer.of(0, 255) };
+  const ttls: Record<string, string> = { text: "5h", bytes: "none" };
+  for (const [key, value] of Object.entries(values)) await db.bucket(bucket).put(key, value, { sort, ttl: ttls[key] });
+  const content = await contentOf(bucket);
+  assert.equal(content.length, 4);
+  return content;
+}
+
+/** Asserts that a bucket is agreed, has this content, and behaves as `SETTINGS` say. */
+async function assertMoved(name: string, content: object[], sort?: string): Promise<void> {
+  const bucket = db.bucket(name);
+  assert.deepEqual(await contentOf(name), content);
+  assert.equal(await bucket.update<number>("count", (count = 0) => count + 1, { sort }), 2);
+
+  const { expiresAt } = await bucket.get("count", { sort });
+  assert.equal(Math.round((Number(expiresAt) - Date.now()) / 86_400_000), 30);
+  const { items } = await bucket.index("byName").find({ equal: ["Zoë"] });
+  assert.deepEqual(
+    items.map(({ key }) => key),
+    ["json"],
+  );
+  const listed = (await db.listBuckets()).find((each) => each.name === name);
+  assert.ok(listed?.settings.feed, "the bucket has a feed");
+}
+
+test("the manual's commands, as printed, move a bucket with its ttl, its index and its feed", async () => {
+  await db.createBucket("users", SETTINGS);
+  const content = await fill("users");
+  await follow(TO_NEW_NAME);
+  await assertMoved("users-agreed", content);
+  await follow(TO_SAME_NAME);
+  await assertMoved("users", content);
+
+  const users = db.bucket("users");
+  await assert.rejects(async () => db.session().bucket("users").get("count"), /needs no session/);
+  for (const consistency of ["ALL", "ANY"]) await assert.rejects(users.put("count", 3, { consistency }), /agreed/);
+  await assert.rejects(db.createBucket("users", SETTINGS), /agreed/);
+  assert.deepEqual(await db.createBucket("users", { ...SETTINGS, writes: "agreed" }), { changed: false });
+});
+
+test("the export's commands, changed as the manual says, move a bucket of rows with other settings", async () => {
+  await db.createBucket("rows", { ...SETTINGS, type: "row", ttl: "1d", consistency: "ALL" });
+  await db.alterBucket("rows", { ttl: SETTINGS.ttl });
+  const content = await fill("rows", "a cell");
+  const [exporting = "", , , importing = ""] = TO_NEW_NAME.replaceAll("users", "rows").split("\n");
+  const printed = (await follow(exporting)).match(/murmur (bucket|index) .*/g) ?? [];
+  const changed = printed
+    .join("\n")
+    .replaceAll(" rows ", " rows-agreed ")
+    .replace("bucket create", "bucket create --writes agreed")
+    .replace(/ --(read|write|config) \S+/g, "");
+  await follow(`${changed}\n${importing}`);
+  await assertMoved("rows-agreed", content, "a cell");
+
+  const rows = db.bucket("rows-agreed");
+  await assert.rejects(rows.clearCells("count"), { code: "type-mismatch" });
+  await rows.deleteAllCells("count");
+  assert.equal(await rows.exists("count", { sort: "a cell" }), false);
+});
