@@ -13,6 +13,7 @@ import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../../core/config/limits.
 import { BUILT_TYPES, CELL_TYPES } from "../../core/crdt/registry.js";
 import { PARTITIONS_MAX } from "../../core/ring/layout.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
+import { ourNameOfType } from "./type-names.js";
 
 /**
  * The names of nodes, racks, datacenters and buckets. Dots alone are not allowed: a node's id is the name of its
@@ -142,7 +143,7 @@ const typeAmong = (types: readonly string[]) => {
   return leaf<string>(
     expected,
     (value) => types.includes(value as string),
-    (value) => expectation(expected, value, didYouMean(value, types)),
+    (value) => expectation(expected, value, ourNameOfType(value, types) ?? didYouMean(value, types)),
   );
 };
 
