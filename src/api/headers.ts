@@ -84,6 +84,10 @@ export const RESPONSE_HEADERS = {
     description: "When the value that was read expires, or the last of its siblings.",
     schema: { type: "string", format: "date-time" },
   },
+  "Murmur-Written": {
+    description: "With `written=true`: when the one value was written, as the JSON of a Stamp.",
+    schema: { type: "string" },
+  },
   "Murmur-Fence": {
     description:
       "The fencing token of this version, which rises with each change. Only in buckets with writes: agreed.",

@@ -11,6 +11,7 @@ import type { Level } from "../core/config/limits.js";
 import { LEVEL_SCHEMA } from "./json-schemas.js";
 import { PROBLEMS, type ProblemCode } from "./problem.js";
 import { count, flag, report, type TypeOf, text, texts, withJsonSchema } from "./reports/fields.js";
+import { STAMP } from "./reports/reports.js";
 
 const DATE = z.string().meta({ format: "date-time" });
 const BASE64 = z.string().meta({ contentEncoding: "base64" });
@@ -46,6 +47,7 @@ const SIBLING = report("Sibling", {
   value: BASE64.optional(),
   json: JSON_VALUE,
   expiresAt: DATE.optional(),
+  written: STAMP.optional(),
 });
 const siblingsOf = (sibling: z.ZodType) => z.array(sibling as z.ZodType<ValueResponse>);
 const SIBLING_LIST = siblingsOf(SIBLING);
@@ -122,6 +124,7 @@ export const ENVELOPE = z.object({
   value: BASE64.optional(),
   contentType: z.string().optional(),
   expiresAt: DATE.optional(),
+  written: STAMP.optional(),
   siblings: SIBLING_LIST.describe("All values if there are several; else empty."),
   merged: flag("The bucket's merge function made this value from siblings. The context covers all of them.").optional(),
   context: z.string(),

@@ -56,11 +56,12 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     )
     .addOption(SORT());
   withPassedOptions(get, "read")
+    .option("--written", "also show when each value was written, and through which node")
     .addOption(SESSION_FILE())
     .addOption(TRACE())
     .addOption(
       new Option("--replicas", "show what each replica holds, with timestamp and writer, and repair nothing").conflicts(
-        ["consistency", "hedge", ...passedNames(PASSED_OPTIONS.read), "sessionFile", "trace"],
+        ["consistency", "hedge", ...passedNames(PASSED_OPTIONS.read), "sessionFile", "trace", "written"],
       ),
     );
   withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {

@@ -40,6 +40,7 @@ const WORST_FIRST: readonly ExitCode[] = [EXIT.failure, EXIT.usage, EXIT.levelNo
 export async function getMany(bucket: string, words: readonly string[], options: ReadOptions): Promise<ExitCode> {
   checkBucket(bucket);
   if (options.replicas) throw usage("--replicas shows the replicas of one key: give only one");
+  if (options.written) throw usage("--written shows the times of one key: give only one");
   if (options.trace) throw usage("--trace shows the read of one key: give only one");
   if (options.sessionFile !== undefined) throw usage("--session-file is about one key: give only one");
   if (options.sort !== undefined) throw usage("--sort selects a cell of one key: give only one");

@@ -26,7 +26,7 @@ import { drawTrace, roleAndStateText, serverTimingLines, type TraceLine } from "
 import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
 import { type HeaderOptions, headerValue, keyRequest, type QueryOptions } from "./key-request.js";
 import { askAboutKey, factsOf } from "./session-file.js";
-import { printSiblings } from "./siblings.js";
+import { printSiblings, writerOf } from "./siblings.js";
 
 export interface KeyOptions extends ClusterOptions {
   readonly consistency?: string;
@@ -39,7 +39,8 @@ interface CellOptions extends KeyOptions {
   readonly sessionFile?: string;
 }
 
-export type ReadOptions = CellOptions & QueryOptions<"GET"> & { readonly replicas?: boolean };
+export type ReadOptions = CellOptions &
+  QueryOptions<"GET"> & { readonly replicas?: boolean; readonly written?: boolean };
 export type WriteOptions = CellOptions & HeaderOptions;
 
 interface PutOptions extends WriteOptions {
@@ -63,6 +64,8 @@ export async function get(bucket: string, key: string, options: ReadOptions): Pr
   }
   if (envelope.merged)
     say(`${name}: merged from siblings; a put with --context ${shellWord(envelope.context ?? "")} settles them`);
+  if (envelope.written && !options.json)
+    say(`${name}: written ${shown(envelope.written.time)} by ${writerOf(envelope.written)}`);
   if (!options.json) writeValue(name, Buffer.from(envelope.value ?? "", "base64"), envelope.contentType ?? "");
   return EXIT.ok;
 }
@@ -75,7 +78,8 @@ export async function readEnvelope(
   options: ReadOptions,
 ): Promise<EnvelopeResponse> {
   const request = keyRequest("GET", bucket, key, options, { Accept: ENVELOPE_TYPE });
-  const response = await askAboutKey(cluster, bucket, key, options, request);
+  const query = { ...request.query, written: options.written ? "true" : undefined };
+  const response = await askAboutKey(cluster, bucket, key, options, { ...request, query });
   const title = `get ${bucket}/${shown(key)}`;
   if (response.status !== 200 && response.status !== 300 && !isNotFound(response)) {
     if (options.trace) traceHeader(title, response);

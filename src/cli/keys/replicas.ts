@@ -2,13 +2,13 @@
  * `murmur get --replicas`: what each replica of a key holds, with the timestamp and the writer of its last write. It
  * repairs nothing, so it shows replicas that differ for as long as they do.
  */
-import type { ReplicasReport, StampReport } from "../../api/reports/reports.js";
+import type { ReplicasReport } from "../../api/reports/reports.js";
 import { successOf } from "../connection/cluster.js";
 import { EXIT, type ExitCode, failure } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
 import { openForKey, type ReadOptions } from "./get-put.js";
-import { contentLine } from "./siblings.js";
+import { contentLine, writerOf } from "./siblings.js";
 
 type Replica = ReplicasReport["replicas"][number];
 
@@ -62,15 +62,6 @@ function rowsOf(replica: Replica): string[][] {
     [shown(node), rebuilding ? `${state}, rebuilding` : state, written?.time ?? "-", writerOf(written), first],
     ...others.map((line) => ["", "", "", "", line]),
   ];
-}
-
-/**
- * The node that made a write. A timestamp names only a store, whose node is not known if it has a new store since, or
- * has not been seen by the node asked.
- */
-function writerOf(written: StampReport | undefined): string {
-  if (written === undefined) return "-";
-  return /^0+$/.test(written.actor) ? "a client" : shown(written.node ?? written.actor);
 }
 
 function verdictOf(replicas: readonly Replica[]): string {

@@ -7,21 +7,32 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import type { StampReport } from "../../api/reports/reports.js";
 import type { ValueResponse } from "../../api/responses.js";
 import { bytesLine, valueLine } from "../output/one-line.js";
-import { paint, print, table } from "../output/terminal.js";
+import { paint, print, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
 
 export function printSiblings(siblings: readonly ValueResponse[]): void {
-  const rows = siblings.map(({ contentType, value }, index) => {
+  const hasTimes = siblings.some(({ written }) => written !== undefined);
+  const head = ["#", "type", "bytes", ...(hasTimes ? ["written", "by"] : []), "value"];
+  const rows = siblings.map(({ contentType, value, written }, index) => {
     const bytes = Buffer.from(value, "base64");
-    return [String(index + 1), contentType, String(bytes.length), contentLine(bytes)];
+    const stamp = written === undefined ? [] : [shown(written.time), writerOf(written)];
+    return [String(index + 1), contentType, String(bytes.length), ...stamp, contentLine(bytes)];
   });
-  const [, ...cutRows] = withLastCut([HEAD, ...rows]);
-  print(table([HEAD.map((name) => paint("dim", name)), ...cutRows], [0, 2]));
+  const [, ...cutRows] = withLastCut([head, ...rows]);
+  print(table([head.map((name) => paint("dim", name)), ...cutRows], [0, 2]));
 }
 
-const HEAD = ["#", "type", "bytes", "value"];
+/**
+ * The node that made a write. A timestamp names only a store, whose node is not known if it has a new store since, or
+ * has not been seen by the node asked.
+ */
+export function writerOf(written: StampReport | undefined): string {
+  if (written === undefined) return "-";
+  return /^0+$/.test(written.actor) ? "a client" : shown(written.node ?? written.actor);
+}
 
 /** A value in one line: text, or base64 if it is no UTF-8. */
 export function contentLine(bytes: Buffer): string {

@@ -56,7 +56,8 @@ const DELETE: Names<DeleteOptions> = {
   ...PASSED_OPTIONS.delete,
 };
 const READING = { hedge: true, readRepair: true, mend: true, ...PASSED_OPTIONS.read, single: true };
-const GET: Names<GetOptions> = { ...CELL, ...READING };
+const EXISTS: Names<Omit<GetOptions, "written">> = { ...CELL, ...READING };
+const GET: Names<GetOptions> = { ...EXISTS, written: true };
 const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
 const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, expiresAt: true, ...PASSED_OPTIONS.put };
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
@@ -124,7 +125,7 @@ const WRITE_ITEM: Names<BatchPut & BatchDelete & BatchChange> = {
 const TAKEN = {
   get: GET,
   getMany: GET_MANY,
-  exists: GET,
+  exists: EXISTS,
   put: PUT,
   delete: DELETE,
   create: CREATE,
@@ -239,7 +240,7 @@ export interface Circumstances {
 const USUAL: Circumstances = {};
 
 /** Options that are on only if they are `true`, so that `1` or `"true"` would be ignored. */
-const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse"]);
+const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse", "written"]);
 
 /** Throws a BadRequestError for an option that the call can neither follow nor ignore. Warns of those that it ignores. */
 export function checkOptions(call: MethodName, options: object, circumstances: Circumstances = USUAL): void {

@@ -30,7 +30,7 @@ export function readingOf(options: UpdateOptions, defaults: Levels): GetOptions 
   const level = levelOf("r", options, defaults) ?? "QUORUM";
   const r = MAY_BE_STALE.test(String(level)) ? "QUORUM" : level;
   const reading = { r, timeoutMs, signal, sort, hedge, readRepair, mend };
-  return reading satisfies EveryField<GetOptions, "consistency" | "w" | "merge" | "single">;
+  return reading satisfies EveryField<GetOptions, "consistency" | "w" | "merge" | "single" | "written">;
 }
 
 /**

@@ -53,7 +53,10 @@ export interface ChangedKey {
 }
 
 /** A key or a cell has a value, or siblings. The fields are those of a read. */
-export interface PutChange<Value = unknown> extends ChangedKey, Omit<GetResult<Value>, "found" | "replicas">, Plain {
+export interface PutChange<Value = unknown>
+  extends ChangedKey,
+    Omit<GetResult<Value>, "found" | "replicas" | "written">,
+    Plain {
   readonly kind: "put";
   /** The sort key of the cell, in a bucket of type `row`. */
   readonly sort?: string;

@@ -30,6 +30,7 @@ const NEW_IN_REQUESTS = [
   { feature: "ifExists", release: "0.4.0", refusal: /unknown field "ifExists"/ },
   { feature: "ttl: 'none'", release: "0.5.0", refusal: /ttl takes a duration .* not "none"/ },
   { feature: "sessions", release: "0.5.0", refusal: /unknown parameter "seen"/ },
+  { feature: "the option written", release: "0.9.0", refusal: /unknown parameter "written"/ },
 ];
 
 /** Names the release that `node` lacks, if that is why it has refused a request with this detail. */

@@ -51,7 +51,7 @@ export interface FindOptions extends CallOptions {
 }
 
 /** A key that a query has found, with what a `get` of it returns. Siblings are not merged by the bucket's merge function. */
-export interface Found<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas"> {
+export interface Found<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas" | "written"> {
   /** The key. It is empty if the key is not text: see `key64`. */
   readonly key: string;
   /** The key in base64url, only if it is not text. Redis' clients can write such keys. */

@@ -164,10 +164,12 @@ export interface GetOptions extends CellOptions {
   readonly merge?: "never" | undefined;
   /** Reject with a SiblingsError when the key has more than one value. */
   readonly single?: boolean | undefined;
+  /** Tell when each value was written. Only for `get`, of registers and siblings. */
+  readonly written?: boolean | undefined;
 }
 
 /** Options of `getMany`. */
-export type GetManyOptions = Omit<GetOptions, "sort">;
+export type GetManyOptions = Omit<GetOptions, "sort" | "written">;
 
 /** Options with `single: true`, under which no result has siblings. */
 export type Single<Options> = Options & { readonly single: true };
@@ -456,8 +458,22 @@ export interface GetResult<Value = unknown> extends InSessionResult {
   readonly version?: string;
   /** When the value expires, or the last of its siblings. Undefined if it does not. */
   readonly expiresAt?: Date;
+  /** When `value` was written, if a `get` has `written: true`. Siblings have their own times, and a merged value has none. */
+  readonly written?: Written;
   /** The replicas that the node asked for this read, and how they responded. */
   readonly replicas: readonly Replica[];
+}
+
+/** The timestamp of a write. */
+export interface Written {
+  /** The time as in RFC 3339, with microseconds. */
+  readonly time: string;
+  /** The same time in microseconds since 1970. */
+  readonly timeUs: number;
+  /** The id of the store that made the timestamp. It is all zeros if a client has set it. */
+  readonly actor: string;
+  /** The node that has this store, if that is known. */
+  readonly node?: string | undefined;
 }
 
 /** A result that has exactly one value. */
@@ -474,7 +490,9 @@ export type Narrowed<Result, Value> = Result &
 export type SingleResult<Value = unknown> = Narrowed<GetResult<Value>, Value>;
 
 /** What `getMany` has read of one key. */
-export interface GetManyResult<Value = unknown> extends Omit<GetResult<Value>, "replicas" | "reset">, Plain {}
+export interface GetManyResult<Value = unknown>
+  extends Omit<GetResult<Value>, "replicas" | "reset" | "written">,
+    Plain {}
 
 /** A key with its value, as `entries` yields it. */
 export interface Entry<Value = unknown> extends Omit<GetManyResult<Value>, "found"> {
@@ -504,7 +522,9 @@ export interface Plain {
 }
 
 /** One cell of a key in a bucket of type `row`. */
-export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas" | "reset">, Plain {
+export interface Cell<Value = unknown>
+  extends Omit<GetResult<Value>, "found" | "replicas" | "reset" | "written">,
+    Plain {
   /** The sort key of the cell. */
   readonly sort: string;
 }

@@ -107,7 +107,7 @@ function view(state: Siblings, nowMs: number): View {
   const contents = alive.map(({ contentType, value, expiresAtMs }) =>
     expiresAtMs === undefined ? { contentType, value } : { contentType, value, expiresAtMs },
   );
-  return { contents, context: contextAfterRead(VALUES, state) };
+  return { contents, context: contextAfterRead(VALUES, state), dots: alive };
 }
 
 /**

@@ -6,6 +6,7 @@ import type * as reports from "../../api/reports/reports.js";
 import type { SettingsReport } from "../../api/reports/settings-reports.js";
 import type { ClusterLogApi } from "../../core/cluster-log/log-api.js";
 import type { ReadRequest } from "../../core/coordinator/requests.js";
+import type { Stamp } from "../../core/crdt/stamp.js";
 import type { StoreSizes } from "../../core/replica/diagnostics/size-sampler.js";
 
 /** The reports about a node that take more than one of its parts, or its process: see server/status.ts. */
@@ -22,6 +23,8 @@ export interface ReportSource {
     request: Pick<ReadRequest, "bucket" | "key" | "sort" | "timeoutMs">,
     done: (replicas: reports.ReplicasReport["replicas"]) => void,
   ): void;
+  /** The time of a stamp, and the node that has made it. */
+  stamp(stamp: Stamp): reports.StampReport;
   latency(): reports.LatencyReport;
   /** The last lost updates of registers through this node, of one bucket or of all. */
   conflicts(bucket: string | undefined, itemsMax: number): reports.ConflictsReport;

@@ -7,11 +7,12 @@
  */
 
 import type { SiblingsResponse } from "../../api/responses.js";
-import { contentTypeToSend, valueJson } from "../../api/value-json.js";
+import { contentTypeToSend } from "../../api/value-json.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer } from "../../util/bytes.js";
 import { JSON_TYPE } from "../../util/json-value.js";
 import { prefers } from "./headers.js";
+import { WRITTEN_HEADER, type WrittenContent, writtenValueJson } from "./written.js";
 
 export interface TypedBody {
   readonly contentType: string;
@@ -25,13 +26,13 @@ const MULTIPART_TYPE = "multipart/mixed";
  * equal bytes.
  */
 export function siblingsBody(
-  contents: readonly Content[],
+  contents: readonly WrittenContent[],
   context: string,
   tag: string,
   accept: string | undefined,
 ): TypedBody {
   if (siblingsType(accept) === MULTIPART_TYPE) return multipart(contents, tag);
-  const json = JSON.stringify({ siblings: contents.map(valueJson), context } satisfies SiblingsResponse);
+  const json = JSON.stringify({ siblings: contents.map(writtenValueJson), context } satisfies SiblingsResponse);
   return { contentType: JSON_TYPE, body: Buffer.from(json) };
 }
 
@@ -40,15 +41,20 @@ export function siblingsType(accept: string | undefined): string {
   return prefers(accept, JSON_TYPE, MULTIPART_TYPE) ? JSON_TYPE : MULTIPART_TYPE;
 }
 
-function multipart(contents: readonly Content[], tag: string): TypedBody {
+function multipart(contents: readonly WrittenContent[], tag: string): TypedBody {
   const boundary = boundaryFor(contents, tag);
-  const parts = contents.flatMap(({ contentType, value }) => [
-    Buffer.from(`--${boundary}\r\nContent-Type: ${contentTypeToSend(contentType)}\r\n\r\n`),
-    value,
+  const parts = contents.flatMap((content) => [
+    Buffer.from(`--${boundary}\r\n${partHeaders(content)}\r\n`),
+    content.value,
     LINE_END,
   ]);
   const body = Buffer.concat([...parts, Buffer.from(`--${boundary}--\r\n`)]);
   return { contentType: `${MULTIPART_TYPE}; boundary="${boundary}"`, body };
+}
+
+function partHeaders({ contentType, written }: WrittenContent): string {
+  const type = `Content-Type: ${contentTypeToSend(contentType)}\r\n`;
+  return written === undefined ? type : `${type}${WRITTEN_HEADER}: ${JSON.stringify(written)}\r\n`;
 }
 
 /** A boundary that is in none of the values. The author of a value may have tried to guess it. */

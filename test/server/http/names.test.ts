@@ -193,7 +193,7 @@ test("an unknown or wrong parameter is refused by name", async () => {
     [
       "GET",
       "w=ONE",
-      /unknown parameter "w": a read takes r, timeout, readRepair, merge, hedge, sort, has, size, field, seen; did you mean r\?/,
+      /unknown parameter "w": a read takes r, timeout, readRepair, merge, hedge, sort, has, size, field, seen, written; did you mean r\?/,
     ],
     [
       "PUT",

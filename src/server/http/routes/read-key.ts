@@ -11,7 +11,7 @@ import { viewOfPart } from "../../../api/collection-parts.js";
 import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { ENVELOPE, type EnvelopeResponse, PROBLEM, SIBLINGS } from "../../../api/responses.js";
-import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
+import { contentTypeToSend, expiryText } from "../../../api/value-json.js";
 import type { Failure, ReadRequest } from "../../../core/coordinator/requests.js";
 import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
@@ -37,6 +37,7 @@ import type { HttpEdge } from "../server/http-edge.js";
 import type { HttpExchange } from "../server/http-exchange.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
 import { siblingsBody, siblingsType, type TypedBody } from "../sibling-responses.js";
+import { WRITTEN_HEADER, withWritten, writtenValueJson } from "../written.js";
 import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, keyResponse } from "./data-route.js";
 
 export const GET_VALUE: DataRoute = {
@@ -90,8 +91,8 @@ function envelope({ bucket, key, level }: ReadRequest, outcome: Found, context: 
     bucket,
     ...addressJson({ key }),
     found: contents.length > 0,
-    ...(single === undefined ? {} : valueJson(single)),
-    siblings: contents.length > 1 ? contents.map(valueJson) : [],
+    ...(single === undefined ? {} : writtenValueJson(single)),
+    siblings: contents.length > 1 ? contents.map(writtenValueJson) : [],
     ...(outcome.isMerged ? { merged: true } : {}),
     context,
     ...(outcome.isReset ? { reset: true } : {}),
@@ -134,7 +135,17 @@ export function respondToRead(exchange: HttpExchange, { request, query }: Decode
   if (!outcome.ok) return sendFailure(exchange.edge, exchange.response, outcome.failure);
 
   const found = query.part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, query.part) };
-  sendFound(exchange, request, found, sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset));
+  const ofSession = sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset);
+  // Nobody has written a merged value, so it has no time.
+  if (query.hasWritten && !found.isMerged) sendWithWritten(exchange, request, found, ofSession);
+  else sendFound(exchange, request, found, ofSession);
+}
+
+function sendWithWritten(exchange: HttpExchange, read: ReadRequest, outcome: Found, more: readonly string[]): void {
+  const contents = withWritten(outcome.view, exchange.edge.reports);
+  const written = contents.length === 1 ? contents[0]?.written : undefined;
+  const headers = written === undefined ? more : [...more, WRITTEN_HEADER, JSON.stringify(written)];
+  sendFound(exchange, read, { ...outcome, view: { ...outcome.view, contents } }, headers);
 }
 
 /**
