@@ -1,6 +1,7 @@
 /**
  * The agents of a pool, which open its connections and watch the idle ones.
  */
+
 import { Agent, type ClientRequest } from "node:http";
 import { Agent as TlsAgent, type AgentOptions as TlsAgentOptions } from "node:https";
 import type { Socket } from "node:net";
@@ -9,6 +10,7 @@ import { withFields } from "../../util/with-fields.js";
 import type { ClientLimits } from "../limits.js";
 import { openForDirectReads } from "./direct-reads.js";
 import { isStale } from "./messages.js";
+import { NAME_LOOKUPS } from "./name-lookups.js";
 import { isFromBeforePause, watchForPauses } from "./pauses.js";
 import { IS_NODE_JS } from "./runtime.js";
 
@@ -29,6 +31,8 @@ export interface WatchfulAgent extends Agent {
 interface AgentDeps {
   readonly limits: Pick<ClientLimits, "socketsMax" | "idleSocketMs">;
   readonly onUnexpectedData: () => void;
+  /** Whether the cluster has told the address, and not the application. */
+  readonly isLearned: boolean;
   /** Undefined for connections without TLS. */
   readonly tls: TlsAgentOptions | undefined;
   /** The agent opens the connections on which frames are asked for, and keeps none that has stayed with HTTP. */
@@ -68,13 +72,14 @@ function watchful(Base: typeof Agent): new (deps: AgentDeps) => WatchfulAgent {
       return SOCKETS_NAME;
     }
 
-    override createConnection(...[options, onCreated]: Parameters<Agent["createConnection"]>): Duplex {
+    override createConnection(...[given, onCreated]: Parameters<Agent["createConnection"]>): Duplex {
+      let socket: Socket | undefined;
+      const lookup = NAME_LOOKUPS.lookupFor(this.deps.isLearned, () => !socket?.destroyed);
+      const options = IS_NODE_JS ? withFields(given, { lookup }) : given;
       const open = (all: typeof options) => super.createConnection(all, onCreated) as Socket;
       // Some versions of Deno throw at the option `onread`.
       const readsDirectly = this.deps.isForFrames && IS_NODE_JS;
-      const socket = readsDirectly
-        ? openForDirectReads((onread) => open(withFields(options, { onread })))
-        : open(options);
+      socket = readsDirectly ? openForDirectReads((onread) => open(withFields(options, { onread }))) : open(options);
       watchForPauses(socket);
       return this.deps.tls === undefined ? socket : socket.setNoDelay(true);
     }

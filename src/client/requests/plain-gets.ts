@@ -9,8 +9,9 @@
 import { utf8 } from "../../util/bytes.js";
 import { keyPath } from "../../util/network.js";
 import type { KeyedTarget } from "../../util/request-frames.js";
-import { checkedTimeout, checkKey, levelOf } from "../checks/arguments.js";
+import { checkedTimeout, checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
+import { levelOfRequest } from "../cluster/local-levels.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../connection/messages.js";
 import { type Explainer, promised } from "../errors.js";
@@ -72,7 +73,7 @@ export class PlainGets {
     const { knownNodes, limits } = shared;
     if (shared.priority === "background") return undefined;
     checkKey(key);
-    const level = levelOf("r", options, shared.levels);
+    const level = levelOfRequest(shared, name, "r", options);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
     shared.drain.check(shared);
     shared.admit();
