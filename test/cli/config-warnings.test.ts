@@ -43,3 +43,28 @@ test("nodes that share a host are told, unless they share a rack too", () => {
   assert.deepEqual(about(["a", "a", "b", "c"]), []);
   assert.deepEqual(about(["", "", "", ""], "replication: 1"), []);
 });
+
+test("local levels are counted by datacenter", () => {
+  const places = ["east", "west"].flatMap((name) => ["a", "b", "c"].map((rack) => `${rack}, datacenter: ${name}`));
+  const both = "{ east: 3, west: 3 }";
+  const none = /^$/;
+  const stale = /^.* with 3 of 6 replicas in a datacenter: a read may miss .*$/;
+  for (const [replication, read, write, expected] of [
+    [both, "LOCAL_QUORUM", "LOCAL_QUORUM", none],
+    [both, "LOCAL_QUORUM", "EACH_QUORUM", none],
+    [both, "LOCAL_ONE", "ALL", none],
+    [both, "QUORUM", "EACH_QUORUM", none],
+    [both, "LOCAL_QUORUM", "QUORUM", stale],
+    [both, "QUORUM", "LOCAL_QUORUM", stale],
+    [both, "LOCAL_ONE", "LOCAL_QUORUM", stale],
+    ["{ east: 1, west: 1 }", "LOCAL_ONE", "LOCAL_ONE", none],
+    ["6", "LOCAL_QUORUM", "LOCAL_QUORUM", none],
+    ["3", "QUORUM", "QUORUM", none],
+    ["3", "LOCAL_QUORUM", "LOCAL_QUORUM", /^.* or none; use `replication: { east: 3, west: 3 }`$/],
+    ["{ east: 3 }", "LOCAL_QUORUM", "LOCAL_QUORUM", /^.* none in west, .* `replication: { east: 3, west: 3 }`$/],
+  ] as const) {
+    const lines = `replication: ${replication}\nconsistency: { read: ${read}, write: ${write} }`;
+    assert.match(warnings(places, lines).join("\n"), expected, lines);
+  }
+  assert.deepEqual(warnings(["", "", "", ""], "consistency: { read: LOCAL_QUORUM }"), []);
+});
