@@ -67,11 +67,12 @@ export function restorablePeriods(
   return reachBeside(dir, options)?.periods(options.bucket) ?? [];
 }
 
-/** The last cut that has arrived in the archive, or 0. One with two histories counts, because waiting does not mend it. */
+/** The last cut that has arrived in the archive, or 0. One that forks block counts, because waiting does not mend it. */
 export function lastArrivedCutMs(dir: string | undefined, bucket: string, options: AsOfOptions): number {
   const reach = reachBeside(dir, options);
-  const periods = reach === undefined ? [] : [...reach.periods(bucket), ...reach.forks.map(({ later }) => later)];
-  return Math.max(0, ...periods.map(({ toMs }) => toMs));
+  if (reach === undefined) return 0;
+  const lastMs = reach.periods(bucket).at(-1)?.toMs ?? 0;
+  return Math.max(lastMs, ...reach.forksBeyond(lastMs).map(({ later }) => later.toMs));
 }
 
 function reachBeside(dir: string | undefined, options: AsOfOptions): Reach | undefined {

@@ -2,7 +2,7 @@
  * Makes temporary backups of the time that `--as-of` names, or refuses if they might lack a write at QUORUM.
  *
  * A node whose archive does not reach that time is left out. Its last state may have values that were deleted since, or
- * even be from a history that a restore has given up.
+ * even be from a history that a restore has given up. So are both histories of a node with a fork.
  */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,6 +19,7 @@ import {
   lackingReplicas,
   type Reach,
   type Replay,
+  type RestorablePeriod,
   replaysOfCluster,
 } from "../../server/archive/reach.js";
 import type { Series } from "../../server/archive/series.js";
@@ -95,9 +96,9 @@ function reachOf(named: Series | undefined, options: PointOptions): Reach {
 
 /** The replays of the cluster that wrote the archive at that time. Clusters of one name may have shared the folder. */
 function replaysAt(reach: Reach, atMs: number, named: Series | undefined, bucket: string | undefined): Replay[] {
-  const forks = reach.forks.filter(({ later }) => includes(later, atMs));
-  if (forks.length > 0)
-    throw failure(`at ${instantText(atMs)} ${forksText(forks)}\n${otherTimesText(reach.periods(bucket), atMs)}`);
+  const isDoubtful = reach.forksAt(atMs).length > 0;
+  if (isDoubtful && !reach.periods(bucket).some((period) => includes(period, atMs)))
+    throw refusalOfForks(reach, atMs, reach.periods(bucket));
 
   const reaching = reach.replays.filter((replay) => includes(replay, atMs));
   const ids = clusterIdsOf(reaching);
@@ -111,6 +112,17 @@ function replaysAt(reach: Reach, atMs: number, named: Series | undefined, bucket
   const lastEarlier = reach.replays.findLast(({ fromMs, clusterId }) => fromMs <= atMs && clusterId !== undefined);
   const clusterId = namedIds[0] ?? ids[0] ?? lastEarlier?.clusterId;
   return clusterId === undefined ? [...reach.replays] : replaysOfCluster(reach.replays, clusterId);
+}
+
+function refusalOfForks(
+  reach: Reach,
+  atMs: number,
+  periods: readonly RestorablePeriod[],
+  reasons: readonly string[] = [],
+): Error {
+  return failure(
+    [`at ${instantText(atMs)} ${forksText(reach.forks)}`, ...reasons, otherTimesText(periods, atMs)].join("\n"),
+  );
 }
 
 export class PointInTime {
@@ -147,7 +159,7 @@ export class PointInTime {
   async open(): Promise<void> {
     const { folded, reach } = this;
     const nodes = [...new Set([...reach.runs.keys(), ...reach.broken.map(({ node }) => node)])];
-    for (const node of nodes) await this.foldNode(node);
+    for (const node of nodes) if (!this.isDoubted(node)) await this.foldNode(node);
     const { lacking } = folded.size === 0 ? { lacking: nodes } : this.inspect();
     const isForced = lacking.length > 0 || folded.size === 0;
     if (isForced) await this.refuseUnlessForced(lacking);
@@ -165,7 +177,8 @@ export class PointInTime {
     if (!hasTransactions) return;
     if (isForced) this.transactionRisk = "the archives of too few replicas reach that time";
     if (isForced || members.length === 1) return;
-    const unheld = absent.filter((node) => !this.wasArchiving(node)).join(", ");
+    // A node that writes an archive holds its transactions at the cuts, even if its run has no backup.
+    const unheld = absent.filter((node) => !reach.hasFileAt(node, this.atMs)).join(", ");
     if (skewMs >= CUT_SKEW_MS_MAX) this.transactionRisk = skew;
     else if (unheld !== "")
       this.transactionRisk = `${unheld} wrote no archive then, which is harmless for a node that was down`;
@@ -261,11 +274,12 @@ export class PointInTime {
   }
 
   private async refuseUnlessForced(lacking: readonly string[]): Promise<void> {
-    const { atMs, options } = this;
-    const sentence = () => {
-      const reasons = lacking.map((node) => `${node}: ${this.reasonFor(node)}`).join("; ");
-      return `the archive does not reach ${instantText(atMs)}: ${reasons || `${this.clusterFolder} has no files`}`;
-    };
+    const { atMs, options, reach } = this;
+    const reasons = () => lacking.map((node) => `${node}: ${this.reasonFor(node)}`);
+    if (reach.forksAt(atMs).length > 0) throw refusalOfForks(reach, atMs, this.undamagedPeriods(), reasons());
+
+    const sentence = () =>
+      `the archive does not reach ${instantText(atMs)}: ${reasons().join("; ") || `${this.clusterFolder} has no files`}`;
     if (options.force) {
       const warning = `warning: ${sentence()}`;
       for (const node of lacking) await this.forceNode(node);
@@ -274,9 +288,12 @@ export class PointInTime {
 
     const canBeForced = !options.force && this.replays.some(({ fromMs }) => fromMs <= atMs);
     const force = canBeForced ? "\n--force takes what is there, and says which seconds may be missing" : "";
+    throw failure(`${sentence()}\n${otherTimesText(this.undamagedPeriods(), atMs)}${force}`);
+  }
+
+  private undamagedPeriods(): RestorablePeriod[] {
     const undamaged = this.reach.replays.map((replay) => this.untilDamage(replay));
-    const periods = this.reach.periods(options.bucket, undamaged);
-    throw failure(`${sentence()}\n${otherTimesText(periods, atMs)}${force}`);
+    return this.reach.periods(this.options.bucket, undamaged);
   }
 
   private untilDamage(replay: Replay): Replay {
@@ -285,11 +302,11 @@ export class PointInTime {
   }
 
   private reasonFor(node: string): string {
+    if (this.isDoubted(node)) return "it has two histories, whose folders murmur backup --list names";
     return this.failures.get(node) ?? whyNotReached(this.reach, this.replays, node, this.atMs);
   }
 
-  /** A node that writes an archive holds its transactions at the cuts, even if its run has no backup. */
-  private wasArchiving(node: string): boolean {
-    return [...(this.reach.runs.get(node)?.values() ?? [])].flat().some(({ endMs }) => endMs === this.atMs);
+  private isDoubted(node: string): boolean {
+    return this.reach.hasFork(node) && this.reach.forksAt(this.atMs).length > 0;
   }
 }

@@ -5,15 +5,19 @@ import { basename, join } from "node:path";
 import { ARCHIVE_STEP_MS, DEFAULT_KEEP_MS } from "../../core/config/archive.js";
 import type { NodeId } from "../../core/ports.js";
 import type { Fork } from "../../server/archive/histories.js";
-import { clusterIdsOf, includes, type Reach, type Replay, type RestorablePeriod } from "../../server/archive/reach.js";
+import {
+  clusterIdsOf,
+  includes,
+  LEFT_OUT_MS_MAX,
+  type Reach,
+  type Replay,
+  type RestorablePeriod,
+} from "../../server/archive/reach.js";
 import { msOfTime } from "../../server/storage/backup-folder.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { say, span, table } from "../output/terminal.js";
 import { type ArchiveOptions, keepMsOf } from "./archive-folder.js";
 import { instantText } from "./as-of.js";
-
-/** `latest` may leave out so much of the later files: the nodes of a cluster that is lost do not all end at once. */
-const LEFT_OUT_MS_MAX = 6 * ARCHIVE_STEP_MS;
 
 export const NOT_READ =
   "these times are judged by the names and some headers of the files; damage shows only when a time is used";
@@ -29,7 +33,7 @@ export function latestCutMs(reach: Reach, options: LatestOptions): number {
   const { bucket, force } = options;
   const periods = reach.periods(bucket);
   const completeMs = periods.at(-1)?.toMs;
-  const forks = reach.forks.filter(({ later }) => later.toMs > (completeMs ?? 0));
+  const forks = reach.forksBeyond(completeMs ?? 0);
   if (forks.length > 0) throw refusalOfLatest(forksText(forks), periods);
   requireOneCluster(reach, periods, options);
 
@@ -74,7 +78,8 @@ export function forksText(forks: readonly Fork[]): string {
   return [
     "the archive has two histories, as when a restored copy runs under the name of its original (docs/point-in-time.md#two-histories)",
     table([["HISTORY", "FROM", "TO", "FOLDER"], ...distinct]),
-    "the times of the later one are refused; it is usually that of the copy",
+    "the times of the later one are refused, unless the nodes with one history cover every partition",
+    "the later one may be that of a copy, or the right one of a node that has once started on its old disk",
     "to go on, stop the nodes of the history that you do not want, and move its folders out of the archive",
   ].join("\n");
 }

@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { clusterIdOf } from "../../core/cluster-log/founding.js";
 import { ARCHIVE_STEP_MS, lastCutMs, nextCutMs } from "../../core/config/archive.js";
 import type { NodeId } from "../../core/ports.js";
@@ -15,6 +15,9 @@ import { type ArchiveFile, filesSince, type Mark, namesIn, type ReplicaSets, typ
 import { type Fork, forksIn } from "./histories.js";
 import { type Series, seriesIn } from "./series.js";
 import { type StandingChange, standingChangesIn } from "./standings.js";
+
+/** `latest` may leave out so much of the later files: the nodes of a cluster that is lost do not all end at once. */
+export const LEFT_OUT_MS_MAX: number = 6 * ARCHIVE_STEP_MS;
 
 /** The cuts from the first to the last, both included. */
 export interface Period {
@@ -101,7 +104,35 @@ export class Reach {
   periods(bucket?: string, replays: readonly Replay[] = this.replays): RestorablePeriod[] {
     let periods = periodsOf(replays, bucket);
     for (const { later } of this.forks) periods = periods.flatMap((period) => without(period, later));
+    if (this.forks.length > 0) {
+      const ofOthers = periodsOf(
+        replays.filter(({ node }) => !this.hasFork(node)),
+        bucket,
+      );
+      const covered = this.forks.flatMap(({ later }) => ofOthers.flatMap((period) => within(period, later)));
+      periods = joined([...periods, ...covered]);
+    }
     return periods.sort((a, b) => a.toMs - b.toMs);
+  }
+
+  /** The forks that make a time doubtful. Only the nodes without any fork can then be used. */
+  forksAt(atMs: number): Fork[] {
+    return this.forks.filter(({ later }) => includes(later, atMs));
+  }
+
+  hasFork(node: NodeId): boolean {
+    return this.forks.some(({ nodeFolder }) => basename(nodeFolder) === node);
+  }
+
+  /** The forks that go on after the last restorable time, but for those that the other nodes cover nearly to their end. */
+  forksBeyond(lastMs: number): Fork[] {
+    return this.forks.filter(({ later }) => later.toMs > lastMs + (includes(later, lastMs) ? LEFT_OUT_MS_MAX : 0));
+  }
+
+  /** Whether a node has written a file for this cut, in any of its histories. */
+  hasFileAt(node: NodeId, atMs: number): boolean {
+    const runs = (this.hasFork(node) ? this.allRuns : this.runs).get(node);
+    return [...(runs?.values() ?? [])].flat().some(({ endMs }) => endMs === atMs);
   }
 
   /** The last cut that any file of a node reaches, or 0. */
@@ -188,6 +219,25 @@ function without(period: RestorablePeriod, other: Period): RestorablePeriod[] {
   const before = { ...period, toMs: Math.min(period.toMs, other.fromMs - ARCHIVE_STEP_MS) };
   const after = { ...period, fromMs: Math.max(period.fromMs, other.toMs + ARCHIVE_STEP_MS) };
   return [before, after].filter(({ fromMs, toMs }) => fromMs <= toMs);
+}
+
+/** What a period has in common with another one. */
+function within(period: RestorablePeriod, other: Period): RestorablePeriod[] {
+  const fromMs = Math.max(period.fromMs, other.fromMs);
+  const toMs = Math.min(period.toMs, other.toMs);
+  return fromMs <= toMs ? [{ ...period, fromMs, toMs }] : [];
+}
+
+/** Joins the periods of a cluster that overlap, or have no cut between them. */
+function joined(periods: readonly RestorablePeriod[]): RestorablePeriod[] {
+  const result: RestorablePeriod[] = [];
+  for (const period of periods.toSorted((a, b) => a.fromMs - b.fromMs)) {
+    const index = result.findLastIndex(({ clusterId }) => clusterId === period.clusterId);
+    const last = result[index];
+    if (last === undefined || last.toMs + ARCHIVE_STEP_MS < period.fromMs) result.push(period);
+    else result[index] = { ...last, toMs: Math.max(last.toMs, period.toMs) };
+  }
+  return result;
 }
 
 /** Names each missing file once, with the newest backup that needs it. */
