@@ -7,6 +7,8 @@ export const PRIORITIES = ["normal", "background"] as const;
 export type RequestPriority = (typeof PRIORITIES)[number];
 
 export const PRIORITY_HEADER = "Murmur-Priority";
+/** Marks a background request that others wait for. It is no third priority, since earlier releases would refuse one. */
+export const URGENT_HEADER = "Murmur-Urgent";
 
 /**
  * A background request waits for at most this share of its timeout. It is well below the share after which a write

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { KeyPageResponse } from "../../api/responses.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { isOutage } from "../exit.js";
-import { type Cluster, type ClusterRequest, successOf } from "./cluster.js";
+import { type Cluster, type ClusterRequest, type ClusterResponse, successOf } from "./cluster.js";
 import { SizedRequests } from "./sized-requests.js";
 
 const ATTEMPTS_MAX = 8;
@@ -21,10 +21,15 @@ export class PatientRequests {
   }
 
   /** Like `SizedRequests.ask`, but returns the JSON of the response. */
-  async ask<Body>(request: (items: number) => ClusterRequest, limitName: string): Promise<Body> {
+  async ask<Body>(
+    request: (items: number) => ClusterRequest,
+    limitName: string,
+    onResponse?: (response: ClusterResponse) => void,
+  ): Promise<Body> {
     for (let attempt = 1; ; attempt++) {
       try {
         const response = await this.sized.ask(request, limitName);
+        onResponse?.(response);
         return successOf<Body>(response);
       } catch (error) {
         if (!isOutage(error) || attempt >= ATTEMPTS_MAX) throw error;

@@ -21,6 +21,7 @@ import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
+import { WalkDistance } from "../../util/walk-distance.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import {
   askJson,
@@ -153,6 +154,7 @@ export interface Address {
 /** Reads a bucket page by page. */
 export class BucketReader {
   private readonly requests: PatientRequests;
+  private readonly distance = new WalkDistance();
   private readonly hasCells: boolean;
   readonly type: string;
 
@@ -174,9 +176,14 @@ export class BucketReader {
   /** A page with `entries`, in the order of their storage keys. It is undefined if the node can list only keys. */
   async entries(after: string | undefined, prefix?: string): Promise<KeyPageResponse | undefined> {
     const query = { entries: "true", merge: "never", details: "true", after, prefix, r: this.level };
-    const request = { method: "GET", path: `/v1/buckets/${this.bucket}/keys`, query } as const;
+    const { headers } = this.distance;
+    const request = { method: "GET", path: `/v1/buckets/${this.bucket}/keys`, query, headers } as const;
     try {
-      const page = await this.requests.ask<KeyPageResponse>(() => request, "listKeysMax");
+      const page = await this.requests.ask<KeyPageResponse>(
+        () => request,
+        "listKeysMax",
+        (response) => this.distance.onPage(response.elapsedMs, response.header("murmur-took")),
+      );
       return page.entries === undefined ? undefined : page;
     } catch (error) {
       if (error instanceof CommandFailure && problemSubjectOf(error.data ?? {}).missing === "parameter")

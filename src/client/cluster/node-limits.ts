@@ -10,7 +10,7 @@ import type { ServerLimits } from "../requests/attempt-failure.js";
 import type { ClientWorld } from "../time/world.js";
 import { BATCH_ITEMS_MAX } from "../types/batch-types.js";
 
-type Name = "requestDeadlineMsMax" | "batchItemsMax";
+type Name = "requestDeadlineMsMax" | "batchItemsMax" | "listKeysMax";
 
 interface Known {
   readonly most: number;
@@ -35,10 +35,15 @@ export class NodeLimits {
     return Math.min(BATCH_ITEMS_MAX, this.most("batchItemsMax"));
   }
 
+  /** The most entries on a page whose size the client chooses by itself. */
+  get listKeys(): number {
+    return this.most("listKeysMax");
+  }
+
   /** Takes over the limits in a refusal. If nodes differ, the lowest limit counts. */
   observe(limits: ServerLimits): void {
     const untilMs = this.world.nowMs() + this.limits.refreshMs;
-    for (const name of ["requestDeadlineMsMax", "batchItemsMax"] as const) {
+    for (const name of ["requestDeadlineMsMax", "batchItemsMax", "listKeysMax"] as const) {
       const value = limits[name];
       if (typeof value === "number" && value >= 1)
         this.known.set(name, { most: Math.min(value, this.most(name)), untilMs });

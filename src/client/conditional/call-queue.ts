@@ -15,6 +15,7 @@ import type { ClientCall } from "../requests/client-call.js";
 import type { RequestDeps } from "../requests/deps.js";
 import type { CallBounds } from "../requests/operation.js";
 import { backoffMs, isTransient } from "../requests/retry.js";
+import { urgentWhile } from "../requests/urgency.js";
 import { abortable, pause } from "../time/waiting.js";
 import type { TransactionKey } from "../transactions/types.js";
 import { FunctionScope } from "./function-scope.js";
@@ -42,7 +43,8 @@ interface Place {
 
 export class CallQueue extends Latches<Place> {}
 
-type TicketDeps = Pick<RequestDeps, "world" | "limits"> & { readonly callQueue: CallQueue };
+type TicketDeps = Pick<RequestDeps, "world" | "limits"> &
+  Partial<Pick<RequestDeps, "priority">> & { readonly callQueue: CallQueue };
 
 /** Runs a call, with a ticket that is given up when the call ends. */
 export async function withTicket<Result>(
@@ -52,7 +54,11 @@ export async function withTicket<Result>(
 ): Promise<Result> {
   const ticket = new CallTicket(deps, signal);
   try {
-    return await call(ticket);
+    if (deps.priority !== "background") return await call(ticket);
+    return await urgentWhile(
+      () => ticket.isKnownToNodes,
+      () => call(ticket),
+    );
   } catch (error) {
     // In an outage, each call would otherwise wait for the timeouts of all before it.
     if (error instanceof MurmurError && isTransient(error)) ticket.dismissOthers();
@@ -147,6 +153,11 @@ export class CallTicket {
     this.advice = undefined;
     const times = [nowMs - this.firstSentMs, this.runMs].map((ms) => Math.min(Math.ceil(ms), HEADER_MS_MAX));
     return ["Murmur-Call", [this.name, ...times].join(" ")];
+  }
+
+  /** Whether nodes may be keeping keys for this call. */
+  get isKnownToNodes(): boolean {
+    return this.name !== undefined;
   }
 
   /** Whether a node had to respond before the call was first in that node's queue. */

@@ -6,7 +6,8 @@
  * pieces at a time, and callers take turns. So a normal request finds at most one slice of each coordinator before it.
  *
  * Most of a slice's work is done at other nodes, where the throttle of this node's jobs cannot see it. So a slice lasts
- * until its replicas have responded, and then they get as much time for other work.
+ * until its replicas have responded, and then they get as much time for other work. Pieces for far replicas are larger
+ * (distance.ts).
  */
 
 import { BACKGROUND_WAIT_SHARE } from "../../util/priority.js";
@@ -46,6 +47,8 @@ export class BackgroundRequest {
     /** The time that it has spent on its way to the node, which counts as waiting. */
     readonly ageMs: number = 0,
     public mayWait: boolean = true,
+    /** The round trip to the client, if the client has told it. */
+    readonly clientRoundTripMs: number = 0,
   ) {}
 }
 
@@ -57,6 +60,7 @@ export type BeginPiece = (onEnd: () => void) => void;
 
 /** The queue as one request sees it. */
 export interface Slicing {
+  readonly clientRoundTripMs: number;
   /** Whether the next piece must be small, and go through `add`. Otherwise it runs as that of a normal request. */
   mustYield(): boolean;
   /** Calls `begin` in a later turn. */
@@ -111,6 +115,7 @@ export class BackgroundQueue {
     const { fromMs, untilMs } = request.period;
 
     const slicing: Slicing = {
+      clientRoundTripMs: request.clientRoundTripMs,
       mustYield: () => request.mayWait && clock.nowMs() < untilMs && isBusy() && memory?.isTight !== true,
       add: (weight, begin) => this.add({ request, weight, begin }, fromMs, untilMs),
     };

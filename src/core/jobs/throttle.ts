@@ -10,6 +10,7 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, Storage } from "../ports.js";
+import { stepsPerRoundTrip } from "./distance.js";
 import { busyStepSize, type RecordCost, type StepSize } from "./step-size.js";
 
 /**
@@ -83,10 +84,11 @@ export class Throttle {
     return this.deps.isBusy();
   }
 
-  /** The size of a step that begins now, if it has the size `usual` on an idle node. */
-  stepSize(cost: RecordCost, usual: StepSize): StepSize {
+  /** The size of a step that begins now, if it has the size `usual` on an idle node. Some steps cost a round trip. */
+  stepSize(cost: RecordCost, usual: StepSize, roundTripMs = 0): StepSize {
     if (!this.isBusy) return usual;
-    return busyStepSize(cost, usual, Math.min(...this.lastLateMs) / this.deps.limits.upkeepLagMs);
+    const overload = Math.min(...this.lastLateMs) / this.deps.limits.upkeepLagMs;
+    return busyStepSize(cost, usual, Math.max(overload, stepsPerRoundTrip(roundTripMs)));
   }
 
   /**

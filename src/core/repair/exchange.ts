@@ -17,6 +17,7 @@
  * starts again. It passes over what is equal by then.
  */
 
+import { isSlowLink } from "../jobs/distance.js";
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
 import { bucketIn, partitionIn, placementIn, TOKEN_BITS } from "../replica/storage-keys.js";
@@ -47,7 +48,7 @@ import {
 } from "./blocks.js";
 import { CrowdedBlock, type Treatment } from "./crowded-block.js";
 import { type CountedBlock, spansOf } from "./fetch-spans.js";
-import { isSlowLink, WINDOW_PAGES_MAX } from "./fetch-window.js";
+import { WINDOW_PAGES_MAX } from "./fetch-window.js";
 import { isWorthGuessing, RecentSync } from "./recent-sync.js";
 import { scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";

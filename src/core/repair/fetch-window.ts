@@ -7,13 +7,12 @@
  */
 
 import type { Limits } from "../config/limits.js";
+import { isSlowLink } from "../jobs/distance.js";
 
 type WindowLimits = Pick<Limits, "syncBatchBytesMax" | "syncDeadlineMs" | "peerQueueBytesMax">;
 
 export const WINDOW_PAGES_MAX = 8;
 const WINDOW_BYTES_MAX = 8 * 1024 * 1024;
-/** Below this round trip, the work on a page takes longer than its way. */
-const SLOW_LINK_MS = 5;
 
 /** What a session knows when a page has come. */
 export interface PageSample {
@@ -21,10 +20,6 @@ export interface PageSample {
   readonly roundTripMs: number;
   readonly pageMs: number;
   readonly pageBytes: number;
-}
-
-export function isSlowLink(roundTripMs: number): boolean {
-  return roundTripMs >= SLOW_LINK_MS;
 }
 
 /** The window after a page has come. A session begins with a window of 1. */

@@ -1,19 +1,29 @@
 /**
- * The header `Murmur-Priority` of a request, and `Murmur-Waited` of its response.
+ * The header `Murmur-Priority` of a request with those that qualify it, and `Murmur-Waited` of its response.
  */
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest, type Problem, quoted } from "../../../api/problem.js";
 import { BackgroundRequest } from "../../../core/jobs/background-queue.js";
-import { PRIORITIES, PRIORITY_HEADER } from "../../../util/priority.js";
+import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER } from "../../../util/priority.js";
+import { ROUND_TRIP_HEADER } from "../../../util/walk-distance.js";
 import type { Edge } from "../../edge/edge.js";
 
 const US_PER_MS = 1000;
 
-export function priorityRefusal({ "murmur-priority": given }: IncomingHttpHeaders): Problem | undefined {
+export function priorityRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  const given = headers["murmur-priority"];
+  if (given === "background") return backgroundRefusal(headers);
   if (given === undefined || PRIORITIES.some((priority) => priority === given)) return undefined;
   return badRequest(`${PRIORITY_HEADER} takes ${PRIORITIES.join(" or ")}, not ${quoted(String(given))}`);
+}
+
+function backgroundRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  const { "murmur-urgent": urgent = "true", "murmur-round-trip": roundTrip = "0" } = headers;
+  if (urgent !== "true") return badRequest(`${URGENT_HEADER} takes true, not ${quoted(String(urgent))}`);
+  if (/^\d{1,10}$/.test(String(roundTrip))) return undefined;
+  return badRequest(`${ROUND_TRIP_HEADER} takes whole milliseconds, such as 80, not ${quoted(String(roundTrip))}`);
 }
 
 /**
@@ -23,7 +33,9 @@ export function priorityRefusal({ "murmur-priority": given }: IncomingHttpHeader
 export function backgroundOf(edge: Edge, headers: IncomingHttpHeaders, socket: Socket): BackgroundRequest | undefined {
   if (headers["murmur-priority"] !== "background") return undefined;
   const ageMs = edge.wallMs() - Number(headers["murmur-sent"] ?? headers["murmur-began"]) / US_PER_MS;
-  return new BackgroundRequest(socket, Number.isFinite(ageMs) ? Math.max(0, ageMs) : 0);
+  const mayWait = headers["murmur-urgent"] === undefined;
+  const roundTripMs = Number(headers["murmur-round-trip"] ?? 0);
+  return new BackgroundRequest(socket, Number.isFinite(ageMs) ? Math.max(0, ageMs) : 0, mayWait, roundTripMs);
 }
 
 export function waitedHeader(background: BackgroundRequest | undefined): readonly string[] {

@@ -1,0 +1,23 @@
+/**
+ * A busy node cuts the pages of a background walk short, which costs a far client many round trips. Only the client can
+ * measure its distance, so it tells the node with each further page.
+ */
+
+export const ROUND_TRIP_HEADER = "Murmur-Round-Trip";
+/** The header of a response that says for how many milliseconds the node has had the request. */
+export const TOOK_HEADER = "Murmur-Took";
+
+export class WalkDistance {
+  private leastMs = Number.POSITIVE_INFINITY;
+
+  /** `took` is the value of `TOOK_HEADER`. Responses to normal requests, and those of earlier releases, have none. */
+  onPage(elapsedMs: number, took: string | undefined): void {
+    const roundTripMs = elapsedMs - Number.parseFloat(took ?? "");
+    if (roundTripMs < this.leastMs) this.leastMs = Math.max(0, roundTripMs);
+  }
+
+  /** The headers of the next request. */
+  get headers(): Readonly<Record<string, string>> {
+    return Number.isFinite(this.leastMs) ? { [ROUND_TRIP_HEADER]: String(Math.floor(this.leastMs)) } : {};
+  }
+}
