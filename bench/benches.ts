@@ -84,5 +84,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "the p99 beside an import, a repair and other work, also in the last release; takes --keys",
       load: () => import("./chores/chores.js"),
     },
+    limping: {
+      purpose:
+        "slow and failed calls of all kinds beside a slow disk, a hung disk or a late node, also in the last release",
+      load: () => import("./limping/limping.js"),
+    },
   }),
 );

@@ -8,6 +8,7 @@ import { type Circumstances, type Result, UNKNOWN_BUILD } from "../shared/report
 export const PUBLISHED = {
   tail: "",
   "mild-faults": "",
+  limping: "--rounds 2",
   chores: "--keys 60000",
   peers:
     "--stores cassandra --rows read-one/16,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,stall",

@@ -4,6 +4,7 @@ import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { counted } from "../../src/cli/output/terminal.js";
 import { USUAL } from "../chores/cases.js";
 import { BUSY_CORES, IMPORT } from "../chores/work.js";
+import { FAULTS } from "../limping/cases.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";
@@ -69,6 +70,7 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
     headline: ({ peers }) => headlinePeers(peers),
   },
   "mild-faults": sectionOf("mild-faults", tailTable),
+  limping: sectionOf("limping", limpingTable),
   chores: { ...sectionOf("chores", choresTable), headline: ({ chores }) => headlineChores(chores) },
   sessions: sectionOf("sessions", sessionsTable),
   release: sectionOf("release", releaseTable),
@@ -246,6 +248,16 @@ export function headlineTail({ rows, measured }: Saved): string {
   );
 }
 
+/** Each fault has a line for each build. */
+function limpingTable({ columns, rows }: Saved): string {
+  const heads = columns.slice(1).map(({ name }) => name);
+  const cells = rows.map((row) => [
+    row.build === THIS_BUILD.name ? (FAULTS.find(({ name }) => name === row.row)?.text ?? row.row) : "",
+    ...heads.map((name) => row[name]),
+  ]);
+  return tableOf(["one node", ...heads], cells);
+}
+
 /** Each chore has a line for each build. */
 export function choresTable({ rows }: Saved): string {
   const withRange = (cell: Cell) =>
@@ -323,7 +335,7 @@ function noteOnPage(bench: string, note: string): string {
   // Two benches may refuse equally many rounds, and then both notes must stay.
   const text = note.replace(/^Refused/, `Refused in \`${bench}\``);
   // Beside the last release, both stores are MurmurDB.
-  return bench === "release" || bench === "chores" ? text : text.replaceAll(THIS_BUILD.name, OURS);
+  return ["release", "chores", "limping"].includes(bench) ? text : text.replaceAll(THIS_BUILD.name, OURS);
 }
 
 /** The first row, in any table of the result, that has these cells. */

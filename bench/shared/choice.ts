@@ -15,7 +15,15 @@ export const ROUNDS = 3;
 const NO_STORE = "none";
 
 /** The benches that take these options. */
-export const COMPARISONS: readonly string[] = ["release", "peers", "size", "agreed", "transactions", "chores"];
+export const COMPARISONS: readonly string[] = [
+  "release",
+  "peers",
+  "size",
+  "agreed",
+  "transactions",
+  "chores",
+  "limping",
+];
 
 /** For `parseArgs`. */
 export const CHOICE_FLAGS = {
