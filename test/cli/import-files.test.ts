@@ -227,3 +227,11 @@ test("a record that only looks like a line of an export is stored whole, or as -
   const line = '{"bucket":"b","key":"a","contentType":"text/plain","value":"x"}';
   assert.deepEqual(await texts(line, { key: ["key"], value: "contentType" }), ["text/plain"]);
 });
+
+test("a long indented object is one record, and a broken first line of NDJSON hides no others", async () => {
+  const elements = Array.from({ length: 5000 }, (_, at) => ({ id: `element-${at}` }));
+  const lines = elements.map((element) => JSON.stringify(element));
+  for (const text of [JSON.stringify({ elements }, null, 2), `{"elements": [\n${lines.join(",\n")}\n]}`])
+    assert.match((await texts(text)).join("\n"), /^refused: .* jq -c ['"]\.elements\[\].*$/);
+  assert.deepEqual((await texts(`{"id":\n${lines.join("\n")}`)).slice(1), lines);
+});

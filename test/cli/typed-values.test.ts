@@ -94,3 +94,19 @@ test("put -j stores JSON, and refuses anything else", async () => {
   assert.match((await run(["put", "plain", "n", "01234", "-j"])).stderr, /not JSON/);
   assert.equal((await node.db.bucket("plain").get("n")).value, 100);
 });
+
+test("commas that are read as decimal marks in a comma-separated file are told once, also late in a pipe", async () => {
+  const csv = 'sku,groups\nP,3\nQ,"3,10"\n';
+  for (const [text, options, notices] of [
+    [csv, "auto", 1],
+    [csv, "groups:number", 1],
+    [`sku,groups,note\nP,3,\nR,4,${"x".repeat(70_000)}\nQ,"3,10",\n`, "auto", 1],
+    [csv, "auto --decimal ,", 0],
+    [csv, "auto,groups:text", 0],
+    ["sku;groups\nQ;3,10\n", "auto", 0],
+  ] as const) {
+    const { code, stderr } = await importing(text, "--types", ...options.split(" "));
+    const told = stderr.match(/groups are read as decimal marks, so "3,10" becomes 3\.10/g) ?? [];
+    assert.deepEqual([code, told.length], [0, notices], stderr);
+  }
+});

@@ -78,6 +78,8 @@ export class Column {
   firstNonNumber: Cell | undefined;
   /** Those of the usual texts for null that cells have, although `--null` does not name them. */
   readonly unreadNulls = new Set<string>();
+  /** The first cell in which a comma was taken for the decimal mark, although `--decimal` does not say so. */
+  guessedComma: { readonly text: string; readonly json: string } | undefined;
   private filled = 0;
   private numbers = 0;
   /** The cells such as $4.50 or 20%, which are no numbers although the user may take them for such. */
@@ -114,6 +116,7 @@ export class Column {
       return;
     }
     this.numbers++;
+    if (other === undefined) this.noteComma(text, reading);
     for (const mark of reading.marks) {
       if (other === undefined) this.marks.add(mark);
       else if (!this.doubtful.has(mark)) this.doubtful.set(mark, { line, text });
@@ -181,7 +184,12 @@ export class Column {
     }
     if (other !== undefined) throw new InvalidRecord(this.ambiguityOf(text));
     if (isBeyondDouble(reading.json)) throw this.misfit(text, "a number that every program reads exactly");
+    this.noteComma(text, reading);
     return reading.json;
+  }
+
+  private noteComma(text: string, { json, marks }: Reading): void {
+    if (this.options.decimal === undefined && marks.includes("decimal ,")) this.guessedComma ??= { text, json };
   }
 
   /** Of two readings only one is left if other cells use its mark in the same way, as 4.50 does for 1.234. */

@@ -246,7 +246,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     throw usage(`--ttl: the bucket is of type ${reading.type}, and counters, sets and maps do not expire`);
   const { indexes = [], ttlMs } = bucketSettingsIn(status, options.bucket);
   const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
-  const { rowJson, notices, suspicions, backslashes } = await surveyColumns(source, reading, {
+  const { rowJson, notices, lateNotices, suspicions, backslashes } = await surveyColumns(source, reading, {
     ...options,
     types,
     indexes,
@@ -285,7 +285,8 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     return await runImport({ plan, forecast, records, identity, statePath, found, cluster, level, options });
   } finally {
     measuring.abort();
-    for (const notice of [...(suspicions?.notices() ?? []), ...backslashes.notices()]) say(notice);
+    for (const notice of [lateNotices?.() ?? [], suspicions?.notices() ?? [], backslashes.notices()].flat())
+      say(notice);
   }
 }
 

@@ -37,7 +37,15 @@ export function jsonFormOf(head: Buffer): JsonForm {
   if (first !== undefined) return hasLines ? "lines" : "objects";
   const splitter = new JsonSplitter(0, new RecordBytes(RECORD_BYTES_MAX));
   const [object] = [...splitter.take(Buffer.from(text))];
-  return object?.raw.includes(NEWLINE) && tryParseJson(String(object.raw)) !== undefined ? "objects" : "lines";
+  if (object === undefined) return beginsLongObject(text) ? "objects" : "lines";
+  return object.raw.includes(NEWLINE) && tryParseJson(String(object.raw)) !== undefined ? "objects" : "lines";
+}
+
+/** An object that does not end within the text may also be a broken line of NDJSON. Then whole records follow it. */
+function beginsLongObject(text: string): boolean {
+  const hasRecordInLine = /^\{.*\}[ \t]*$/m.test(text);
+  const hasObjectsWithoutComma = /\}[ \t\r]*\n\s*\{/.test(text);
+  return text.startsWith("{") && text.trimEnd().includes("\n") && !hasRecordInLine && !hasObjectsWithoutComma;
 }
 
 export async function* jsonTexts(

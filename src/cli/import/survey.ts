@@ -32,6 +32,8 @@ export interface Survey {
   /** Undefined if each row is stored as it is, with all its cells as texts. */
   readonly rowJson: RowJson | undefined;
   readonly notices: readonly string[];
+  /** The notices about rows that the survey has not seen, as in a pipe. It is called after the last row. */
+  readonly lateNotices?: () => readonly string[];
   /** Has seen the rows of the survey, and should see the others. */
   readonly suspicions?: Suspicions;
   /** Should see all records. */
@@ -73,10 +75,13 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   const notices = [
     ...table.notices,
     ...(asked.types?.isAuto ? autoNotices(stored) : []),
+    ...commaNotices(stored, table),
     ...nullNotices(stored, table),
     ...(facts.hasValue ? [] : fieldNotices(stored, nest, asked.indexes)),
   ];
-  return { rowJson: facts.given.length === 0 ? undefined : rowJsonOf(stored, nest), notices, suspicions, backslashes };
+  const lateNotices = () => commaNotices(stored, table).filter((notice) => !notices.includes(notice));
+  const rowJson = facts.given.length === 0 ? undefined : rowJsonOf(stored, nest);
+  return { rowJson, notices, lateNotices, suspicions, backslashes };
 }
 
 function contentOf(source: Source, options: RecordOptions): { content: SurveyFacts["content"]; table?: Table } {
@@ -143,6 +148,16 @@ function notDumpedJson({ name, head }: Source): string {
 function namesOf(columns: readonly Column[]): string {
   const names = columns.map(({ name }) => shown(name)).join(", ");
   return columns.length === 1 ? `the column ${names} has` : `the columns ${names} have`;
+}
+
+/** Programs that write decimal commas mostly put semicolons between the cells. Among commas, "3,10" may be a list. */
+function commaNotices(columns: readonly Column[], { delimiter }: Table): string[] {
+  if (delimiter !== ",") return [];
+  return columns.flatMap(({ name, type, guessedComma: cell }) => {
+    if (cell === undefined || (type !== "number" && type !== "int")) return [];
+    const remedy = `--types ${shellWord(`${name}:text`)} keeps the column as text, and --decimal , confirms the mark`;
+    return `the commas of the column ${shown(name)} are read as decimal marks, so ${quotedCell(cell.text)} becomes ${cell.json}; ${remedy}`;
+  });
 }
 
 function nullNotices(columns: readonly Column[], { dialect }: Table): string[] {
