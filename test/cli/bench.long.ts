@@ -287,3 +287,20 @@ test("Ctrl-C leaves nothing of its own cluster behind", async (context) => {
   assert.deepEqual([code, readdirSync(env.TMPDIR)], [1, []]);
   assert.match(stderr, /stopped before anything was measured/);
 });
+
+test("--datacenter sends the load only there, and --fault takes an agreed bucket", async (context) => {
+  // A request at a local level fails at the node in the east, which has no replica.
+  const two = await startCluster({
+    nodes: ["east", "west"].map((datacenter) => ({ id: datacenter, datacenter })),
+    replication: { west: 1 },
+    buckets: { locks: { writes: "agreed" } },
+  });
+  context.after(() => two.stop());
+  const run = (line: string) => murmur(["bench", ...COLD, ...line.split(" "), "--config", two.file]);
+  for (const line of ["--consistency LOCAL_QUORUM --mix E", "--fault none --bucket locks"]) {
+    const { code, stdout, stderr } = await run(`${line} --datacenter west`);
+    assert.equal(code, 0, stdout + stderr);
+    assert.match(stdout, /through MurmurClient in the datacenter west/);
+  }
+  assert.match((await run("--datacenter north")).stderr, /--datacenter: .* north; name one of east, west/);
+});

@@ -53,6 +53,9 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
       "the consistency level of reads alone (default: --consistency, then the bucket's)",
     )
     .option("--write-consistency <level>", "the consistency level of writes alone, also ANY (default: as for reads)")
+    .addOption(
+      new Option("--datacenter <name>", "send requests only to the nodes of this datacenter").conflicts("node"),
+    )
     .option("--session", "read and write in sessions, at ONE unless a level is named")
     .option("--html <file>", "write the result as one page, with nothing to fetch")
     .option("--svg <file>", "write the curves as a picture")

@@ -49,7 +49,8 @@ export function settingLines(result: BenchResult): Array<readonly [subject: stri
   const mix = readShare === 1 ? reads : `${100 * readShare} % ${reads}, ${writes}`;
   const hedging = policies.map((policy) => policy ?? `default (${setup.hedge ?? "the bucket's"})`).join(" and ");
   const time = `${seconds} s${policies.length > 1 ? " each, in turns" : ""}, after ${warmUpSeconds} s of warm-up`;
-  const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";
+  const place = settings.datacenter === undefined ? "" : ` in the datacenter ${settings.datacenter}`;
+  const via = setup.via === "client" ? `through MurmurClient${place}` : "plain HTTP";
   return [
     ["load", `${mix}${settings.inSessions ? ", in sessions" : ""}, ${grouped(rate)} a second, ${via}`],
     ...(fitted === undefined ? [] : [["rate", fittedText(fitted)] as const]),

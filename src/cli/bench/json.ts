@@ -28,6 +28,7 @@ export function resultJson(result: BenchResult): object {
     warmUpSeconds,
     levels,
     session: settings.inSessions,
+    datacenter: settings.datacenter,
     via: setup.via,
     replication: setup.replication,
     fault,

@@ -2,7 +2,7 @@
  * One run of the bench: finds or starts the cluster, writes the keys, warms up, and measures all sides on one schedule.
  */
 import { randomInt } from "node:crypto";
-import { fitRate, type Trial } from "../../testing/load/fit-rate.js";
+import { busyWarningOf, fitRate, type Trial } from "../../testing/load/fit-rate.js";
 import { idlePercentOf } from "../../testing/load/machine-time.js";
 import { type LoadPlan, type Side, SLOT_MS, type Slot } from "../../testing/load/plan.js";
 import { LoadProcess } from "../../testing/load/process.js";
@@ -86,7 +86,8 @@ class Run {
     const { bucket, keys, distribution, valueBytes, readShare, reads, writes, readLevel, writeLevel } = settings;
     this.policies = settings.policies.map((hedge) => ({ kind: "cluster", hedge }));
     this.base = {
-      urls: target.setup.urls,
+      urls: target.coordinators,
+      datacenter: settings.datacenter,
       via: target.setup.via,
       ...target.access,
       bucket,
@@ -116,6 +117,8 @@ class Run {
     await this.fill();
     const mostPerSecond = target.own === undefined ? undefined : await this.warmNewNodes();
     const fitted = this.settings.fitsRate ? await this.findRate(mostPerSecond) : undefined;
+    const warning = fitted && busyWarningOf(fitted);
+    if (warning !== undefined) watcher.onStep(warning);
     const settings = fitted === undefined ? this.settings : withFittedRate(this.settings, fitted.rate);
 
     const { reports, countsBefore } = await this.runSchedule(settings);
@@ -203,10 +206,12 @@ class Run {
     try {
       const reports = await this.run(plan, ({ elapsedMs }) => {
         if (target.own !== undefined) {
-          disturbing ??= disturb(target.own, settings.fault ?? "none", ending.signal).catch((error) => {
-            this.load.stop();
-            return error;
-          });
+          disturbing ??= disturb(target.own, settings.fault ?? "none", ending.signal, target.coordinators).catch(
+            (error) => {
+              this.load.stop();
+              return error;
+            },
+          );
         }
         if (elapsedMs >= countedFromMs - SCRAPE_AHEAD_MS) countsBefore ??= this.counts();
         return [elapsedMs / plan.lastingMs, this.phaseOf(slots[Math.floor(elapsedMs / SLOT_MS)])];

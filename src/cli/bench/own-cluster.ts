@@ -50,11 +50,15 @@ export function loadBenchConfig(path: string | undefined): ClusterConfig {
   return Array.isArray(local) ? loadConfig(path) : local;
 }
 
-/** The options of a cluster that is as near to the user's as one machine allows. All buckets are like `bucket`. */
-export function optionsLike(config: ClusterConfig, bucket: string): ClusterOptions {
+type OwnOptions = Omit<ClusterOptions, "nodes"> & {
+  readonly nodes: readonly Pick<NodeConfig, "id" | "rack" | "datacenter">[];
+};
+
+/** The options of a cluster that is as near to the user's as one machine allows. It declares only `bucket`. */
+export function optionsLike(config: ClusterConfig, bucket: string): OwnOptions {
   const { replication, consistency, hedge, ttlMs, isAgreed } = config.buckets.get(bucket) ?? config.defaults;
   const nodes = spreadNodes(config.nodes, replication);
-  const defaults = { ...(ttlMs && { ttl: durationText(ttlMs) }), ...(isAgreed && { writes: "agreed" }) };
+  const settings = { ...(ttlMs && { ttl: durationText(ttlMs) }), ...(isAgreed && { writes: "agreed" }) };
   return {
     nodes: nodes.map(({ id, rack, datacenter }) => ({ id, rack, datacenter })),
     replication: cappedReplication(replication, nodes),
@@ -63,7 +67,7 @@ export function optionsLike(config: ClusterConfig, bucket: string): ClusterOptio
     limits: config.limits,
     consistency,
     hedge: { after: hedgePolicyText(hedge.after), budgetPercent: hedge.budgetPercent },
-    defaults: { type: "register", ...defaults },
+    buckets: { [bucket]: { type: "register", ...settings } },
   };
 }
 
@@ -102,13 +106,18 @@ export async function startOwn(options: ClusterOptions): Promise<TestCluster> {
 }
 
 /**
- * Disturbs the last node until `signal` aborts. A stall pauses its process, as a long garbage collection would.
+ * Disturbs the last node of `urls` until `signal` aborts. A stall pauses its process, as a long garbage collection would.
  *
  * The bench measures one hedging policy in each slot of a second. Each slot gets one stall at a random time, so all
  * policies meet the same fault. For that, this function must be called when the first slot begins.
  */
-export async function disturb(cluster: TestCluster, fault: Fault, signal: AbortSignal): Promise<void> {
-  const id = cluster.nodes.at(-1)?.id as string;
+export async function disturb(
+  cluster: TestCluster,
+  fault: Fault,
+  signal: AbortSignal,
+  urls: readonly string[] = cluster.urls,
+): Promise<void> {
+  const id = cluster.nodes.find(({ url }) => url === urls.at(-1))?.id as string;
   if (fault === "late") await cluster.slow(id, LATE);
   if (fault !== "stall") return;
 

@@ -24,6 +24,7 @@ export interface BenchOptions extends ClusterOptions {
   readonly readConsistency?: string;
   readonly writeConsistency?: string;
   readonly hedge?: string;
+  readonly datacenter?: string;
   readonly session?: boolean;
   readonly compare?: boolean;
   readonly fault?: Fault;
@@ -46,6 +47,8 @@ export interface Settings extends Mix {
   /** The consistency level of reads, or undefined for that of the bucket. */
   readonly readLevel: string | undefined;
   readonly writeLevel: string | undefined;
+  /** The datacenter whose nodes get the requests, or undefined for all. */
+  readonly datacenter?: string | undefined;
   readonly inSessions?: boolean | undefined;
   /** The hedging policies that alternate; undefined is that of the bucket. */
   readonly policies: readonly (string | undefined)[];
@@ -97,6 +100,7 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
     bucket,
     readLevel: options.readConsistency ?? consistency,
     writeLevel: options.writeConsistency ?? consistency,
+    datacenter: options.datacenter,
     inSessions: session,
     policies: compare ? [NEVER, hedge] : [hedge],
     fault,

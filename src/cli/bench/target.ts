@@ -24,6 +24,7 @@ import {
 import { trustedCa } from "../connection/tls.js";
 import { presentedToken, tokenHeaders } from "../connection/token.js";
 import { usage } from "../exit.js";
+import { shown } from "../output/terminal.js";
 import { loadBenchConfig, optionsLike, startOwn } from "./own-cluster.js";
 import type { Settings } from "./settings.js";
 
@@ -42,6 +43,8 @@ export interface Setup {
 export interface BenchTarget {
   readonly setup: Setup;
   readonly access: Pick<LoadPlan, "token" | "ca">;
+  /** The addresses of the nodes that get the load. */
+  readonly coordinators: readonly string[];
   readonly cluster: Cluster;
   /** Only a cluster that the command has started can be disturbed. */
   readonly own?: TestCluster;
@@ -55,11 +58,13 @@ interface BucketFacts {
   readonly hedge?: string | undefined;
 }
 
-export async function runningTarget({ bucket }: Settings, options: ClusterOptions): Promise<BenchTarget> {
+export async function runningTarget({ bucket, datacenter }: Settings, options: ClusterOptions): Promise<BenchTarget> {
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const isAlone = options.node !== undefined;
-  const urls = isAlone ? cluster.urls : status.nodes.filter(({ state }) => state === "up").map(urlOf);
+  const up = isAlone ? [] : status.nodes.filter(({ state }) => state === "up");
+  const urls = isAlone ? cluster.urls : up.map(urlOf);
+  const coordinators = isAlone ? urls : nodesIn(datacenter, up).map(urlOf);
   // Refuses an address to which the token must not be sent.
   for (const url of urls) tokenHeaders(url);
   const written = isAlone ? {} : factsIn(loadConfig(configPath(options.config)), bucket);
@@ -68,20 +73,34 @@ export async function runningTarget({ bucket }: Settings, options: ClusterOption
   checkType(bucket, type);
   const ca = urls[0]?.startsWith("https:") ? trustedCa()?.toString() : undefined;
   const setup: Setup = { urls, via: isAlone ? "http" : "client", replication, consistency, hedge };
-  return { setup, access: { token: presentedToken(), ca }, cluster };
+  const near = datacenter === undefined ? cluster : new Cluster(coordinators, RESPONSE_TIMEOUT_MS, cluster.expected);
+  return { setup, access: { token: presentedToken(), ca }, coordinators, cluster: near };
 }
 
 /** Starts a cluster with the settings of the user's cluster file. The caller stops it through `own`. */
-export async function ownTarget({ bucket }: Settings, options: ClusterOptions): Promise<BenchTarget> {
+export async function ownTarget({ bucket, datacenter }: Settings, options: ClusterOptions): Promise<BenchTarget> {
   const path = configPath(options.config);
   const config = loadBenchConfig(path);
   checkType(bucket, config.buckets.get(bucket)?.type);
   const like = optionsLike(config, bucket);
+  const near = nodesIn(datacenter, like.nodes);
   const own = await startOwn(like);
+  const coordinators = near.map(({ id }) => own.node(id).url);
   const { consistency, hedge } = factsIn(config, bucket);
   const source = { name: sourceOf(path), nodes: config.nodes.length };
   const setup: Setup = { urls: own.urls, via: "client", replication: like.replication, consistency, hedge, source };
-  return { setup, access: {}, cluster: new Cluster(own.urls, RESPONSE_TIMEOUT_MS), own };
+  return { setup, access: {}, coordinators, cluster: new Cluster(coordinators, RESPONSE_TIMEOUT_MS), own };
+}
+
+function nodesIn<Node extends { readonly datacenter: string }>(
+  name: string | undefined,
+  nodes: readonly Node[],
+): readonly Node[] {
+  if (name === undefined) return nodes;
+  const near = nodes.filter(({ datacenter }) => datacenter === name);
+  if (near.length > 0) return near;
+  const names = [...new Set(nodes.map(({ datacenter }) => datacenter))].join(", ");
+  throw usage(`--datacenter: the bench has no node to measure in ${shown(name)}; name one of ${names}`);
 }
 
 function factsIn(config: ClusterConfig, bucket: string): BucketFacts {

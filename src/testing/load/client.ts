@@ -18,8 +18,8 @@ export class ClientSender implements Sender {
   private readonly writing: PutOptions;
 
   constructor(plan: LoadPlan, hedge: string | undefined) {
-    const { urls, token, ca, bucket, readLevel, writeLevel, timeoutMs } = plan;
-    this.client = new MurmurClient({ nodes: urls, timeoutMs, ...(token && { token }), ...(ca && { ca }) });
+    const { urls, token, ca, bucket, readLevel, writeLevel, timeoutMs, datacenter } = plan;
+    this.client = new MurmurClient({ nodes: urls, timeoutMs, datacenter, ...(token && { token }), ...(ca && { ca }) });
     this.bucket = this.client.bucket(bucket);
     this.sessions = plan.inSessions ? [] : undefined;
     this.reading = { ...(readLevel && { consistency: readLevel }), ...(hedge && { hedge }) };

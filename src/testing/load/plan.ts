@@ -62,6 +62,8 @@ export interface LoadPlan extends Mix {
    * `http`: plain HTTP to a random one of `urls`, and to no other node.
    */
   readonly via: "client" | "http";
+  /** The option `datacenter` of the client. */
+  readonly datacenter?: string | undefined;
   /** The access token, or undefined if none is needed. */
   readonly token?: string | undefined;
   /** The certificate authorities that sign the certificates of the nodes (PEM), for `https://`. */

@@ -1,7 +1,7 @@
 /** The choice of a rate, on models of machines. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fitRate } from "../../../src/testing/load/fit-rate.js";
+import { busyWarningOf, fitRate } from "../../../src/testing/load/fit-rate.js";
 import { fraction, SeededRandom } from "../../../src/util/seeded-random.js";
 
 const BOUNDS = { first: 1000, least: 100, most: 1000 };
@@ -44,4 +44,11 @@ test("a search that never settles ends with the fastest trial that had room", as
 
 test("where the system tells no idle time, the first guess holds", async () => {
   assert.deepEqual(await fit(() => undefined, 640), { rate: 640, idlePercent: undefined, tried: [640] });
+});
+
+test("a machine that is busy even at the least rate is warned of", async () => {
+  const warningAt = async (idlePercent: number | undefined) =>
+    busyWarningOf(await fitRate({ first: 500, least: 100, most: 1000 }, async () => idlePercent));
+  assert.match(String(await warningAt(0)), /too busy: a trial of 100 a second left only 0 %/);
+  assert.deepEqual([await warningAt(35), await warningAt(undefined)], [undefined, undefined]);
 });
