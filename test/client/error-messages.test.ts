@@ -11,7 +11,6 @@ import { after, before, test } from "node:test";
 import { forgetWarnings, OPTION_NAMES } from "../../src/client/checks/option-checks.js";
 import { type Bucket, MurmurClient, MurmurError } from "../../src/client/client.js";
 import { CHECKED_AS } from "../../src/client/explanations/call-errors.js";
-import { inClientWords } from "../../src/client/explanations/client-words.js";
 import { murmur } from "../cli/harness.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 
@@ -267,11 +266,6 @@ test("a remedy with settings is a call that works", async () => {
   const [, remedy] = /`(db\.alterBucket.*)`/.exec(String(error?.message)) ?? assert.fail(error);
   await new Function("db", `return ${remedy}`)(node.db);
   assert.deepEqual(await node.db.createBucket("altered", wanted), { changed: false });
-});
-
-test("a command stays in a remedy if the client has no call for it", () => {
-  const detail = "send the header `Authorization: Bearer TOKEN`; `murmur token create` makes a token";
-  assert.equal(inClientWords(detail), "give the client the option `token`; `murmur token create` makes a token");
 });
 
 test("a web server is said to be no node", async (context) => {

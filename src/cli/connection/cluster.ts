@@ -25,6 +25,7 @@ import {
 import { tryParseJson } from "../../util/exact-json.js";
 import { authority, isLocalUrl, mayHaveSecret, withoutSecrets } from "../../util/network.js";
 import { BACKGROUND_TIMEOUT_MS, PRIORITY_HEADER, type RequestPriority } from "../../util/priority.js";
+import { reworded } from "../../util/quoted-text.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
@@ -422,12 +423,13 @@ export function failureOf(problem: Problem, status?: number): CommandFailure {
 
 /** A node gives some remedies for HTTP, the client and the CLI at once. This keeps those for the CLI. */
 function withOnlyCommands(detail: string): string {
-  return detail
-    .replace(/POST \((murmur \w+)\), such as .*, and DELETE; a PUT/, "$1 and murmur delete; a put")
-    .replace(/PUT \(murmur put\) and DELETE(.*); POST changes [^.]*/, "murmur put and murmur delete$1")
-    .replace("with ?sort=", "with --sort")
-    .replace("GET and PUT with Murmur-Context", "get, and put with --context")
-    .replace(/`db\.[^`]+` or (?=`murmur)/, "");
+  return reworded(detail, [
+    [/POST \((murmur \w+)\), such as .*, and DELETE; a PUT/, "$1 and murmur delete; a put"],
+    [/PUT \(murmur put\) and DELETE(.*); POST changes [^.]*/, "murmur put and murmur delete$1"],
+    [/with \?sort=/, "with --sort"],
+    [/GET and PUT with Murmur-Context/, "get, and put with --context"],
+    [/`db\.[^`]+` or (?=`murmur)/, ""],
+  ]);
 }
 
 /** Replaces a node's advice about the header `Authorization`, because a user of the command sends no headers. */

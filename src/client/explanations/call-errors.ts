@@ -135,7 +135,8 @@ function ownNameOf(call: string): RegExp {
 function rewritten(error: Error, place: string, call: string, original: string): Error {
   const { message: former, stack } = error;
   const ownName = ownNameOf(call);
-  const detail = inClientWords(original).replace(ownName, call);
+  const isOfNode = error instanceof MurmurError && error.status !== undefined && error.node !== undefined;
+  const detail = (isOfNode ? inClientWords(original) : original).replace(ownName, call);
   const message = `${place}${ownName.test(detail) ? detail.slice(call.length) : `: ${detail}`}`;
   const texts = error instanceof MurmurError ? { detail, message: `${error.code}: ${message}` } : { message };
 

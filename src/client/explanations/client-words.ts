@@ -4,30 +4,24 @@
  * the client has no call for it, as for tokens and layouts. Nothing but a message depends on these sentences.
  */
 
-type Wording = readonly [ofNode: RegExp, ofClient: string | ((match: string, ...groups: string[]) => string)];
+import { type Rewording, reworded } from "../../util/quoted-text.js";
 
-const WORDINGS: readonly Wording[] = [
-  [/(`db\.[^`]+`) or `murmur [^`]+`/g, "$1"],
-  [/`murmur bucket set (\S+) ([^`]+)`/g, (_, name, flags) => callText("alterBucket", [name], flags)],
-  [/`murmur bucket create ([^\s`]+)([^`]*)`/g, (_, name, flags) => callText("createBucket", [name], flags)],
-  [/`murmur bucket drop ([^\s`]+)`/g, (_, name) => callText("dropBucket", [name])],
-  [/`murmur index drop (\S+) ([^\s`]+)`/g, (_, bucket, name) => callText("dropIndex", [bucket, name])],
+/** A header that a problem is about has been renamed before, in attempt-failure.ts. */
+export const WORDINGS: readonly Rewording[] = [
+  [/(`db\.[^`]+`) or `murmur [^`]+`/, "$1"],
+  [/`murmur bucket set (\S+) ([^`]+)`/, (_, name, flags) => callText("alterBucket", [name], flags)],
+  [/`murmur bucket create ([^\s`]+)([^`]*)`/, (_, name, flags) => callText("createBucket", [name], flags)],
+  [/`murmur bucket drop ([^\s`]+)`/, (_, name) => callText("dropBucket", [name])],
   [/`murmur bucket list`/, "`db.listBuckets()`"],
-  [/`murmur index list`/, "`db.listIndexes()`"],
   [/`murmur index create`/, "`db.createIndex(BUCKET, NAME, FIELDS)`"],
   [/`murmur export` and `murmur import` copy/, "a loop over entries() can copy"],
   [/; murmur range reads/, "; eachCell() reads"],
   [/; murmur delete --cells deletes/, "; deleteAllCells() deletes"],
   [/GET and PUT with Murmur-Context; or [^)]*/, "get() the key, and put() one value with the context of that result"],
   [/send the header `Authorization: Bearer TOKEN`/, "give the client the option `token`"],
-  // A name in quotes is what the caller has given, and stays.
-  [/(?<!")\bIdempotency-Key\b/g, "idempotencyKey"],
-  [/^Murmur-Context\b/, "context"],
+  [/\b(this|an|no) Idempotency-Key\b/, "$1 idempotencyKey"],
   [/the number of a Murmur-Fence header/, "the token of a lock"],
-  [/(?<!")\bIf-Match\b/g, "version"],
-  [/(?<!")\bIf-None-Match\b/g, "ifAbsent"],
-  [/ answered (?:[23]\d\d|40[045])$/, "$&, but is not a MurmurDB node: check the address, or the route of its proxy"],
-  [/ with JSON that is not a node's$/, "$&, so it is not a MurmurDB node"],
+  [/^a write takes If-Match or If-None-Match/, "a write takes version or ifAbsent"],
   [/^mend takes/, "readRepair takes"],
   [/ takes JSON: a text in double quotes, not "(.*)"$/, " takes a string, not $1"],
   [/delete the cells of this bucket page by page$/, "$&, with deleteAllCells()"],
@@ -39,14 +33,8 @@ const WORDINGS: readonly Wording[] = [
 let last = { detail: "", text: "" };
 
 export function inClientWords(detail: string): string {
-  if (detail === last.detail) return last.text;
-  let text = detail;
-  for (const [ofNode, ofClient] of WORDINGS) {
-    // The compiler chooses another overload of `replace` for each kind.
-    text = typeof ofClient === "string" ? text.replace(ofNode, ofClient) : text.replace(ofNode, ofClient);
-  }
-  last = { detail, text };
-  return text;
+  if (detail !== last.detail) last = { detail, text: reworded(detail, WORDINGS) };
+  return last.text;
 }
 
 function callText(call: string, names: readonly string[], flags = ""): string {

@@ -1,6 +1,7 @@
 /**
  * What to tell a caller whose call does not fit the type of its bucket: the calls that do.
  */
+import { withBlankQuotes } from "../../util/quoted-text.js";
 import type { ErrorFacts } from "../errors.js";
 
 /** Registers, siblings and agreed values have the same calls. */
@@ -45,17 +46,22 @@ const SIGNS: readonly (readonly [RegExp, Kind])[] = [
 ];
 
 /** The detail of an error, with advice if `call` is for another type. `knownType` is what the client has learned. */
-export function withTypeAdvice({ code, detail }: ErrorFacts, call: string, knownType: string | undefined): string {
+export function withTypeAdvice(
+  { code, detail, status }: ErrorFacts,
+  call: string,
+  knownType: string | undefined,
+): string {
   const needed = KINDS_OF[call];
   if (needed === undefined || (code !== "bad-request" && code !== "type-mismatch")) return detail;
 
-  const [, cells, type] = WRONG_VERB.exec(detail) ?? [];
-  const told = cells ?? type ?? SIGNS.find(([sign]) => sign.test(detail))?.[1];
+  const wordsOfNode = status === undefined ? "" : withBlankQuotes(detail);
+  const [, cells, type] = WRONG_VERB.exec(wordsOfNode) ?? [];
+  const told = cells ?? type ?? SIGNS.find(([sign]) => sign.test(wordsOfNode))?.[1];
   const held = told ?? knownType;
   if (held === undefined || needed.includes(kindOf(held))) return detail;
 
   const advice = `this bucket holds ${CALLS_OF[kindOf(held)]}`;
-  if (told === undefined) return `${detail.replace("; read it with get", "")} (${advice})`;
+  if (told === undefined) return `${detail} (${advice})`;
   if (call === "put") return advice;
   const ofType = cells === undefined ? `type: '${needed[0]}'` : `type: 'row', cells: '${needed[0]}'`;
   const options = needed[0] === "value" ? "writes: 'agreed'" : ofType;

@@ -66,7 +66,7 @@ export function failureOfResponse(
 ): AttemptFailure {
   const problem = parsedProblem(body);
   const isForeign = problem.code === undefined;
-  const { code = `status-${status}`, detail = `${node} answered ${status}` } = problem;
+  const { code = `status-${status}`, detail = detailOfStatus(node, status) } = problem;
   const subject = problemSubjectOf({ ...problem, detail });
   return {
     code,
@@ -85,17 +85,27 @@ export function failureOfResponse(
   };
 }
 
+/** Describes a response without a node's problem. Most errors may come from the proxy of a node that is down. */
+function detailOfStatus(node: string, status: number): string {
+  const isOtherServer = status <= 400 || status === 404 || status === 405;
+  const remedy = isOtherServer ? ", but is not a MurmurDB node: check the address, or the route of its proxy" : "";
+  return `${node} answered ${status}${remedy}`;
+}
+
 /** Nodes name parameters and headers, which callers know as options and methods. */
 const CALLERS_NAMES: ReadonlyMap<string, string> = new Map([
   ["r", "consistency"],
   ["w", "consistency"],
+  ["Murmur-Context", "context"],
+  ["Idempotency-Key", "idempotencyKey"],
   ["If-Match", "a conditional write"],
   ["If-None-Match", "a conditional write"],
 ]);
 
 function inWordsOfCallers(detail: string, { parameter = "" }: ProblemSubject): string {
   const name = CALLERS_NAMES.get(parameter);
-  return name !== undefined && detail.startsWith(`${parameter} `) ? name + detail.slice(parameter.length) : detail;
+  const beginsWithIt = detail.startsWith(`${parameter} `) || detail.startsWith(`${parameter}:`);
+  return name !== undefined && beginsWithIt ? name + detail.slice(parameter.length) : detail;
 }
 
 /** Whether a write may have been applied. `claimed`: what the response says. It counts only if a node has sent it. */
@@ -106,7 +116,7 @@ export function mayHaveBeenApplied(status: number, code: string | undefined, cla
 
 /** The failure behind a success whose JSON is not that of a node. */
 export function failureOfForeignJson(node: string, isWrite: boolean): AttemptFailure {
-  const detail = `${node} answered 200 with JSON that is not a node's`;
+  const detail = `${node} answered 200 with JSON that is not a node's, so it is not a MurmurDB node`;
   return { code: "bad-answer", detail, isForeign: true, mayHaveApplied: isWrite, retryAfterMs: undefined, node };
 }
 

@@ -1,6 +1,6 @@
 /**
- * How the refusals of nodes of earlier releases are recognized. Their words can no longer change, so this is the only
- * file that reads the sentences of problems.
+ * How the refusals of nodes of earlier releases are recognized. Their words can no longer change, so decisions may
+ * depend on them. The files in explanations/ and the CLI read the sentences of problems too, to reword them.
  */
 import type { ProblemSubject } from "../../api/problem.js";
 
