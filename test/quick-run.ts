@@ -5,7 +5,7 @@
 /** The sum of the recorded CPU times (times.json) that gives a run of about two minutes on two cores. */
 const BUDGET_SECONDS = 150;
 
-/** The tests of the leaderless store itself run whatever they cost. Their names begin so. */
+/** The tests of the leaderless store, the simulator and the tidiness of the code always run. Their names begin so. */
 export const ESSENTIAL = [
   "core/ring/",
   "core/coordinator/paths",
@@ -18,6 +18,8 @@ export const ESSENTIAL = [
   "core/repair/repair",
   "core/repair/sync",
   "cluster/three-nodes",
+  "sim/simulation",
+  "tidy",
 ];
 
 /** The essential files, those without a recorded time, and then the quickest others while the budget lasts. */

@@ -20,8 +20,6 @@ export interface AttributeValue {
 /** A plain object, whose attributes may be named `__proto__` or `constructor`. Reach them with `own` and `setOwn`. */
 export type Item = { readonly [name: string]: AttributeValue };
 export type ValueType = keyof AttributeValue;
-/** The types that have an order, and that a key may have. */
-export type ScalarType = "S" | "N" | "B";
 
 export const VALUE_TYPES: readonly ValueType[] = ["B", "NULL", "SS", "BOOL", "L", "BS", "N", "NS", "S", "M"];
 
