@@ -43,7 +43,7 @@ import { halfTransactionRisk } from "../stores/backup-hold.js";
 import { openPointInTime, type PointInTime } from "../stores/point-in-time.js";
 import { backupsUpTo, checkCoverage, openParts, timesOf } from "./backup-choice.js";
 import type { Write } from "./exported.js";
-import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
+import { sayBucketCommands, sayDroppedStamps, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 import { writesOfCell } from "./stored-cells.js";
 
@@ -220,8 +220,8 @@ export class BackupSource implements ExportSource {
 
   saySettings(): void {
     const { name, bucket, coverage, options } = this;
-    if (options.key !== undefined) return;
     const known = settingsInBackup(bucket, coverage);
+    if (options.key !== undefined) return sayDroppedStamps(name, known);
     const mark = coverage.state?.buckets.get(publicNameOf(bucket.storedName))?.settings.dynamodb;
     if (mark === undefined) {
       sayBucketCommands(name, known, options);

@@ -71,6 +71,15 @@ export function sayBucketCommands(bucket: string, known: BucketSettings, options
   say(`before an import into a dropped bucket or another cluster, these commands give ${bucket} its settings:`);
   for (const command of bucketCommands(bucket, known, options)) say(commandLine(...command));
   sayMergeFunction(bucket, known);
+  sayDroppedStamps(bucket, known);
+}
+
+export function sayDroppedStamps(bucket: string, { settings }: BucketSettings): void {
+  if (settings.clientStamps === undefined) return;
+  say(
+    `warning: ${bucket} has clientStamps, but an export has no timestamps: imported values get the time of the import, ` +
+      "and win over every write with an earlier stamp; the restore of a backup keeps the timestamps",
+  );
 }
 
 export function sayMergeFunction(bucket: string, { settings, mergeFile }: BucketSettings): void {

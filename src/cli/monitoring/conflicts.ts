@@ -5,7 +5,9 @@
  * Each node remembers the latest lost updates among the writes that it coordinated. The
  * values are not shown: a person who may list conflicts may not be allowed to read them.
  */
+
 import type { ConflictsReport, StampReport } from "../../api/reports/reports.js";
+import { lastLosses, realLossesFirst } from "../../core/coordinator/diagnostics/lost-updates.js";
 import { checkBucket, countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, sayFailures, silentOf } from "../connection/each-node.js";
@@ -32,10 +34,10 @@ export async function conflicts(options: ConflictsOptions): Promise<ExitCode> {
   if (options.bucket !== undefined) checkBucket(options.bucket);
   const query = { bucket: options.bucket, limit: String(limit) };
   const responses = await askEach<ConflictsReport>(options, { method: "GET", path: "/v1/conflicts", query });
-  const all = responses
-    .flatMap(({ status }) => status?.conflicts.map((each): Conflict => ({ ...each, through: status.node })) ?? [])
-    .sort((a, b) => Date.parse(b.at) - Date.parse(a.at))
-    .slice(0, limit);
+  const reported = responses.flatMap(
+    ({ status }) => status?.conflicts.map((each): Conflict => ({ ...each, through: status.node })) ?? [],
+  );
+  const all = lastLosses(reported, limit, ({ at }) => Date.parse(at)).sort(realLossesFirst);
   const exitCode = exitCodeOfAll(responses);
   if (options.json) {
     printJson({ silent: silentOf(responses), conflicts: all });

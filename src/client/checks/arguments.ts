@@ -8,6 +8,7 @@ import { utf8 } from "../../util/bytes.js";
 import { bareVersion } from "../../util/etag.js";
 import { isLocalUrl } from "../../util/network.js";
 import type { Random } from "../../util/seeded-random.js";
+import { looksLikeMilliseconds, STAMP_UNIT_WARNING } from "../../util/stamp-unit.js";
 import { durationText, nearestName, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 import type { BatchLevels, BatchOptions } from "../types/batch-types.js";
@@ -67,7 +68,10 @@ export function checkFields(
 }
 
 export function checkedStamp(stamp: number): number {
-  if (Number.isSafeInteger(stamp) && stamp > 0) return stamp;
+  if (Number.isSafeInteger(stamp) && stamp > 0) {
+    if (looksLikeMilliseconds(stamp)) warnOnce(STAMP_UNIT_WARNING, () => ", as in Date.now() * 1000");
+    return stamp;
+  }
   throw badRequest(
     `stamp is a whole number of microseconds since 1970, such as Date.now() * 1000, not ${shown(stamp)}`,
   );

@@ -8,6 +8,7 @@
  *
  * Looking through a value costs a fraction of `JSON.stringify`: 0.3 µs for an object of ten fields.
  */
+import { warnOnce } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 
 /**
@@ -152,8 +153,19 @@ function lossInClass(value: object): string | undefined {
   if (prototype === Object.prototype || prototype === null) return undefined;
   const kind = kindOf(value);
   if (kind === "Number") return lossIn(Number(value));
+  // The plain objects of another realm have another prototype, which is also the last one.
+  if (kind === "Object" && Object.getPrototypeOf(prototype) !== null) warnIfEmpty(value);
   const isEmptied = !EXPRESSED.has(kind) && Object.keys(value).length === 0;
   return isEmptied || kind === "Error" ? refusal(value, REMEDIES[kind] ?? "put its content") : undefined;
+}
+
+/** Private fields cannot be seen, and an instance may really be empty. So this is no refusal. */
+function warnIfEmpty(instance: object): void {
+  if (Object.keys(instance).length > 0) return;
+  warnOnce(
+    `an instance of the class ${instance.constructor?.name} has no public fields, and is stored as {}`,
+    () => ": JSON keeps neither #private fields nor getters; give the class a method toJSON",
+  );
 }
 
 const EXPRESSED: ReadonlySet<string> = new Set(["Object", "String", "Boolean"]);

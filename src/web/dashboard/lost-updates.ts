@@ -49,7 +49,7 @@ export function LostUpdates({
   const draw = ({ conflicts, missing }: ClusterConflicts) => {
     const lost = conflicts.filter(({ kind }) => kind !== "blind");
     const overwrites = conflicts.filter(({ kind }) => kind === "blind");
-    // The report has only the newest entries, so overwrites may have taken the place of a loss.
+    // Nodes before release 0.9.0 report only their newest entries, so overwrites may have taken the place of a loss.
     const none =
       overwrites.length === 0 ? "None since the nodes have started." : "None is known among the last entries.";
     return html`

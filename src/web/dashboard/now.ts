@@ -104,7 +104,7 @@ function Lost(): VNode {
     if (conflicts.length === 0)
       return html`<p class="quiet">None. No write has replaced a value that it had not read.</p>`;
     const sentences = [
-      conflicts.length === CONFLICTS_MAX && `Of the last ${CONFLICTS_MAX}:`,
+      conflicts.length === CONFLICTS_MAX && `Of ${CONFLICTS_MAX} recent entries:`,
       lost > 0 ? `${counted(lost, "write was", "writes were")} lost to another at the same time.` : "None is known.",
       blind > 0 && `${counted(blind, "value was", "values were")} overwritten without a read, as by any plain put.`,
     ];

@@ -98,8 +98,7 @@ export class LostUpdates {
   last(bucket: string | undefined, itemsMax: number): LostUpdate[] {
     const all = [...this.withContext.items, ...this.blind.items];
     const found = bucket === undefined ? all : all.filter(({ storageKey }) => bucketIn(storageKey) === bucket);
-    found.sort((a, b) => b.atMs - a.atMs);
-    return found.slice(0, itemsMax).map(({ storageKey, lost, kept, ...noted }) => ({
+    return lastLosses(found, itemsMax, ({ atMs }) => atMs).map(({ storageKey, lost, kept, ...noted }) => ({
       bucket: bucketIn(storageKey),
       key: keyIn(storageKey),
       sort: sortIn(storageKey),
@@ -112,6 +111,22 @@ export class LostUpdates {
   private writtenBy(stamp: Stamp): WriteOrigin {
     return { stamp, node: this.host.nodeOf(stamp.actor) };
   }
+}
+
+/** Orders real losses before blind writes, most of which were meant to overwrite. */
+export function realLossesFirst(a: Pick<LostUpdate, "kind">, b: Pick<LostUpdate, "kind">): number {
+  return Number(a.kind === "blind") - Number(b.kind === "blind");
+}
+
+/** The last items, the newest first. Blind writes get only the room that real losses leave. */
+export function lastLosses<Item extends Pick<LostUpdate, "kind">>(
+  items: readonly Item[],
+  itemsMax: number,
+  timeOf: (item: Item) => number,
+): Item[] {
+  const newestFirst = (a: Item, b: Item) => timeOf(b) - timeOf(a);
+  const byImportance = [...items].sort((a, b) => realLossesFirst(a, b) || newestFirst(a, b));
+  return byImportance.slice(0, itemsMax).sort(newestFirst);
 }
 
 /** A ring buffer of the last items. */
