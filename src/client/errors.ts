@@ -97,6 +97,20 @@ export interface Sibling<Value = unknown> {
   readonly value: Value;
   /** The content type with which this value was written. */
   readonly contentType: string;
+  /** When this value was written. Only a `get` with `written: true` tells that. */
+  readonly written?: Written;
+}
+
+/** The timestamp of a write. */
+export interface Written {
+  /** The time as in RFC 3339, with microseconds. */
+  readonly time: string;
+  /** The same time in microseconds since 1970. */
+  readonly timeUs: number;
+  /** The id of the store that made the timestamp. It is all zeros if a client has set it. */
+  readonly actor: string;
+  /** The node that has this store, if that is known. */
+  readonly node?: string | undefined;
 }
 
 /** `get` with `single: true` found several values. Choose or merge them, and `put` the result with this `context`. */

@@ -413,6 +413,17 @@ test("a node that does not know keep is passed over", async (context) => {
   await assert.rejects(put(), { code: "unavailable", mayHaveApplied: false, message: /needs release 0\.4\.0/ });
 });
 
+test("a node that cannot tell when a value was written is passed over", async (context) => {
+  const [cluster, bucket] = await onFakes(context);
+  let refusals = 1;
+  const fields = { detail: 'unknown parameter "written": a read takes r', missing: "parameter", parameter: "written" };
+  for (const fake of cluster.nodes)
+    fake.instead = (_, response) => refusals-- > 0 && problem(response, 400, "bad-request", fields);
+  await bucket.get("a", { written: true });
+  refusals = Number.POSITIVE_INFINITY;
+  await assert.rejects(bucket.get("a", { written: true }), { code: "unavailable", message: /needs release 0\.9\.0/ });
+});
+
 test("no kind of write gets the ttl of its bucket at nodes that do not know none", async (context) => {
   const cluster = await FakeCluster.start(2);
   const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS });

@@ -4,7 +4,7 @@
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
 
-import type { MurmurError, Sibling } from "../errors.js";
+import type { MurmurError, Sibling, Written } from "../errors.js";
 import type { ClientLimits } from "../limits.js";
 import type { ConsistencyLevel, ReplicaRole, ReplicaState } from "./closed-sets.js";
 import type { MapFields } from "./collection-types.js";
@@ -462,18 +462,6 @@ export interface GetResult<Value = unknown> extends InSessionResult {
   readonly written?: Written;
   /** The replicas that the node asked for this read, and how they responded. */
   readonly replicas: readonly Replica[];
-}
-
-/** The timestamp of a write. */
-export interface Written {
-  /** The time as in RFC 3339, with microseconds. */
-  readonly time: string;
-  /** The same time in microseconds since 1970. */
-  readonly timeUs: number;
-  /** The id of the store that made the timestamp. It is all zeros if a client has set it. */
-  readonly actor: string;
-  /** The node that has this store, if that is known. */
-  readonly node?: string | undefined;
 }
 
 /** A result that has exactly one value. */
