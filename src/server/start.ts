@@ -26,6 +26,7 @@ import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../c
 import { storedBuckets } from "../core/replica/buckets/stored-buckets.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
 import { requiredAbilitiesIn } from "../core/replica/required-abilities.js";
+import { startDelayMs } from "../core/replica/start-delay.js";
 import { holdsRecords } from "../core/replica/storage-keys.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
@@ -240,7 +241,21 @@ class Starting {
     openLayout(storage, layoutSpecOf(this.config), (opened) => {
       if (!opened.ok) return this.fail(`${opened.message} (data directory ${this.options.dataDir})`);
       noteRedisKeys(storage, this.config);
-      this.listen(node, opened.layout, mayAsk);
+      this.awaitClock(opened.layout, () => this.listen(node, opened.layout, mayAsk));
+    });
+  }
+
+  /** Waits until the timestamps of the last run have passed, if that is needed. */
+  private awaitClock(layout: Layout, onPassed: () => void): void {
+    const { id, log } = this.options;
+    const storage = this.storage as SqliteStorage;
+    const live = new LiveConfig(this.config, layout, id, undefined);
+    live.follow(readStateRecord(storage)?.state, storedBuckets(storage));
+    const delayMs = startDelayMs(storage, live.config, this.clock.wallMs()) ?? 0;
+    if (delayMs === 0) return onPassed();
+    log.info(`the node waits ${delayMs} ms for its clock to pass the timestamps of the last run (stampBoundStepMs)`);
+    this.clock.after(delayMs, () => {
+      if (!this.isOver) onPassed();
     });
   }
 
