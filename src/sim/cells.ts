@@ -1,7 +1,7 @@
 /**
  * The keys of simulated clients are numbers. This file turns each number into a bucket, a key and a sort key.
  *
- * A cell of a row is a register, a counter or a set with a sort key. Each cell has a number of its own, so the checkers treat
+ * A cell of a row is a value of any type with a sort key. Each cell has a number of its own, so the checkers treat
  * it like any other key. Example: 2000103 is the cell with sort key "3" in row 1.
  */
 
@@ -12,8 +12,8 @@ import { utf8 } from "../util/bytes.js";
 const FIRST_CELL = 2_000_000;
 /** The most cells in one row. */
 const CELLS_MAX = 100;
-/** The rows whose cells are counters and sets. Those before them have registers. */
-const TYPED_ROWS = { counter: 50, set: 51 } as const;
+/** The rows whose cells have another type than `register`, which those before them have. */
+const TYPED_ROWS = { counter: 50, set: 51, map: 52, siblings: 53 } as const;
 export type CellType = keyof typeof TYPED_ROWS;
 
 /** A bucket is named after its type (`SimClusterOptions.types`). Only the bucket of registers, `BUCKET`, is not. */
@@ -42,7 +42,7 @@ export function typedCellOf(type: CellType, cell: number): number {
 
 /** The type of a cell, or undefined for a register. */
 export function typeOfCell(key: number): CellType | undefined {
-  return (["set", "counter"] as const).find((type) => key >= typedCellOf(type, 0));
+  return (["siblings", "map", "set", "counter"] as const).find((type) => key >= typedCellOf(type, 0));
 }
 
 /** The number of the row's first cell; it stands for the row. */

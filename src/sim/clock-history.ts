@@ -38,9 +38,12 @@ export class ClockHistory implements RunTime {
     this.afterChange(node);
   }
 
-  /** A new process has the clock of its machine again, and stamps above all that the last one may have used. */
-  onRestart(node: NodeId): void {
-    this.restartsMs.push(this.nowMs());
+  /**
+   * A new process has the clock of its machine again, and stamps above all that the last one may have used. Its stamps
+   * may be ahead, unless it `hasWaited` for them to pass.
+   */
+  onRestart(node: NodeId, hasWaited: boolean): void {
+    if (!hasWaited) this.restartsMs.push(this.nowMs());
     this.afterChange(node);
   }
 

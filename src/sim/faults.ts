@@ -21,7 +21,7 @@ import { publicNameOf } from "../core/ring/generations.js";
 import { unreachable } from "../util/assert.js";
 import type { Random } from "../util/seeded-random.js";
 import { DROP_BUCKETS } from "./cells.js";
-import { ClockHistory } from "./clock-history.js";
+import { ClockHistory, PRECISION_MS } from "./clock-history.js";
 import type { CopyKind, Tail } from "./disk.js";
 import { areEqual, mayDropHints, SIM_ENTRIES_MAX } from "./invariants.js";
 import { LossHistory } from "./loss-history.js";
@@ -210,7 +210,7 @@ export class Faults {
         cluster.disk(node).copy();
         return true;
       case "start":
-        return !cluster.runs(node) && node !== this.dead && this.start(node);
+        return !cluster.runs(node) && node !== this.dead && this.startAfterDelay(node);
       default:
         if (!cluster.runs(node) || this.stopping.has(node)) return false;
         if (this.collectsSoon && ENDS_PROCESS.has(fault.kind) && this.oldCopy?.isLastWitness(node)) return false;
@@ -264,9 +264,23 @@ export class Faults {
     return true;
   }
 
+  /** Waits as a real node does. The end of all faults may start the node sooner. */
+  private startAfterDelay(node: NodeId): true {
+    const { cluster } = this;
+    const delayMs = cluster.startDelayMs(node) ?? 0;
+    if (delayMs === 0) return this.start(node);
+    const starts = cluster.startsOf(node);
+    // The node's clock is rounded, and may be slow.
+    cluster.clock.after(delayMs + PRECISION_MS, () => {
+      if (cluster.startsOf(node) === starts && node !== this.dead) this.start(node);
+    });
+    return true;
+  }
+
   private start(node: NodeId): true {
+    const hasWaited = this.cluster.startDelayMs(node) === 0;
     this.cluster.start(node);
-    this.clocks.onRestart(node);
+    this.clocks.onRestart(node, hasWaited);
     return true;
   }
 

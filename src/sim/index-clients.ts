@@ -220,8 +220,8 @@ export class IndexClients {
     const level = pick(random, LEVELS);
     const name = `query ${++this.begun} ${level} at ${node}`;
     const datacenter = cluster.member(node).ring.datacenterOf(node);
-    // Below a majority, a read of an agreed bucket does not look at accepted states.
-    const mayMeet = this.bucket.kind !== "agreed" || level === "QUORUM" || level === "ALL";
+    // In an agreed bucket, "reads at `ONE` may lack the most recent writes" (docs/agreement.md), however few replicas it has.
+    const mayMeet = this.bucket.kind !== "agreed" || level !== "ONE";
     const meets = ({ number }: IndexedKey) =>
       mayMeet &&
       ownership.mustMeet(

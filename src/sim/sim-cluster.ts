@@ -23,6 +23,7 @@ import type { PeerSettings } from "../core/membership/peer-settings.js";
 import { Node } from "../core/node/node.js";
 import type { Log, NodeId } from "../core/ports.js";
 import type { CacheBounds } from "../core/replica/packed/collection-cache.js";
+import { startDelayMs } from "../core/replica/start-delay.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../core/ring/layout.js";
 import { layoutSpecOf } from "../core/ring/ring.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";
@@ -128,6 +129,12 @@ export class SimCluster {
   startAll(settleMs = 1000): void {
     for (const id of this.ids) if (this.nodeOf(id).running === undefined) this.start(id);
     this.run(settleMs);
+  }
+
+  /** How long a real node would wait before this start; see start-delay.ts. `start` leaves that wait to its caller. */
+  startDelayMs(id: NodeId): number | undefined {
+    const clock = this.clock.nodeClock(this.options.clock?.(this.ids.indexOf(id)));
+    return startDelayMs({ durable: (key) => this.disk(id).peek(key) }, this.config, clock.wallMs());
   }
 
   start(id: NodeId, wallOffsetMs?: number): void {

@@ -150,7 +150,11 @@ class Simulation {
     this.ownership = new Ownership(shape.replication, losses, spreadOf);
     const nowMs = () => this.cluster.clock.wallMs();
     const { limits } = this.cluster.config;
-    const time = { nowMs, clocksOffMs: (sinceMs: number) => clocks.offMs(sinceMs) };
+    const time = {
+      nowMs,
+      clocksOffMs: (sinceMs: number) => clocks.offMs(sinceMs),
+      latestStampMs: (atMs: number) => clocks.latestStampMs(atMs),
+    };
     const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.carrierAgeMaxMs;
     this.checker = new Checker(this.ownership, forgets, clocks);
     const { ownership, noted } = this;

@@ -16,6 +16,7 @@ import { utf8 } from "../util/bytes.js";
 import { addressOf } from "./cells.js";
 import type { ClearChecker } from "./checkers/clears.js";
 import type { ClientOperation, Model } from "./checkers/model.js";
+import { heldByMore } from "./checkers/ownership.js";
 import type { Checker, OperationStart } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
 import { ClientClocks } from "./client-clocks.js";
@@ -300,13 +301,14 @@ export class Workload {
 
   /**
    * How many replicas respond at the change's level, per datacenter; and the same for the read that may come before the
-   * change.
+   * change, which asks a majority or as many as the level.
    */
   private partsOf({ key, level }: UpdateRequest, node: NodeId): Pick<ClientOperation, "parts" | "firstParts"> {
     const { cluster, ownership } = this.host;
     const datacenter = cluster.member(node).ring.datacenterOf(node);
     const first = level === "LOCAL_ONE" || level === "LOCAL_QUORUM" ? "LOCAL_QUORUM" : "QUORUM";
-    return { parts: ownership.partsOf(key, level, datacenter), firstParts: ownership.partsOf(key, first, datacenter) };
+    const parts = ownership.partsOf(key, level, datacenter);
+    return { parts, firstParts: heldByMore(ownership.partsOf(key, first, datacenter), parts) };
   }
 
   private begin({ key, level }: Operation, name: string, node: NodeId): OperationStart {

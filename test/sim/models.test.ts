@@ -7,7 +7,6 @@ import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/ca
 import { cellOf, typedCellOf } from "../../src/sim/cells.js";
 import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
 import { Checks } from "../../src/sim/checkers/checks.js";
-import { CounterModel } from "../../src/sim/checkers/counter-model.js";
 import type { Attempt, ClientOperation } from "../../src/sim/checkers/model.js";
 import { Ownership } from "../../src/sim/checkers/ownership.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
@@ -49,6 +48,7 @@ class Clients {
       nowMs: () => this.nowMs,
       checks: new Checks(),
       clocksOffMs: () => 10,
+      latestStampMs: (atMs) => atMs + 10,
       idKeptMs: 3000,
       carrierAgeMaxMs: 1000,
     });
@@ -229,7 +229,7 @@ test("a map's field stays until a removal may have seen it, with either of two v
   assert.deepEqual(clients.read([]), ["lost a field: a one"]);
   assert.deepEqual(clients.read(['{"value":{"a":"two"}}']), ["read what nobody set: a two"]);
   clients.acknowledged({ ...set, operationId: "two" });
-  for (const value of ["one", "two"]) assert.deepEqual(clients.read([`{"value":{"a":"${value}"}}`]), []);
+  assert.deepEqual(clients.read(['{"value":{"a":"one"}}']), [], "the clocks may differ");
   clients.acknowledged({ ...set, operationId: "three" }, "ALL");
   const removal = clients.change({ kind: "edit-map", fields: [{ kind: "remove", field: "a" }] });
   assert.deepEqual(clients.read([]), [], "it may have been removed");
@@ -280,7 +280,7 @@ test("a read never has half an edit of a map, and the map's counters follow the 
 class RowClients {
   readonly checker = new Checker(new Ownership(3));
   private readonly rows: RowChecker;
-  private readonly counters: CounterModel;
+  private readonly models: Models;
   private timeUs = 0;
 
   constructor(readonly cells = [0, 1, 2].map((cell) => cellOf(0, cell)) as [number, number, number]) {
@@ -288,17 +288,18 @@ class RowClients {
     const operationOf = (key: number) => ({ ...rest, key, isAware: false, readRepair: true, ttlMs: undefined });
     const steps = this.cells.map((key) => ({ atMs: 0, deed: { operation: operationOf(key) } }));
     const { violations, ownership: owners } = this.checker;
-    this.counters = new CounterModel({
+    this.models = modelsOf({
       ownership: owners,
       violations,
       noted: new Set(),
       nowMs: () => 0,
       checks: new Checks(),
       clocksOffMs: () => 0,
+      latestStampMs: (atMs) => atMs,
       idKeptMs: 3000,
       carrierAgeMaxMs: 1000,
     });
-    this.rows = new RowChecker({ steps }, this.checker, { counter: this.counters, set: this.counters }, new Set());
+    this.rows = new RowChecker({ steps }, this.checker, this.models, new Set());
   }
 
   add(cell: number, by: number): void {
@@ -306,7 +307,7 @@ class RowClients {
     const parts = this.checker.ownership.partsOf(cell, "QUORUM", undefined);
     const asked = { name: "add", operationId: "add", key: cell, client: 0, parts, firstParts: parts };
     const change = { ...request, type: "counter", kind: "add", by, isAware: false, readRepair: true } as const;
-    this.counters.change(asked, change).onAcknowledged(SEEN, undefined);
+    this.models.counter.change(asked, change).onAcknowledged(SEEN, undefined);
   }
 
   change(cell: number, value: string | undefined): void {
@@ -513,7 +514,7 @@ test("a removed element with an id may be read where it has another stamp, until
   }
 });
 
-test("a field's value with an id replaces an earlier one with an id only if its client had read that", () => {
+test("a field's value with an id replaces an earlier one that its client had read, and else hides it", () => {
   for (const isAware of [true, false]) {
     const clients = new Clients("map");
     const set = (operationId: string) =>
@@ -522,6 +523,76 @@ test("a field's value with an id replaces an earlier one with an id only if its 
     clients.read(['{"value":{"a":"one"}}']);
     clients.acknowledged({ ...set("two"), isAware });
     const found = clients.read(['{"value":{"a":"one"}}'], { client: 1 });
-    assert.deepEqual(found, isAware ? ["read what was gone: a one"] : []);
+    assert.deepEqual(found, [isAware ? "read what was gone: a one" : "a field went back: a one after two"]);
   }
+});
+
+test("of two values of a field the later one is shown, unless the clocks differ by more than their distance", () => {
+  const set = { kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
+  const wentBack = ["a field went back: a one after two"];
+  for (const [distanceMs, wrong] of [
+    [20, []],
+    [21, wentBack],
+  ] as const) {
+    const clients = new Clients("map");
+    clients.acknowledged({ ...set, operationId: "one" });
+    clients.nowMs = distanceMs;
+    clients.acknowledged({ ...set, operationId: "two" });
+    assert.deepEqual(clients.read(['{"value":{"a":"one"}}']), wrong);
+  }
+});
+
+test("reads of elements and fields are monotonic, also after changes with unknown outcomes", () => {
+  const sets = new Clients("set");
+  sets.change({ kind: "edit-set", add: ["a"] });
+  assert.deepEqual(sets.read(['{"value":["a"]}']), []);
+  assert.deepEqual(sets.read([], { readRepair: false }), ["lost an element: a"]);
+  sets.change({ kind: "delete" });
+  assert.deepEqual(sets.read([]), []);
+  assert.deepEqual(sets.read(['{"value":["a"]}']), ["read what had been removed: a"]);
+
+  const maps = new Clients("map");
+  for (const operationId of ["one", "two"]) {
+    maps.change({ kind: "edit-map", fields: [{ kind: "set", field: "a" }], operationId });
+    assert.deepEqual(maps.read([`{"value":{"a":"${operationId}"}}`]), []);
+  }
+  assert.deepEqual(maps.read(['{"value":{"a":"one"}}']), ["a field went back: a one after two"]);
+});
+
+test("a delete of siblings without a context removes what was acknowledged, unless its level is below a majority", () => {
+  for (const [level, wrong] of [
+    ["QUORUM", ["read what had been replaced: value 1"]],
+    ["ONE", []],
+  ] as const) {
+    const clients = new Clients("siblings");
+    clients.acknowledged({ kind: "put" });
+    clients.acknowledged({ kind: "delete" }, level);
+    assert.deepEqual(clients.read(["value 1"], { level: "ALL" }), wrong);
+  }
+});
+
+test("a counter's delete with a context removes what its read had counted", () => {
+  const clients = new Clients("counter");
+  clients.acknowledged({ kind: "add", by: 5 });
+  clients.read(['{"value":5}']);
+  clients.acknowledged({ kind: "delete", isAware: true });
+  assert.deepEqual(clients.read(['{"value":5}']), ["counts 5, more than was added: 0"]);
+});
+
+test("a retried removal with an id removes what came before its first try, and may leave the rest", () => {
+  const clients = new Clients("set");
+  const removal = { kind: "delete", isNamed: true, operationId: "one" } as const;
+  clients.acknowledged({ kind: "edit-set", add: ["before"] });
+  clients.change(removal);
+  clients.acknowledged({ kind: "edit-set", add: ["between"] });
+  clients.acknowledged(removal);
+  assert.deepEqual(clients.read(['{"value":["before","between"]}']), ["read what had been removed: before"]);
+});
+
+test("while the replication changes, ONE must still meet ALL", () => {
+  const owners = new Ownership(2);
+  owners.isNumberOpen = true;
+  const meets = (write: Level, read: Level) =>
+    owners.mustMeet(1, owners.partsOf(1, write, undefined), owners.partsOf(1, read, undefined));
+  assert.deepEqual([meets("ALL", "ONE"), meets("ONE", "ALL"), meets("QUORUM", "ONE")], [true, true, false]);
 });

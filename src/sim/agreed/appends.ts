@@ -21,6 +21,8 @@ const KEY = "history";
 export class Appends implements AgreedLoad {
   readonly keys: readonly string[] = [KEY];
   private readonly history: History;
+  /** The numbers of the appends that were certainly not applied. */
+  private readonly refused = new Set<string>();
   private begun = 0;
 
   constructor(private readonly host: ClientHost) {
@@ -55,8 +57,9 @@ export class Appends implements AgreedLoad {
     const before = this.history.longest;
     const change = { op: putOf(history), condition: unchangedSince(view), context: EMPTY_CONTEXT };
     cluster.member(node).write({ ...requestFor(KEY), ...change }, (outcome) => {
-      if (outcome.ok) this.check(`agreed change ${number} at ${node}`, history, before);
-      else if (outcome.failure.kind === "unmet") noted.add(APPEND_PROBES.unmet);
+      if (outcome.ok) return this.check(`agreed change ${number} at ${node}`, history, before);
+      if (!outcome.failure.mayHaveApplied) this.refused.add(`${number}`);
+      if (outcome.failure.kind === "unmet") noted.add(APPEND_PROBES.unmet);
     });
   }
 
@@ -64,5 +67,7 @@ export class Appends implements AgreedLoad {
     this.host.say(`${name}: ${endOf(history)}`);
     if (before !== "") this.host.checks.count("agreedHistory");
     this.history.check(name, history, before);
+    const refused = history.split(" ").find((number) => this.refused.has(number));
+    if (refused !== undefined) this.host.violations.push(`${name}: a refused change was agreed on (${refused})`);
   }
 }

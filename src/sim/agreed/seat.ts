@@ -2,7 +2,8 @@
  * The checks of an agreed key whose values expire. Nobody deletes it, and a renewal never shortens its time.
  *
  * - A value that was seen expired stays so, whatever the clocks do.
- * - A value is gone no sooner than the fastest clock allows, and no later than the slowest one does.
+ * - A value is gone no sooner than the fastest clock allows, and no later than the slowest one does. Its expiry "can be
+ *   early or late by as much as the nodes' clocks differ" (docs/agreement.md).
  */
 import type { ClientHost } from "../client-host.js";
 
@@ -50,7 +51,7 @@ export class Seat {
       } else if (latest !== undefined) {
         host.noted.add(SEAT_PROBES.expired);
         host.checks.count("agreedExpiry", latest.expiresAtMs > host.nowMs());
-        // Expiry is for good, so a clock that was ahead long ago may have caused it.
+        // Agreed values "expire early and for good" (docs/known-problems.md), so a clock that was ahead long ago counts.
         if (latest.expiresAtMs > host.nowMs() + host.clocksOffMs(0)) fail("an agreed value was gone before its time");
         this.goneUs = Math.max(this.goneUs, latest.versionUs);
       }

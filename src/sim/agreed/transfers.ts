@@ -174,7 +174,8 @@ export class Transfers implements AgreedLoad {
         isOver ||= isHeard;
         return;
       }
-      // Of a repetition's failures, only an unmet condition tells something about the earlier attempts.
+      // Of a repetition's failures, only an unmet condition tells something about the earlier attempts: "A refusal for a
+      // version or a fencing token is final" (docs/agreement.md).
       const isCertain = !outcome.failure.mayHaveApplied && (sends === 1 || outcome.failure.kind === "unmet");
       if (!isHeard || !isCertain) return;
       isOver = true;

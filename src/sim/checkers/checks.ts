@@ -29,6 +29,7 @@ export const CHECKS = {
   elementGone: "sets: an element was added and not removed",
   fieldKept: "maps: a field stays until it is removed",
   fieldGone: "maps: a field was set and not removed",
+  fieldOrder: "maps: a field does not go back to an earlier value",
   wholeEdit: "maps: an edit is seen whole",
   sessionReads: "sessions: an answer has all that the session has read or written",
   sessionWrites: "sessions: a write comes after all that the session has seen",

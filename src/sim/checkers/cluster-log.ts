@@ -1,6 +1,8 @@
 /**
  * The check of Raft's State Machine Safety in whole clusters: no two nodes ever apply different entries at one place of
  * the cluster log, and the same entries lead to the same topology.
+ *
+ * Logs with different ids are not compared, because a recovery "begins a new cluster log" (docs/members.md).
  */
 
 import type { ClusterState } from "../../core/cluster-log/state.js";

@@ -7,9 +7,9 @@
  *
  * A delete removes the additions that its own read has found: all that this read had to meet (ownership.ts), and
  * perhaps others that began before the delete ended. If the delete carries the context of an earlier response, it
- * removes no addition that began after that response. It may even remove fewer than that response counted, because
- * replicas may have lost additions that only a minority stored. A delete with an unknown outcome may still happen
- * later.
+ * removes no addition that began after that response, and all that both the response and its own read had to meet. The
+ * others fall under "increments that no majority has yet may stay" (docs/types.md). A delete with an unknown outcome may
+ * still happen later.
  */
 
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
@@ -20,7 +20,9 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
+  FirstTries,
   jsonValueOf,
+  MetByAllTries,
   type Model,
   ModelByKey,
   mustSee,
@@ -43,6 +45,8 @@ interface Addition {
 interface Session {
   readonly context: Context;
   readonly tick: number;
+  /** The additions that the response had to count. */
+  readonly met: ReadonlySet<Addition>;
 }
 
 /** A delete that may still happen. It removes no addition that began after this tick. */
@@ -69,6 +73,8 @@ export const BESIDE_DELETE = "a counter was deleted beside an addition";
 
 export class CounterModel extends ModelByKey<KeyModel> implements Model {
   private readonly ticks = new Ticks();
+  private readonly firstSessions = new FirstTries<Session | undefined>();
+  private readonly metByTries = new MetByAllTries<Addition>();
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
@@ -78,13 +84,14 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
     const expectedSums = expectedOf(this.world, "counterRises", asked, sums);
     return (view) => {
       const value = Number(jsonValueOf(view) ?? 0);
-      const { least, most } = this.boundsOf(model, asked, new Set(expected()), tick);
+      const met = new Set(expected());
+      const { least, most } = this.boundsOf(model, asked, met, tick);
       if (value < least) this.violate(asked, `counts ${value}, less than was acknowledged: ${least}`);
       if (value > most) this.violate(asked, `counts ${value}, more than was added: ${most}`);
       const floor = model.isRising ? Math.max(...expectedSums().map(({ sum }) => sum)) : value;
       if (value < floor) this.violate(asked, `went back to ${value} from ${floor}`);
       if (isRepaired) raise(model, asked, value);
-      this.onSeen(asked, view.context);
+      this.onSeen(asked, view.context, met);
     };
   }
 
@@ -97,6 +104,9 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
     const tick = this.ticks.next();
     const earlier = isNamed ? model.named.get(asked.operationId) : undefined;
     const addition: Addition = earlier ?? { by, tick, tries: 0, held: undefined, taken: [] };
+    // Without an id, the response is "the value at one replica" (docs/guarantees.md), which may have missed writes.
+    const source = { ...asked, parts: isNamed ? asked.firstParts : ONE_REPLICA };
+    const expected = expectedOf(this.world, "counterBounds", source, model.additions);
     addition.tries++;
     model.additions.add(addition);
     if (isNamed) model.named.set(asked.operationId, addition);
@@ -109,11 +119,11 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
         addition.held = heldByMore(addition.held ?? [], asked.parts);
         if (view === undefined) return;
         const value = Number(jsonValueOf(view) ?? 0);
-        // The response comes from one replica, which may not have heard of an acknowledged delete.
-        const { least, most } = this.boundsOf(model, { key: asked.key, parts: ONE_REPLICA }, new Set([addition]), tick);
+        const met = new Set([addition, ...expected()]);
+        const { least, most } = this.boundsOf(model, source, met, tick);
         if (value < least || value > most) this.violate(asked, `answers ${value}, not from ${least} to ${most}`);
         raise(model, asked, value);
-        this.onSeen(asked, context);
+        this.onSeen(asked, context, met);
       },
       onRefused: () => {
         if (--addition.tries === 0) model.additions.delete(addition);
@@ -121,10 +131,15 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
     };
   }
 
-  private delete(asked: ClientOperation, { isAware }: UpdateRequest): Attempt {
+  private delete(asked: ClientOperation, change: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
-    const session = isAware ? model.sessions.get(asked.client) : undefined;
-    const takes = session === undefined ? this.metBy(model, asked.key, asked.firstParts) : [];
+    const session = this.firstSessions.keep(
+      asked,
+      change,
+      change.isAware ? model.sessions.get(asked.client) : undefined,
+    );
+    const found = this.metByTries.narrow(asked, change, this.metBy(model, asked.key, asked.firstParts));
+    const takes = [...found].filter((addition) => session === undefined || session.met.has(addition));
     const open = { seenTick: session?.tick ?? Number.POSITIVE_INFINITY };
     model.openDeletes.add(open);
     model.isRising = false;
@@ -145,8 +160,9 @@ export class CounterModel extends ModelByKey<KeyModel> implements Model {
    * Keeps the context of a response about this counter, or about the map that it is in. Without a context the client
    * has read nothing.
    */
-  onSeen({ key, client }: ClientOperation, context: Context): void {
-    if (!isEmptyContext(context)) this.modelOf(key).sessions.set(client, { context, tick: this.ticks.next() });
+  onSeen({ key, client }: ClientOperation, context: Context, met: Iterable<Addition>): void {
+    if (!isEmptyContext(context))
+      this.modelOf(key).sessions.set(client, { context, tick: this.ticks.next(), met: new Set(met) });
   }
 
   /** The least and the greatest value that a read may return. */

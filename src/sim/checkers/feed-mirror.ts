@@ -5,11 +5,11 @@
  * - When the mark moves, the mirror has what the disks had before that time.
  * - In the end the mirror has what a read finds.
  *
- * The truth is taken from the disks, which are looked at now and then. Only the states of registers have an order that a
- * reader can see. For other types the second check concerns the keys that have not changed since.
+ * The truth is taken from the disks, which are looked at now and then. The states of registers are ordered by their stamps,
+ * and those of other types by their contexts. For those, the second check concerns the keys that have not changed since.
  */
 
-import { lastStampOf } from "../../core/crdt/causal-context.js";
+import { includes, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
 import { ClearMark } from "../../core/crdt/rows/clear-mark.js";
@@ -104,14 +104,19 @@ export class FeedMirror {
     }
     const cell = { key, sort: change.sort ?? NO_BYTES, view: change.view, isCleared: false };
     const before = this.cells.get(nameOf(cell));
-    if (this.hasOrder && before !== undefined) {
-      // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one.
-      const isOrdered = hasValue(cell) || (this.isStillStored(before) && stampOf(cell) !== undefined);
-      const isExcused = !isOrdered && this.mayBeCollected(before);
-      if (this.host.checks.count("feedOrder", isExcused) && isBelow(stampOf(cell), stampOf(before)))
-        this.fail(cell, "a key went back");
-    }
+    if (before !== undefined && this.wentBack(before, cell)) this.fail(cell, "a key went back");
     this.cells.set(nameOf(cell), cell);
+  }
+
+  private wentBack(before: Mirrored, cell: Mirrored): boolean {
+    const mayBeCollected = this.mayBeCollected(before);
+    // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one. The reader
+    // sees a repeated delete, and "duplicates occur" (docs/feed.md).
+    const isOrdered = hasValue(cell) || (this.isStillStored(before) && stampOf(cell) !== undefined);
+    if (!this.host.checks.count("feedOrder", !isOrdered && mayBeCollected)) return false;
+    // A key that is written again after its collection begins with a new context.
+    if (this.hasOrder || mayBeCollected) return isBelow(stampOf(cell), stampOf(before));
+    return !includes(cell.view.context, before.view.context);
   }
 
   /** Looks at the disks, unless that was done a moment ago. */

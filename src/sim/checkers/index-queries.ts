@@ -4,6 +4,9 @@
  * with an unknown outcome it has the former or the new values, and may change from one page to the next.
  *
  * A page has a key at most once for each of its values, and a page of one round has every key that moves within it.
+ *
+ * The exceptions are those of docs/indexes.md: "A key that moves from one page to another may be missing", and "A write
+ * that got no response may still move its key".
  */
 
 import type { Context } from "../../core/crdt/causal-context.js";
@@ -72,6 +75,7 @@ export function wrongItems(
   for (const [{ name, values, attempted, isUnknown, writes }, writesBefore] of query.settled) {
     if (writes.length !== writesBefore) continue;
     const outcomes = isUnknown ? [values, attempted] : [values];
+    // "A value is no longer returned once its TTL has passed, by the nodes' clocks" (docs/guarantees.md).
     if (
       !checks.count(
         "indexKeys",
@@ -124,6 +128,7 @@ export function wrongPage(
   const timesOf = (name: string) => names.filter((each) => each === name).length;
   const repeated = names.find((name, at) => timesOf(name) > (page.items[at] as FoundItem).view.contents.length);
   if (repeated !== undefined) return `a key came too often in one page (${repeated})`;
+  // "The nodes read some pages in several parts", between which a key may move (docs/indexes.md).
   if (page.rounds > 1) return undefined;
 
   const [lower, upper] = query.isReverse ? [page.next, after] : [after, page.next];

@@ -2,8 +2,8 @@
  * The model of maps: each field by itself, and all changes of one edit together.
  *
  * The value of a register and the element of a set stay until a removal that had read them. Setting a register replaces
- * the values at the replica that makes the change. Of two concurrent values a read may show only one, but a field that
- * was set is never missing. Counters in maps follow counter-model.ts. The fields of `PAIR` are only set and removed
+ * the values at the replica that makes the change. Of the others a read shows the latest (field-order.ts), and a field
+ * that was set is never missing. Counters in maps follow counter-model.ts. The fields of `PAIR` are only set and removed
  * together: a read of one without the other has read half an edit.
  */
 
@@ -13,12 +13,14 @@ import type { Add, EditMap, EditSet } from "../../core/crdt/operation.js";
 import { utf8 } from "../../util/bytes.js";
 import type { FieldEdit, UpdateRequest } from "../script/script.js";
 import { CounterModel } from "./counter-model.js";
+import { FieldOrder } from "./field-order.js";
 import {
   type AddedValue,
   type Attempt,
   type ClientOperation,
   expectedOf,
   jsonValueOf,
+  MetByAllTries,
   type Model,
   ModelByKey,
   ObservedRemoveModel,
@@ -83,35 +85,56 @@ export const ADD_WON = "a field outlived a removal that had not seen it";
 
 interface KeyModel {
   readonly fields: ObservedRemoveModel;
+  readonly order: FieldOrder;
   readonly counters: ReadonlyMap<string, CounterModel>;
 }
 
 export class MapModel extends ModelByKey<KeyModel> implements Model {
+  private readonly superseded = new MetByAllTries<AddedValue>();
+
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
-    const { fields, counters } = this.modelOf(asked.key);
+    const { fields, order, counters } = this.modelOf(asked.key);
     const tick = fields.ticks.next();
     const met = fields.metBy(asked.key, asked.parts);
     const expected = expectedOf(this.world, "fieldKept", asked, fields.addings);
     const counts = [...counters].map(([place, model]) => [place, model.read(asked, isRepaired)] as const);
     return (view) => {
       const parts = this.partsOf(asked, view);
-      for (const adding of expected()) this.onMet(asked, fields, adding, parts);
+      const promised = expected();
+      for (const adding of promised) this.onMet(asked, fields, adding, parts);
       const seen = [...parts].flatMap(([place, values]) =>
         COUNTERS.includes(place) ? [] : values.flatMap((value) => this.onShown(asked, fields, { place, value }, tick)),
       );
+      for (const adding of seen.filter(isOfRegister)) {
+        const rivals = promised.filter((other) => other !== adding && other.place === adding.place);
+        if (promised.includes(adding)) this.checkOrder(asked, adding, rivals);
+        // A rival that was removed tells nothing about the order.
+        order.onShown(
+          adding,
+          rivals.filter((rival) => !this.mayBeAbsent(fields, rival)),
+        );
+      }
+      if (isRepaired)
+        fields.onRepaired(
+          asked,
+          seen,
+          promised.filter((adding) => isGone(adding, parts) && this.mayBeAbsent(fields, adding)),
+        );
       for (const [place, onView] of counts) onView(counterView(view, place));
       fields.onSeen(asked, view.context, { met, shown: seen, isHeld: isRepaired });
     };
   }
 
   change(asked: ClientOperation, change: UpdateRequest): Attempt {
-    const { fields, counters } = this.modelOf(asked.key);
+    const { fields, order, counters } = this.modelOf(asked.key);
     const edits = change.kind === "delete" ? undefined : (change.fields ?? []);
     const written = (edits ?? []).flatMap((edit) => writtenBy(edit, asked.operationId));
     const takes = (adding: AddedValue) => edits === undefined || edits.some((edit) => takesAt(edit, adding));
     const isTaking = edits === undefined || edits.some(({ kind }) => kind === "remove" || kind === "take-out");
     const sending = fields.send(asked, change, written, isTaking ? takes : undefined);
-    const superseded = this.supersededBy(asked, change, fields, sending.seen);
+    const superseded = this.superseded.narrow(asked, change, this.supersededBy(asked, change, fields, sending.seen));
+    const known = [...sending.seen.keys(), ...(change.isNamed ? sending.metFirst : [])];
+    for (const adding of sending.addings) order.onSent(adding, known);
     const changeOfCounters = { ...change, isAware: !isEmptyContext(sending.context) };
     const counterChanges = [...counters].flatMap(([place, model]) =>
       counterChangesAt(place, model, asked, changeOfCounters),
@@ -121,11 +144,12 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
       context: sending.context,
       onAcknowledged: (context, view) => {
         const tick = sending.onAcknowledged();
-        if (sending.isFirst) for (const adding of superseded) adding.taken.push({ tick, parts: asked.parts });
+        for (const adding of superseded) adding.taken.push({ tick, parts: asked.parts });
+        for (const adding of sending.addings) order.onAcknowledged(adding);
+        if (view !== undefined) for (const model of counters.values()) model.onSeen(asked, context, []);
         for (const { place, attempt } of counterChanges)
           attempt.onAcknowledged(context, view && counterView(view, place));
         if (view === undefined) return;
-        for (const model of counters.values()) model.onSeen(asked, context);
         const parts = this.partsOf(asked, view);
         for (const adding of sending.addings) this.onResponded(asked, fields, adding, parts);
         fields.onSeen(asked, context, { shown: sending.addings, isHeld: true });
@@ -137,7 +161,22 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
     };
   }
 
-  /** Values of registers that a change certainly replaces, because the replica that makes it must have them. */
+  /**
+   * Checks that a register shows none of its values while a later one is there. If that one may be removed, the
+   * removal "can uncover an earlier value" (docs/types.md).
+   */
+  private checkOrder(asked: ClientOperation, shown: AddedValue, rivals: readonly AddedValue[]): void {
+    const { fields, order } = this.modelOf(asked.key);
+    if (rivals.length > 0) this.world.checks.count("fieldOrder");
+    const later = rivals.find((rival) => order.isLater(rival, shown) && !this.mayBeAbsent(fields, rival));
+    if (later !== undefined)
+      this.violate(asked, `a field went back: ${shown.place} ${shown.value} after ${later.value}`);
+  }
+
+  /**
+   * Values of registers that a change certainly replaces, because the replica that makes it must have them. It only
+   * hides the other earlier ones.
+   */
   private supersededBy(
     asked: ClientOperation,
     { fields: edits = [], isNamed }: UpdateRequest,
@@ -178,7 +217,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
   /**
    * Checks the response to a change, which must show the value that it set. There is one exception: a change with an id
    * may have been made before, at an earlier try or by a replica that never responded, and the value may have been
-   * replaced since.
+   * replaced since. A retry "answers with the current value" (docs/idempotency.md).
    */
   private onResponded(
     asked: ClientOperation,
@@ -186,9 +225,9 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
     adding: AddedValue,
     parts: ReadonlyMap<string, readonly string[]>,
   ): void {
-    const { place, value, tries, isNamed } = adding;
+    const { place, value, isNamed } = adding;
     const shown = parts.get(place) ?? [];
-    if (shown.includes(value) || tries > 1) return;
+    if (shown.includes(value)) return;
     if (isNamed && (isHiddenAmong(shown, place) || this.mayBeAbsent(fields, adding))) return;
     this.violate(asked, `answers without what it set: ${place} ${value}`);
   }
@@ -233,8 +272,18 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
 
   protected newModel(): KeyModel {
     const counters = new Map(COUNTERS.map((place) => [place, new CounterModel(this.world)]));
-    return { fields: new ObservedRemoveModel(this.world.ownership), counters };
+    return { fields: new ObservedRemoveModel(this.world.ownership), order: new FieldOrder(this.world), counters };
   }
+}
+
+function isOfRegister({ place }: AddedValue): boolean {
+  return !SETS.includes(place);
+}
+
+/** Whether a value is neither shown nor hidden. */
+function isGone({ place, value }: AddedValue, parts: ReadonlyMap<string, readonly string[]>): boolean {
+  const shown = parts.get(place) ?? [];
+  return !shown.includes(value) && !isHiddenAmong(shown, place);
 }
 
 /** Whether another value is shown instead. A register shows one of its concurrent values, a set shows all elements. */

@@ -59,6 +59,8 @@ export interface ModelWorld {
   nowMs(): number;
   /** The largest difference between a node's clock and the true time since then. */
   clocksOffMs(sinceMs: number): number;
+  /** The highest time that a stamp may have which was made by this true time. */
+  latestStampMs(atMs: number): number;
   /** How long an id is kept at least. */
   readonly idKeptMs: number;
   /** How long an id is kept at least after all replicas have agreed on it. */
@@ -99,7 +101,8 @@ export interface Acknowledgement {
  *
  * A change with an id may have been made twice, under two stamps, and the context of a read covers only the stamps
  * known at the replicas that responded. A replica that knows only the other stamp shows the value beside its
- * replacement, until it learns that both stamps belong to one change.
+ * replacement, until it learns that both stamps belong to one change. docs/known-problems.md allows that: it "may be
+ * shown beside its replacement".
  */
 export type Known = readonly ReplicaCount[] | undefined;
 
@@ -144,6 +147,33 @@ export class Ticks {
 
   next(): number {
     return ++this.last;
+  }
+}
+
+/** What stays the same in all tries of a change with an id. Without an id, each try is a change of its own. */
+export class FirstTries<Fact> {
+  private readonly facts = new Map<string, Fact>();
+
+  /** Returns what was given at the change's first try. */
+  keep({ operationId }: ClientOperation, { isNamed }: UpdateRequest, fact: Fact): Fact {
+    if (isNamed !== true) return fact;
+    if (!this.facts.has(operationId)) this.facts.set(operationId, fact);
+    return this.facts.get(operationId) as Fact;
+  }
+}
+
+/**
+ * The writes that a change had to meet. "A retry changes nothing" (docs/idempotency.md), and any try of a change with an
+ * id may be the one that happened. So it had to meet only those that each of its tries had to meet.
+ */
+export class MetByAllTries<Written> {
+  private readonly common = new FirstTries<Set<Written>>();
+
+  narrow(asked: ClientOperation, change: UpdateRequest, metByThisTry: Iterable<Written>): ReadonlySet<Written> {
+    const met = new Set(metByThisTry);
+    const common = this.common.keep(asked, change, met);
+    for (const written of common) if (!met.has(written)) common.delete(written);
+    return common;
   }
 }
 
@@ -198,8 +228,8 @@ interface PendingChange {
   readonly addings: readonly AddedValue[];
   /** Values that the context must cover. */
   readonly seen: VisibleValues;
-  /** Whether this is the first try: only then it is known to happen now and not earlier. */
-  readonly isFirst: boolean;
+  /** Values that the change had to meet, if it reads first. */
+  readonly metFirst: ReadonlySet<AddedValue>;
   onAcknowledged(): number;
   onRefused(): void;
 }
@@ -219,21 +249,25 @@ export class ObservedRemoveModel {
   private readonly sessions = new Map<number, Session>();
   /** Values of changes with an id, by `ClientOperation.operationId`; may be empty. */
   private readonly named = new Map<string, readonly AddedValue[]>();
+  private readonly firstSessions = new FirstTries<Session | undefined>();
+  private readonly metByTries = new MetByAllTries<AddedValue>();
 
   constructor(private readonly ownership: Ownership) {}
 
   /** Begins a change. `takes`: whether the change removes a value that it sees. */
   send(
     asked: ClientOperation,
-    { isAware, isNamed = false }: UpdateRequest,
+    change: UpdateRequest,
     brought: readonly Pick<AddedValue, "place" | "value">[],
     takes: Removing["takes"] | undefined,
   ): PendingChange {
-    const known = isAware ? this.sessions.get(asked.client) : undefined;
+    const { isAware, isNamed = false } = change;
+    const known = this.firstSessions.keep(asked, change, isAware ? this.sessions.get(asked.client) : undefined);
     // A client that has read nothing sends no context.
     const session = known === undefined || isEmptyContext(known.context) ? undefined : known;
-    const met = session?.met ?? this.metFirst(asked);
-    const isFirst = !isNamed || !this.named.has(asked.operationId);
+    const metFirst = this.metByTries.narrow(asked, change, this.metBy(asked.key, asked.firstParts).keys());
+    // A change that reads first learns all stamps of the values that it meets.
+    const met: VisibleValues = session?.met ?? new Map([...metFirst].map((adding) => [adding, undefined]));
     const addings = this.addValues(asked, brought, isNamed);
     const removing = { takes: takes ?? (() => false), seenTick: session?.tick ?? Number.POSITIVE_INFINITY, endTick: 0 };
     if (takes !== undefined) this.removings.add(removing);
@@ -241,7 +275,7 @@ export class ObservedRemoveModel {
       context: session?.context ?? EMPTY_CONTEXT,
       addings,
       seen: session?.met ?? new Map(),
-      isFirst,
+      metFirst,
       onAcknowledged: () => {
         const tick = this.ticks.next();
         removing.endTick = tick;
@@ -250,10 +284,8 @@ export class ObservedRemoveModel {
           adding.held = heldByMore(adding.held ?? [], asked.parts);
           adding.endTick = tick;
         }
-        // Of a change that was tried before, an earlier try may be the one that happened.
-        if (isFirst)
-          for (const [adding, known] of met)
-            if (removing.takes(adding)) adding.taken.push({ tick, parts: asked.parts, known });
+        for (const [adding, known] of met)
+          if (removing.takes(adding)) adding.taken.push({ tick, parts: asked.parts, known });
         return tick;
       },
       onRefused: () => {
@@ -276,6 +308,17 @@ export class ObservedRemoveModel {
     this.sessions.set(client, { context, tick: this.ticks.next(), met: new Map(seen) });
   }
 
+  /**
+   * Notes a read that has repaired its replicas, so that later reads which meet them must not go back. They have what it
+   * has `shown`, and the removals of the values that it had to meet and found `gone`.
+   */
+  onRepaired(asked: ClientOperation, shown: readonly AddedValue[], gone: readonly AddedValue[]): void {
+    const { parts } = asked;
+    const tick = this.ticks.next();
+    for (const adding of shown) adding.held = heldByMore(adding.held ?? [], parts);
+    for (const { taken } of gone) if (!mustSee(this.ownership, taken, asked, tick)) taken.push({ tick, parts });
+  }
+
   /** Values that a read of these replicas must meet, because enough replicas acknowledged them. */
   metBy(key: number, parts: readonly ReplicaCount[]): VisibleValues {
     const met = new Map<AddedValue, Known>();
@@ -285,11 +328,6 @@ export class ObservedRemoveModel {
       met.set(adding, isNamed ? this.ownership.metOf(key, held, parts) : undefined);
     }
     return met;
-  }
-
-  /** Values that a change meets when it reads first. Such a change learns all their stamps. */
-  private metFirst({ key, firstParts }: ClientOperation): VisibleValues {
-    return new Map([...this.metBy(key, firstParts).keys()].map((adding) => [adding, undefined]));
   }
 
   /** Writes of this value that a read which began at `tick` may still see. */

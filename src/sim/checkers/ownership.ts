@@ -11,6 +11,8 @@ import type { Level } from "../../core/config/limits.js";
 export interface ReplicaCount {
   readonly among: string;
   readonly count: number;
+  /** Whether the level was ALL, which means all replicas under any replication. */
+  readonly isAll?: boolean;
   /** `Losses.era` when the operation began. Without it, every loss of the run counts. */
   readonly era?: number;
 }
@@ -44,8 +46,8 @@ export class Ownership {
    */
   areHintsDelivered = false;
   /**
-   * Whether another replication was ordered, so that `number` is only the first. Then only majorities must meet, until the run
-   * is over.
+   * Whether another replication was ordered, so that `number` is only the first. Until the run is over, only the
+   * levels of docs/guarantees.md must then meet: "`QUORUM` with `QUORUM`, and `ONE` with `ALL`".
    */
   isNumberOpen = false;
   /** N: how many replicas a key has. */
@@ -87,6 +89,7 @@ export class Ownership {
       parts = [{ among: ALL, count: Math.max(inAll, countOf(level, this.replication)) }, ...local].map((part) => ({
         ...part,
         era,
+        ...(level === "ALL" && { isAll: true }),
       }));
       this.parts.set(question, parts);
     }
@@ -118,11 +121,15 @@ export class Ownership {
     if (write === undefined) return false;
     const shared = this.sharedBy(key, write, read);
     if (shared < 1 || (shared === 1 && losses.hasBlindReplica(key, read.era ?? 0))) return false;
-    if (this.isNumberOpen && !(this.isMajority(key, write) && this.isMajority(key, read))) return false;
+    if (this.isNumberOpen && !this.overlapAtAnyNumber(key, write, read)) return false;
     if (write.count === 0) return !losses.hasLostHint(key, write.era ?? 0);
     // A new disk gets what a majority has. But a datacenter's only replica may lose what no other replica had to store.
     const isSafe = this.isMajority(key, write) && (write.count > 1 || write.among === ALL);
     return isSafe || !losses.hasLostCopy(key, write.era ?? 0);
+  }
+
+  private overlapAtAnyNumber(key: number, write: ReplicaCount, read: ReplicaCount): boolean {
+    return write.isAll === true || read.isAll === true || (this.isMajority(key, write) && this.isMajority(key, read));
   }
 
   /** The least number of replicas that a write and a read have in common. */

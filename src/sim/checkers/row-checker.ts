@@ -3,7 +3,7 @@
  * the cell may have been deleted or expired. A page that ends early says where it ends, and is checked up to there.
  *
  * Which state of a cell a read must meet is decided by the checker of registers (registers.ts) and the models of
- * counters and sets.
+ * the other types.
  */
 
 import type { Hedge } from "../../core/config/cluster.js";
@@ -115,7 +115,7 @@ export class RowChecker {
     return { sort: sortOfCell(cell), onResponse };
   }
 
-  /** Begins the check of a cell that is a counter or a set. A missing one counts as 0, or as empty. */
+  /** Begins the check of a cell that is no register. A missing one counts as 0, or as empty. */
   private checkTyped(
     type: CellType,
     cell: number,

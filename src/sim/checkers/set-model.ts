@@ -20,10 +20,11 @@ const HERE = "";
 
 /**
  * Whether the element may be missing from the response: the add may have been made before, at an earlier try or by a
- * replica that never responded, and the element may have been removed since.
+ * replica that never responded, and the element may have been removed since. A retry "answers with the current value"
+ * (docs/idempotency.md).
  */
 function mayBeRemovedAgain(adding: AddedValue, model: ObservedRemoveModel): boolean {
-  return adding.tries > 1 || (adding.isNamed && model.mayBeRemoved(adding));
+  return adding.isNamed && model.mayBeRemoved(adding);
 }
 
 export class SetModel extends ModelByKey<ObservedRemoveModel> implements Model {
@@ -34,10 +35,16 @@ export class SetModel extends ModelByKey<ObservedRemoveModel> implements Model {
     const expected = expectedOf(this.world, "elementKept", asked, model.addings);
     return (view) => {
       const shown = this.shownTo(asked, view);
-      for (const adding of expected())
-        if (!shown.has(adding.value) && !model.mayBeRemoved(adding))
-          this.violate(asked, `lost an element: ${adding.value}`);
+      const gone = expected().filter(({ value }) => !shown.has(value));
+      for (const adding of gone)
+        if (!model.mayBeRemoved(adding)) this.violate(asked, `lost an element: ${adding.value}`);
       const seen = [...shown].flatMap((element) => this.onShown(asked, model, element, tick));
+      if (isRepaired)
+        model.onRepaired(
+          asked,
+          seen,
+          gone.filter((adding) => model.mayBeRemoved(adding)),
+        );
       model.onSeen(asked, view.context, { met, shown: seen, isHeld: isRepaired });
     };
   }

@@ -2,8 +2,8 @@
  * The model of siblings: a value stays until a write that had read it replaces it, and then never comes back.
  *
  * Each write has a text of its own, so values can be told apart. A context covers the values that the client was
- * shown with it. A delete without a context replaces the values that its replica stores, and the model does not know
- * which: every value of that time may be gone, and none must be. A value with an id must be gone for a read that
+ * shown with it. A delete without a context may replace every value of its time, and must replace those that
+ * its level has to meet. A value with an id must be gone for a read that
  * meets both its replacement and the replicas that knew the value by the stamp under which it was read.
  */
 
@@ -16,7 +16,9 @@ import {
   type Attempt,
   type ClientOperation,
   expectedOf,
+  FirstTries,
   type Known,
+  MetByAllTries,
   type Model,
   ModelByKey,
   mustSee,
@@ -73,6 +75,8 @@ export const SIBLING_EXPIRED = "a sibling expired";
 
 export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
   private readonly ticks = new Ticks();
+  private readonly firstSessions = new FirstTries<Session | undefined>();
+  private readonly metByTries = new MetByAllTries<Value>();
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
@@ -96,7 +100,11 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
 
   change(asked: ClientOperation, change: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
-    const session = change.isAware ? model.sessions.get(asked.client) : undefined;
+    const session = this.firstSessions.keep(
+      asked,
+      change,
+      change.isAware ? model.sessions.get(asked.client) : undefined,
+    );
     const { context, seen } = session ?? { context: EMPTY_CONTEXT, seen: new Map<Value, Shown>() };
     const isBlindDelete = change.kind === "delete" && isEmptyContext(context);
     const value = change.kind === "put" ? this.valueFor(model, asked, change) : undefined;
@@ -107,10 +115,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
     const replaces = isBlindDelete ? [...model.values.values()] : [...seen.keys()];
     for (const old of replaces) addSuccessor(model, old);
     if (isBlindDelete) model.blindDeletes.add(replaces);
-    // Values that every replica stores, so also the one that makes the delete.
-    const isEverywhere = ({ held, isNamed }: Value) =>
-      !isNamed && held !== undefined && this.world.ownership.mustMeet(asked.key, held, ONE_REPLICA);
-    const certain = isBlindDelete ? replaces.filter(isEverywhere) : [];
+    const certain = isBlindDelete ? this.metByDelete(asked, change, replaces) : [];
     return {
       op:
         value === undefined
@@ -121,10 +126,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
         model.blindDeletes.delete(replaces);
         const tick = this.ticks.next();
         const { parts } = asked;
-        // Which values the replica of a blind delete stored is known to that replica only. Of a write that was tried
-        // before, an earlier try may be the one that happened.
-        const isKnown = !isBlindDelete && (value === undefined || value.tries === 1);
-        for (const [old, shown] of isKnown ? seen : [])
+        for (const [old, shown] of seen)
           if (this.world.checks.count("siblingGone", this.mayHaveTwoStamps(old, shown)))
             old.replaced.push({ tick, parts, known: shown.known });
         for (const old of certain) old.replaced.push({ tick, parts });
@@ -140,6 +142,15 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
         model.live.delete(value);
       },
     };
+  }
+
+  /** Below a majority, a delete without a context "removes only what one replica has" (docs/types.md). */
+  private metByDelete(asked: ClientOperation, change: UpdateRequest, values: readonly Value[]): Iterable<Value> {
+    const { ownership } = this.world;
+    const readsFirst = change.isNamed || asked.parts.some((part) => ownership.isMajority(asked.key, part));
+    const read = readsFirst ? asked.firstParts : ONE_REPLICA;
+    const met = values.filter(({ held }) => held !== undefined && ownership.mustMeet(asked.key, held, read));
+    return this.metByTries.narrow(asked, change, met);
   }
 
   private shownTo(asked: ClientOperation, model: KeyModel, { contents }: View, tick: number, atMs: number): Set<Value> {
@@ -165,7 +176,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
 
   /**
    * Whether the replicas may have forgotten that the value has two stamps, since the client was shown one of them. Its
-   * context covers only that stamp, so the value may stand beside its replacement.
+   * context covers only that stamp, so the value "stays for ever" beside its replacement (docs/known-problems.md).
    */
   private mayHaveTwoStamps({ isNamed, sinceMs, tries }: Value, shown: Shown): boolean {
     const { nowMs, clocksOffMs, idKeptMs, carrierAgeMaxMs } = this.world;

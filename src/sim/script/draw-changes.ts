@@ -89,17 +89,8 @@ export function withIds(random: Random, { steps, shape }: DrawnChanges, swarm: r
 }
 
 function named(step: ScriptStep): ScriptStep {
-  if (!("change" in step.deed) || !isNameable(step.deed.change)) return step;
+  if (!("change" in step.deed) || step.deed.change.kind === "read") return step;
   return { ...step, deed: { change: { ...step.deed.change, isNamed: true, retries: NAMED_RETRIES } } };
-}
-
-/**
- * Whether a change may get an id. Two removals of a counter under one id look like one to the model, so removals get no
- * ids.
- */
-function isNameable({ kind, fields = [] }: UpdateRequest): boolean {
-  if (kind === "edit-map") return fields.every(({ kind }) => kind !== "remove");
-  return kind === "add" || kind === "put" || kind === "edit-set";
 }
 
 /** Lets counters coalesce increments, in some runs. */

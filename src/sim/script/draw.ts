@@ -33,7 +33,16 @@ import {
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
-import type { NodeTime, Operation, RangeReading, Request, Script, ScriptStep, Shape } from "./script.js";
+import {
+  type NodeTime,
+  type Operation,
+  type RangeReading,
+  type Request,
+  type Script,
+  type ScriptStep,
+  type Shape,
+  UPDATED_TYPES,
+} from "./script.js";
 import { collectsWithinSeconds, forgetsWithin, withShortLimits } from "./short-limits.js";
 
 const HOUR_MS = 3600 * SECOND_MS;
@@ -65,11 +74,11 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const changes = drawChanges(random.fork("changes"), shape, operations, durationMs);
   const named = withExpiry(random.fork("expiry"), withIds(random.fork("ids"), changes, usual.swarm));
   const coalesced = withCoalescing(random.fork("coalescing"), named);
-  const counted = withTypedCells(random.fork("counter cells"), "counter", coalesced);
-  const updates = withElementReads(
-    random.fork("element reads"),
-    withTypedCells(random.fork("set cells"), "set", counted),
+  const inRows = UPDATED_TYPES.reduce(
+    (drawn, type) => withTypedCells(random.fork(`${type} cells`), type, drawn),
+    coalesced,
   );
+  const updates = withElementReads(random.fork("element reads"), inRows);
   const requests = updates.steps.length === 0 ? withRows(random.fork("rows"), operations) : operations;
   const hasChanges = updates.steps.length > 0;
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
@@ -327,7 +336,7 @@ function withNight(random: Random, script: Script): Script {
 const ROWS_CHANCE = 0.3;
 const ROWS = 2;
 const CELLS: readonly number[] = [6, 12, 24];
-/** The chance that counters or sets become cells of a row, in runs that have them. */
+/** The chance that the keys of a type become cells of a row, in runs that have them. */
 const TYPED_ROWS_CHANCE = 0.4;
 const TYPED_CELLS = 12;
 const TYPED_PAGES: readonly number[] = [1, 3, 8];

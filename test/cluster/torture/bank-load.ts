@@ -91,7 +91,10 @@ export class BankLoad {
     return new Map([...this.made].map(([key, changes]) => [key, changes.length - 1]));
   }
 
-  /** Expects no more than what was known at an earlier time, because a backup of that time was restored. */
+  /**
+   * Expects no more than what was known at an earlier time, because a backup of that time was restored. It "contains every
+   * write that was acknowledged before it began" (docs/guarantees.md).
+   */
   setBack(known: Serials): void {
     for (const [key, changes] of this.made) changes.length = (known.get(key) ?? -1) + 1;
   }
@@ -132,7 +135,10 @@ export class BankLoad {
     if (rewrites && value !== undefined) {
       const change = this.newChange([key], [value]);
       const next = { balance, serial: serial + 1, change };
-      const { ok } = await bucket.compareAndSet(key, next, { ...this.bounds, version: context });
+      const { ok } = await bucket.compareAndSet(key, next, { ...this.bounds, version: context }).catch((error) => {
+        if (error instanceof MurmurError && !error.mayHaveApplied) this.noteOutcome(change, "refused");
+        throw error;
+      });
       this.noteOutcome(change, ok ? "made" : "refused");
     }
     this.tally.singles++;

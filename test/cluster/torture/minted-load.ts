@@ -88,6 +88,7 @@ export class MintedLoad {
       nowMs: Date.now,
       checks: new Checks(),
       clocksOffMs: () => 0,
+      latestStampMs: () => Number.POSITIVE_INFINITY,
       ...DEFAULT_LIMITS,
     });
     this.keys = KINDS.flatMap((kind) => Array.from({ length: KEYS_OF_KIND }, () => kind)).map((kind, number) => {
@@ -186,12 +187,13 @@ export class MintedLoad {
     const isDelete = type === "siblings" && happens(random, 0.1);
     const changed = { siblings: isDelete ? "delete" : "put", counter: "add", set: "edit-set" } as const;
     const isDown = kind === "counter" ? key % 2 === 0 : happens(random, 0.3);
+    // A delete without a context whose outcome is unknown may remove any later value, so half of the keys get none.
+    const needsContext = isDelete && key % 2 === 0;
     return {
-      // A delete without a context may remove any value, and the model could check nothing any more.
       ...request,
       type,
       kind: changed[type],
-      isAware: isDelete || happens(random, 0.7),
+      isAware: needsContext || happens(random, 0.7),
       by: between(random, 1, BY_MAX) * (isDown ? -1 : 1),
       ...(isAdding ? { add: [one], remove: also } : { add: also, remove: [one] }),
     };
