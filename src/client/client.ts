@@ -47,6 +47,7 @@ import { awaitReady } from "./cluster/ready.js";
 import { RingLearner } from "./cluster/ring-learner.js";
 import type { BucketDescription } from "./cluster/ring-view.js";
 import { CallQueue } from "./conditional/call-queue.js";
+import { CallWindow } from "./conditional/call-window.js";
 import { Locks } from "./conditional/locks.js";
 import { badRequest, closedError } from "./errors.js";
 import { ClientErrors, explainFailedItems, wrongType } from "./explanations/call-errors.js";
@@ -298,6 +299,7 @@ export class MurmurClient {
     this.coalesceMs = checkedWindow(options.coalesceMs);
     const knownNodes = knownNodesOf(options, urls, world, limits);
     const clock = new ClusterClock(world);
+    const callWindow = new CallWindow({ world, limits, knownNodes });
     this.shared = {
       knownNodes,
       droppedPaths: droppedPathsOf(options.nodes),
@@ -321,6 +323,8 @@ export class MurmurClient {
       drain: new Drain(),
       locks: new Locks(world),
       callQueue: new CallQueue(),
+      callWindow,
+      onOverloaded: callWindow.onOverloaded,
       contendedKeys: new ContendedKeys(),
       watches: new Watches(),
       feedAdmission: { ...this.admission(() => this.isClosed), retries: new TokenBucket(limits.retryTokensMax) },
@@ -585,6 +589,7 @@ export class MurmurClient {
 
     this.isClosed = true;
     this.subscriptions.close();
+    this.shared.callWindow.close();
     for (const operation of [...this.shared.underWay, ...this.shared.feedAdmission.underWay]) operation.close();
     const givenBack = this.isDisconnected ? undefined : this.shared.locks.close();
     if (givenBack !== undefined) await givenBack;

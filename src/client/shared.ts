@@ -3,6 +3,7 @@
  */
 
 import type { CallQueue } from "./conditional/call-queue.js";
+import type { CallWindow } from "./conditional/call-window.js";
 import type { Locks } from "./conditional/locks.js";
 import type { Watches } from "./feed/watches.js";
 import type { Admission } from "./requests/deps.js";
@@ -14,6 +15,7 @@ export interface ClientDeps extends KeyDeps {
   readonly plainGets: PlainGets;
   readonly locks: Locks;
   readonly callQueue: CallQueue;
+  readonly callWindow: CallWindow;
   readonly contendedKeys: ContendedKeys;
   readonly watches: Watches;
   /** Locks are admitted apart, so that other calls crowd out no renewal, and a closing client can release them. */

@@ -124,6 +124,11 @@ export class CallTicket {
     }
   }
 
+  /** The call has waited to begin (call-window.ts), which says nothing of how long its next run will take. */
+  onWaited(waitedMs: number): void {
+    this.runBeganMs += waitedMs;
+  }
+
   private takePlace(keys: readonly UsedKey[]): Place {
     const place: Place = { keys, isOutdated: false, standing: "behind", endsUntilEarlyRun: Infinity, wake: () => {} };
     if (this.deps.callQueue.add(place)) place.standing = "first";

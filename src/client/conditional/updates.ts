@@ -14,6 +14,7 @@ import { stayQueued } from "../transactions/stay-queued.js";
 import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
 import { encodeSuccessor, encodeValue } from "../values/values.js";
 import { type CallTicket, withTicket } from "./call-queue.js";
+import { WindowedCall } from "./call-window.js";
 import { conditionOf, ifMet, isUnmet, readingOf } from "./conditional-writes.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
 
@@ -67,8 +68,11 @@ export class Update<Value> {
   private async runWithTicket(change: Change<Value>, ticket: CallTicket): Promise<Value | undefined> {
     const { deps, key, options } = this;
     const { address } = key;
+    const windowed = new WindowedCall(deps.callWindow, options, ticket);
     for (let tries = 1; ; tries++) {
-      const read = await withRetries(deps.world, options.signal, () => key.read(readingOf(options, deps.levels)));
+      const read = await windowed.send("get", 1, () =>
+        withRetries(deps.world, options.signal, () => key.read(readingOf(options, deps.levels))),
+      );
       const scope = new FunctionScope(deps);
       try {
         scope.noteRead(address);
@@ -78,7 +82,7 @@ export class Update<Value> {
           if (mutableContentOf(read.value) !== contentBefore) warnOfLostChange(address.bucket);
           return undefined;
         }
-        const written = await this.write(next, read, ticket);
+        const written = await this.write(next, read, ticket, windowed);
         if (written !== undefined) {
           ticket.onCommitted();
           return written.value;
@@ -94,7 +98,12 @@ export class Update<Value> {
   }
 
   /** Returns what this update has written, or undefined if the function has to run again. */
-  private async write(value: Value, read: GetResult<Value>, ticket: CallTicket): Promise<{ value: Value } | undefined> {
+  private async write(
+    value: Value,
+    read: GetResult<Value>,
+    ticket: CallTicket,
+    windowed: WindowedCall,
+  ): Promise<{ value: Value } | undefined> {
     const { deps, key, options, undecided } = this;
     const { bytes, contentType } =
       options.contentType === undefined ? encodeSuccessor(value, read) : encodeValue(value, options.contentType);
@@ -121,7 +130,9 @@ export class Update<Value> {
         ...condition,
         onEarlyRefusal: goOnIfUnmet,
       };
-      const sent = withRetries(deps.world, options.signal, () => key.write(bytes, writing));
+      const sent = windowed.send("put", 1, () =>
+        withRetries(deps.world, options.signal, () => key.write(bytes, writing)),
+      );
       // Unlike `create`, an update that has created its key changes it again when it is repeated.
       const noted = FunctionScope.noteWrite(deps, sent, () => coveringKeys([key.address]));
       const outcome = ifMet(noted, read.version !== undefined);

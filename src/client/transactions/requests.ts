@@ -10,6 +10,7 @@ import { SMALL_BATCH_ITEMS_MAX } from "../buckets/batch.js";
 import { withPathNote } from "../checks/addresses.js";
 import { checkFields, idempotencyKeyOf } from "../checks/arguments.js";
 import { clockMsOf } from "../cluster/cluster-clock.js";
+import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
 import { withSubject } from "../explanations/call-errors.js";
@@ -106,7 +107,13 @@ export async function transact(
     throw badRequest(
       "transact: with expiresAt a repetition would not count as the same; beside an idempotencyKey, give ttl",
     );
-  return await FunctionScope.noteWrite(shared, commit(shared, sent, options), (result) =>
+  const keys = sent.writes.length + sent.checks.length;
+  // The caller may change its options while the call waits.
+  const { timeoutMs, signal, idempotencyKey } = options;
+  const committed = new WindowedCall(shared.callWindow, options).send("commit", keys, () =>
+    commit(shared, sent, { timeoutMs, signal, idempotencyKey }),
+  );
+  return await FunctionScope.noteWrite(shared, committed, (result) =>
     coveringKeys(result?.ok === false ? [] : sent.writes.filter(({ ifAbsent }) => ifAbsent !== true)),
   );
 }

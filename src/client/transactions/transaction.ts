@@ -7,6 +7,7 @@ import { withFields } from "../../util/with-fields.js";
 import { bucketNameOf } from "../buckets/bucket-objects.js";
 import { checkFields } from "../checks/arguments.js";
 import { type CallTicket, withTicket } from "../conditional/call-queue.js";
+import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { CallBounds } from "../requests/operation.js";
@@ -62,10 +63,11 @@ async function runUntilCommitted<Result>(
     throw badRequest(`runsMax is a number from 1, not ${shown(runsMax)}`);
   if (signal?.aborted) throw signal.reason;
   return await withTicket(shared, options, async (ticket) => {
+    const windowed = new WindowedCall(shared.callWindow, options, ticket);
     let expected: readonly TransactionKey[] = [];
     for (;;) {
       const runs = ++count.runs;
-      const run = new Run(shared, { timeoutMs, signal }, ticket, runsMax - runs);
+      const run = new Run(shared, { timeoutMs, signal }, ticket, windowed, runsMax - runs);
       // If the outcome of the commit is unknown, this throws, and the function does not run again.
       const outcome = await run.perform(work, expected);
       if (outcome?.status === "rejected") throw outcome.reason;
@@ -106,6 +108,7 @@ class Run implements Transaction {
     private readonly shared: ClientDeps,
     private readonly bounds: CallBounds,
     private readonly ticket: CallTicket,
+    private readonly windowed: WindowedCall,
     private readonly runsLeft: number,
   ) {
     // The function must see its own write outside the transaction, also of a key that was fetched before it began.
@@ -202,11 +205,8 @@ class Run implements Transaction {
     const byName = new Map(addresses.map((address) => [nameOf(address), address]));
     const missing = [...byName].filter(([name]) => !this.fetched.has(name));
     if (missing.length === 0) return;
-    const results = await readTogether(
-      this.shared,
-      missing.map(([, address]) => address),
-      this.bounds,
-    );
+    const reads = missing.map(([, address]) => address);
+    const results = await this.windowed.send("read", reads.length, () => readTogether(this.shared, reads, this.bounds));
     const moment = this.moments++;
     for (const [index, [name, address]] of missing.entries()) {
       if (!this.fetched.has(name)) this.fetched.set(name, { address, stored: results[index] as Stored, moment });
@@ -246,13 +246,17 @@ class Run implements Transaction {
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
     const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
     const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
-    const { shared, bounds, ticket, runsLeft } = this;
+    const { shared, bounds, ticket, windowed, runsLeft } = this;
+    const keys = writes.length + checks.length;
+    // A call that has read nothing waits here. In the queue of its keys it would hold up calls that have begun.
+    await windowed.begin(keys);
+
     const isLast = runsLeft <= 0;
     const mayRunEarly = runsLeft > RUNS_RESERVED;
     // That a run is outdated is a guess, which must not end the call.
     if (writes.length > 0 && !(await ticket.beforeWrite(this.keysRead(), writes, mayRunEarly)) && !isLast) return false;
     const queued = { ...bounds, callTicket: ticket };
-    const committed = commit(shared, { writes, checks }, queued);
+    const committed = windowed.send("commit", keys, () => commit(shared, { writes, checks }, queued));
     // This transaction may itself run in the function of another.
     const { ok } = await FunctionScope.noteWrite(shared, committed, (result) =>
       coveringKeys(result?.ok === false ? [] : writes),
