@@ -2,7 +2,7 @@
  * One run of the bench: finds or starts the cluster, writes the keys, warms up, and measures all sides on one schedule.
  */
 import { randomInt } from "node:crypto";
-import { busyWarningOf, fitRate, type Trial } from "../../testing/load/fit-rate.js";
+import { fitRate, type Trial } from "../../testing/load/fit-rate.js";
 import { idlePercentOf } from "../../testing/load/machine-time.js";
 import { type LoadPlan, type Side, SLOT_MS, type Slot } from "../../testing/load/plan.js";
 import { LoadProcess } from "../../testing/load/process.js";
@@ -15,6 +15,7 @@ import { counted, grouped } from "../output/terminal.js";
 import { disturb } from "./own-cluster.js";
 import { FITTED_RATES, type Settings, slotsOf, withFittedRate } from "./settings.js";
 import { type BenchTarget, ownTarget, runningTarget, type Setup, tryRequests } from "./target.js";
+import { busyWarningOf } from "./verdict.js";
 
 export interface Measurement {
   readonly settings: Settings;

@@ -3,7 +3,7 @@
  * difference only if the run was sound and the spread of the ratio does not include 1.
  */
 
-import { IDLE_PERCENT_MIN, IDLE_PERCENT_TARGET } from "../../testing/load/fit-rate.js";
+import { IDLE_PERCENT_TARGET, type Trial } from "../../testing/load/fit-rate.js";
 import { idlePercentOf } from "../../testing/load/machine-time.js";
 import { type Ratio, ROUNDS_MIN, ratioOf } from "../../testing/load/ratio.js";
 import {
@@ -25,6 +25,8 @@ const FAILED_SHARE_MAX = 0.01;
 export const REACHED_SHARE_MIN = 0.9;
 /** A machine is too busy if one in a hundred of the floor's bytes, or of the generator's requests, waits this long. */
 export const BUSY_MS = 25;
+/** With less idle CPU time, requests wait for the cores so often that the tail is theirs. */
+export const IDLE_PERCENT_MIN = 30;
 export const STOLEN_PERCENT_MAX = 5;
 const TAIL = 0.999;
 
@@ -156,6 +158,15 @@ function remarksOn({ settings, setup, sides }: Measurement, figures: readonly Fi
   if (missing > 0)
     remarks.push(`${counted(missing, "read")} found no value: it had expired, or not yet reached that replica`);
   return remarks;
+}
+
+/** What to tell the user before minutes of measuring, if even the chosen trial has found the machine too busy. */
+export function busyWarningOf({ rate, idlePercent }: Trial): string | undefined {
+  if (idlePercent === undefined || idlePercent >= IDLE_PERCENT_MIN) return undefined;
+  return (
+    `warning: this machine is too busy: a trial of ${rate} a second left only ${idlePercent.toFixed(0)} % of its CPU time idle, ` +
+    "so the run will mostly measure the wait for the cores; stop it with Ctrl-C, end other programs, and try again"
+  );
 }
 
 function aboutOne({ reads }: Figures, floor: Figures, flaws: readonly string[]): Verdict {

@@ -3,8 +3,6 @@
  */
 
 export const IDLE_PERCENT_TARGET = 50;
-/** With less idle CPU time, requests wait for the cores so often that the tail is theirs. */
-export const IDLE_PERCENT_MIN = 30;
 const IDLE_PERCENT_ACCEPTED = { least: 45, most: 60 };
 const TRIALS_MAX = 5;
 /** CPU time falls more slowly than the rate, because idle nodes work too, and busy nodes batch their requests. */
@@ -35,13 +33,4 @@ export async function fitRate(
     rate = bounded(rate * ((100 - IDLE_PERCENT_TARGET) / (100 - idlePercent)) ** CORRECTION_EXPONENT);
     if (fits || rate === trial.rate || trials === TRIALS_MAX) return best ?? trial;
   }
-}
-
-/** What to tell the user before minutes of measuring, if even the chosen trial has found the machine too busy. */
-export function busyWarningOf({ rate, idlePercent }: Trial): string | undefined {
-  if (idlePercent === undefined || idlePercent >= IDLE_PERCENT_MIN) return undefined;
-  return (
-    `warning: this machine is too busy: a trial of ${rate} a second left only ${idlePercent.toFixed(0)} % of its CPU time idle, ` +
-    "so the run will mostly measure the wait for the cores; stop it with Ctrl-C, end other programs, and try again"
-  );
 }

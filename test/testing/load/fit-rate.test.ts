@@ -1,7 +1,8 @@
 /** The choice of a rate, on models of machines. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { busyWarningOf, fitRate } from "../../../src/testing/load/fit-rate.js";
+import { busyWarningOf } from "../../../src/cli/bench/verdict.js";
+import { fitRate } from "../../../src/testing/load/fit-rate.js";
 import { fraction, SeededRandom } from "../../../src/util/seeded-random.js";
 
 const BOUNDS = { first: 1000, least: 100, most: 1000 };
