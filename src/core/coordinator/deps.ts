@@ -59,6 +59,8 @@ export interface CoordinatorDeps {
   readonly entryAges: EntryAges;
   readonly collections: Pick<CollectionCache, "expected" | "stateOf">;
   readonly latencies: Latencies;
+  /** The distance of a node, without its load; see core/membership/round-trips.ts. */
+  readonly roundTripMsTo: (node: NodeId) => number;
   /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
   readonly budget: TokenBucket;
   /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */

@@ -29,6 +29,7 @@ interface HintDeliveryDeps {
   readonly hints: HintStore;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "isAcceptable">;
   readonly isAlive: (node: NodeId) => boolean;
+  readonly roundTripMsTo: (node: NodeId) => number;
   readonly throttle: Throttle;
   readonly ring: Pick<Ring, "topologyVersion">;
   readonly replica: Pick<Replica, "isStray" | "isForgotten">;
@@ -122,7 +123,7 @@ export class HintDelivery {
     const { hints, rpc, limits, isAlive, throttle } = this.deps;
     hints.expire(target);
     // The target merges a message in one turn, so this size bounds its step too.
-    const size = throttle.stepSize("heavy", hintBatchSize(limits));
+    const size = throttle.stepSize("heavy", hintBatchSize(limits), this.deps.roundTripMsTo(target));
     const sent = isAlive(target) ? hints.oldest(target, this.skipped.get(target) ?? 0, size) : [];
     if (sent.length === 0) {
       this.underWay.delete(target);

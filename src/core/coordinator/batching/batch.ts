@@ -18,6 +18,8 @@ import { isEmptyContext } from "../../crdt/causal-context.js";
 import { bytesOfView } from "../../crdt/lattice.js";
 import { SLICE_WEIGHT, type Slicing, weightOf } from "../../jobs/background-queue.js";
 import type { CoordinatorDeps } from "../deps.js";
+import { sliceFactor } from "../far-slices.js";
+import { storageKeyOf } from "../locate.js";
 import { read } from "../read.js";
 import {
   failureBeforeSending,
@@ -191,10 +193,12 @@ class BatchRun {
     if (!this.slicing?.mustYield()) {
       return this.startItems(first, Math.min(first + this.deps.limits.batchTurnItemsMax, this.count), () => {});
     }
+    const item = this.request.reads[first] ?? (this.uniqueWrites[first - this.reads.length] as BatchWrite).request;
+    const factor = sliceFactor(this.deps, storageKeyOf(this.deps, item), item.level);
     let end = first;
     let weight = 0;
-    while (end < this.count && weight < SLICE_WEIGHT) weight += this.weightAt(end++);
-    this.slicing.add(weight, (onEnd) => {
+    while (end < this.count && weight < factor * SLICE_WEIGHT) weight += this.weightAt(end++);
+    this.slicing.add(weight / factor, (onEnd) => {
       let running = end - first;
       this.startItems(first, end, () => {
         if (--running === 0) onEnd();
@@ -210,11 +214,14 @@ class BatchRun {
 
   private startItems(first: number, end: number, onItemEnded: () => void): void {
     const { reads } = this.request;
-    for (let index = first; index < end; index++) {
+    // A slice for far replicas may have more items than one turn.
+    const turnEnd = Math.min(end, first + this.deps.limits.batchTurnItemsMax);
+    for (let index = first; index < turnEnd; index++) {
       if (index < reads.length) this.startRead(index, onItemEnded);
       else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite, onItemEnded);
     }
-    if (end < this.count) this.deps.clock.after(0, () => this.continueFrom(end));
+    if (turnEnd < end) this.deps.clock.after(0, () => this.startItems(turnEnd, end, onItemEnded));
+    else if (end < this.count) this.deps.clock.after(0, () => this.continueFrom(end));
   }
 
   private startRead(index: number, onEnded: () => void): void {

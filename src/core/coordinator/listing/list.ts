@@ -23,6 +23,7 @@ import { isDue } from "../../crdt/agreement/agreed-expiry.js";
 import { bytesOfView, hasValue, type View } from "../../crdt/lattice.js";
 import type { AnyLattice } from "../../crdt/registry.js";
 import { SLICE_RECORDS, SLICE_WEIGHT, type Slicing } from "../../jobs/background-queue.js";
+import { pagesPerRoundTrip } from "../../jobs/distance.js";
 import { unlessUnusable } from "../../replica/damage.js";
 import {
   encodeStorageKey,
@@ -40,6 +41,7 @@ import {
 import type { Allowance } from "../allowance.js";
 import { type BatchingDeps, type BatchOutcome, batch, withSharedMessages } from "../batching/batch.js";
 import { type CoordinatorDeps, isAgreed } from "../deps.js";
+import { sliceFactor } from "../far-slices.js";
 import type { Checked } from "../requests.js";
 import { EXPIRIES_AT_ONCE_MAX, type Failed, type Failure, refusalToBegin } from "../requests.js";
 import { type Candidate, type JoinedPage, type ScanOutcome, scan } from "./scan.js";
@@ -132,6 +134,8 @@ class ListPath {
   private recordsSeen = 0;
   private partitionsSeen = 0;
   private width = 1;
+  /** The factor by which the distance of the replicas enlarges the slices of a background request, and its page. */
+  private sliceFactor = 1;
   /** How many keys on which the replicas differ are read at once. */
   private readonly disputedMax: number;
   /** How many keys are read at once for any reason. It falls when their values do not fit into a batch. */
@@ -163,8 +167,11 @@ class ListPath {
     allowance?.drop();
     if (this.valueBytes > 0 && allowance?.take(this.valueBytes, "arrived") !== undefined) return this.respond();
 
-    if (this.slicing?.mustYield()) this.slicing.add(SLICE_WEIGHT, (onEnd) => this.scanWave(cursor, onEnd));
-    else this.scanWave(cursor, () => {});
+    if (!this.slicing?.mustYield()) return this.scanWave(cursor, () => {});
+    // A wave may span partitions with near and with far replicas, and waits for the farthest.
+    const factors = this.positionsFrom(cursor).map((position) => sliceFactor(this.deps, position, this.request.level));
+    this.sliceFactor = Math.max(this.sliceFactor, ...factors);
+    this.slicing.add(SLICE_WEIGHT, (onEnd) => this.scanWave(cursor, onEnd));
   }
 
   private scanWave(cursor: Uint8Array, onEnd: () => void): void {
@@ -241,7 +248,8 @@ class ListPath {
 
   /** For a slow page, the number of partitions that probably have no more records together than one scan may read. */
   private sparseWidth(): number {
-    if (this.time.elapsedMs < SLOW_PAGE_MS || this.slicing?.mustYield()) return 0;
+    const isSlowByYielding = this.sliceFactor === 1 && this.slicing?.mustYield();
+    if (this.time.elapsedMs < SLOW_PAGE_MS || isSlowByYielding) return 0;
     const { scanRowsMax, listRangesMax } = this.deps.limits;
     // The rest of a partition behind a key may be empty in a full bucket too.
     const wholePartitions = this.partitionsSeen - (this.request.after?.key.length ? 1 : 0);
@@ -394,13 +402,14 @@ class ListPath {
   /** How many keys the next wave asks for. Few of them may have the prefix. */
   private get sought(): number {
     const keys = this.request.prefix === undefined ? this.wanted : this.deps.limits.listKeysMax;
-    return this.slicing?.mustYield() ? Math.min(keys, SLICE_RECORDS) : keys;
+    return this.slicing?.mustYield() ? Math.min(keys, this.sliceFactor * SLICE_RECORDS) : keys;
   }
 
   private hasWorkedEnough(): boolean {
     const valueBytesMax = this.request.allowance?.isTight ? TIGHT_PAGE_BYTES : this.deps.limits.scanBytesMax;
     if (this.valueBytes >= valueBytesMax) return true;
-    if (this.entries.length >= YIELDING_PAGE_ENTRIES && this.slicing?.mustYield()) return true;
+    const pageFactor = Math.max(this.sliceFactor, pagesPerRoundTrip(this.slicing?.clientRoundTripMs ?? 0));
+    if (this.entries.length >= pageFactor * YIELDING_PAGE_ENTRIES && this.slicing?.mustYield()) return true;
     return this.hasAdvanced && (this.time.isMostlyOver || this.recordsSeen >= this.deps.limits.listRowsMax);
   }
 }

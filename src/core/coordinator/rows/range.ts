@@ -41,6 +41,7 @@ import { isSpan, positionAfter, positionBehindKey, sortIn, withSortKey } from ".
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../../rpc/messages.js";
 import type { Allowance } from "../allowance.js";
 import type { CoordinatorDeps } from "../deps.js";
+import { sliceFactor } from "../far-slices.js";
 import { hereOf, locate, locateRecord } from "../locate.js";
 import { countedResponses, type NoPlan, type Plan, planFor, quorumOf, type ReplicaNode } from "../quorum.js";
 import { read } from "../read.js";
@@ -415,8 +416,9 @@ class RangePath {
 
   nextPage(): void {
     if (!this.slicing?.mustYield()) return this.readPage(this.pageCells, () => {});
-    const cells = Math.min(this.pageCells, SLICE_RECORDS);
-    this.slicing.add((SLICE_WEIGHT * cells) / SLICE_RECORDS, (onEnd) => {
+    const sliceCells = sliceFactor(this.deps, this.span.from, this.request.level) * SLICE_RECORDS;
+    const cells = Math.min(this.pageCells, sliceCells);
+    this.slicing.add((SLICE_WEIGHT * cells) / sliceCells, (onEnd) => {
       // The bucket may have been dropped during the wait.
       const failure = refusalToBegin(this.deps, this.request, this.deps.refusal());
       if (failure === undefined) return this.readPage(cells, onEnd);
