@@ -1,7 +1,8 @@
 /**
  * The headers of requests for data and of their responses, as /openapi.json describes them.
  */
-import { PRIORITIES, PRIORITY_HEADER } from "../util/priority.js";
+import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER } from "../util/priority.js";
+import { ROUND_TRIP_HEADER, TOOK_HEADER } from "../util/walk-distance.js";
 import type { Json } from "./json-schemas.js";
 
 export function headerParameter(name: string, description: string): Json {
@@ -58,6 +59,16 @@ export const PRIORITY_PARAMETER = {
   ),
   schema: { type: "string", enum: [...PRIORITIES] },
 };
+
+export const URGENT_PARAMETER = {
+  ...headerParameter(URGENT_HEADER, "true: this background request does not wait, because others wait for it."),
+  schema: { type: "string", enum: ["true"] },
+};
+
+export const ROUND_TRIP_PARAMETER = headerParameter(
+  ROUND_TRIP_HEADER,
+  `For entries in the background: the least milliseconds that an earlier page took beyond its \`${TOOK_HEADER}\`. A far client gets larger pages.`,
+);
 
 export const TTL_FROM_PARAMETER = headerParameter(
   "Murmur-Ttl-From",

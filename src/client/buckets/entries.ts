@@ -3,6 +3,7 @@
  */
 
 import type { EntryResponse, KeyPageResponse } from "../../api/responses.js";
+import { WalkDistance } from "../../util/walk-distance.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { MurmurError, SiblingsError } from "../errors.js";
 import { BucketErrors } from "../explanations/call-errors.js";
@@ -12,12 +13,19 @@ import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import type { Abort, EntriesOptions, Entry } from "../types/options.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
+import {
+  type ArrivedPage,
+  FIRST_LIMIT,
+  limitAfterPage,
+  limitAfterTimeout,
+  PAGE_ENTRIES_DEFAULT,
+} from "./entry-limit.js";
 import { allCells, listingCall, pagesOfKeys, untilAborted, warnOfBinaryKeys } from "./listing.js";
 import { getMany } from "./many-keys.js";
 
 type Entries<Value> = AsyncGenerator<Entry<Value>, void, undefined>;
 
-interface EntryPage<Value> {
+interface EntryPage<Value> extends ArrivedPage {
   readonly entries: readonly Entry<Value>[];
   readonly next: string | undefined;
   readonly node: string;
@@ -37,11 +45,12 @@ async function* allEntries<Value>(
 ): Entries<Value> {
   checkOptions("entries", options);
   const { prefix, limit, consistency, r, timeoutMs, single } = options;
+  const pages = new EntryPages<Value>(shared, bucket);
   let { after } = options;
   let last: Entry<Value> | undefined;
   do {
     const rest = { prefix, after, limit, consistency, r, timeoutMs, single, signal };
-    const page = await askForEntries<Value>(shared, bucket, rest);
+    const page = await pages.ask(rest);
     if (page === undefined) return yield* listAndRead(shared, bucket, rest, last);
     for (const entry of untilAborted(page.entries, signal)) {
       // The entries before this one are yielded first, so the size of a page does not decide which of them a caller gets.
@@ -54,14 +63,60 @@ async function* allEntries<Value>(
   } while (after !== undefined);
 }
 
+/** Asks for the pages of one walk, and chooses their size unless the caller has (entry-limit.ts). */
+class EntryPages<Value> {
+  private readonly distance = new WalkDistance();
+  private limit = FIRST_LIMIT;
+
+  constructor(
+    private readonly shared: ClientDeps,
+    private readonly bucket: string,
+  ) {}
+
+  async ask(options: EntriesOptions): Promise<EntryPage<Value> | undefined> {
+    const { shared, bucket, distance } = this;
+    if (options.limit !== undefined) return askForEntries(shared, bucket, options, distance);
+
+    const { entries } = this.limit;
+    const limit = entries < Math.min(PAGE_ENTRIES_DEFAULT, shared.nodeLimits.listKeys) ? entries : undefined;
+    try {
+      const page = await askForEntries<Value>(shared, bucket, { ...options, limit }, distance);
+      if (page !== undefined) this.limit = limitAfterPage(this.limit, page, options.timeoutMs ?? shared.timeoutMs);
+      return page;
+    } catch (error) {
+      if (!(error instanceof MurmurError)) throw error;
+      const wasAboveNodeLimit = error.code === "bad-request" && (limit ?? 0) > shared.nodeLimits.listKeys;
+      if (wasAboveNodeLimit) return this.ask(options);
+
+      const smaller = error.code === "timeout" && this.mayBeTooLarge ? limitAfterTimeout(this.limit) : undefined;
+      if (smaller === undefined) throw error;
+      this.limit = smaller;
+      return this.ask(options);
+    }
+  }
+
+  /**
+   * A first page of keys is no larger than the pages of other calls, so a walk over a dead cluster fails in one timeout.
+   * But a first page of cells spans many rows.
+   */
+  private get mayBeTooLarge(): boolean {
+    return this.limit !== FIRST_LIMIT || this.shared.knownNodes.hasCells(this.bucket) === true;
+  }
+}
+
 /** Returns undefined if the node can list only keys. */
 async function askForEntries<Value>(
   shared: ClientDeps,
   bucket: string,
   options: EntriesOptions,
+  distance: WalkDistance,
 ): Promise<EntryPage<Value> | undefined> {
-  const response = await askAny(shared, listingCall(shared, bucket, options, true), options).catch(unlessOfOldNode);
+  const call = { ...listingCall(shared, bucket, options, true), headers: Object.entries(distance.headers).flat() };
+  const askedMs = shared.world.nowMs();
+  const response = await askAny(shared, call, options).catch(unlessOfOldNode);
   if (response === undefined) return undefined;
+  const elapsedMs = shared.world.nowMs() - askedMs;
+  distance.onPage(elapsedMs, response.headers["murmur-took"]?.toString());
   const { entries: listed, next, type } = response.json as KeyPageResponse;
   if (!Array.isArray(listed)) return undefined;
 
@@ -75,7 +130,14 @@ async function askForEntries<Value>(
     shared.contexts.onSeen({ bucket, key, sort }, context);
     entries.push(entryOf<Value>(key, item, type));
   }
-  return { entries, next: next ?? undefined, node: response.from.url };
+  return {
+    entries,
+    next: next ?? undefined,
+    node: response.from.url,
+    count: listed.length,
+    bytes: response.bytes,
+    elapsedMs,
+  };
 }
 
 function unlessOfOldNode(error: unknown): undefined {

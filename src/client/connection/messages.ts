@@ -19,6 +19,8 @@ export interface HttpRequest {
   readonly isSmall?: boolean | undefined;
   /** Whether a reader of a feed or a watch sends it. These have connections of their own. */
   readonly isForFeed?: boolean | undefined;
+  /** Whether it is a background request that must not wait. These have connections of their own too. */
+  readonly isUrgent?: boolean | undefined;
 }
 
 export interface ReceivedResponse extends KeyResult {

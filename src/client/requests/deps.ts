@@ -46,6 +46,8 @@ export interface RequestDeps extends Admission {
   /** The levels of calls that have none. */
   readonly levels: Levels;
   readonly priority: RequestPriority;
+  /** The requests of a background client do not wait either, as those of a lock, which would run out meanwhile. */
+  readonly isUrgent?: boolean;
   readonly onYielded: (() => void) | undefined;
   /** Called when a node has refused an attempt as `overloaded`. */
   readonly onOverloaded?: () => void;

@@ -5,6 +5,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { addressJson, base64Decoded } from "../../../api/address.js";
+import { ROUND_TRIP_PARAMETER } from "../../../api/headers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
@@ -17,6 +18,7 @@ import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
+import { TOOK_HEADER } from "../../../util/walk-distance.js";
 import type { Complete, SetByBudget } from "../../edge/complete.js";
 import { type EntryPage, type MergedEntry, mergePage } from "../../edge/sibling-merges.js";
 import { responseText } from "../json-values.js";
@@ -39,6 +41,7 @@ export const LIST_KEYS: DataRoute<string> = {
   name: "listKeys",
   summary: "The keys of a bucket, with or without their values, a page at a time.",
   query: "list",
+  headers: [ROUND_TRIP_PARAMETER],
   responses: { 200: jsonResponse("One page.", KEY_PAGE) },
   problems: DATA_PROBLEMS,
   begin,
@@ -75,6 +78,7 @@ function listEntries(
 ): Problem | undefined {
   const { bucket, level } = asked;
   const settings = edge.bucket(bucket);
+  const arrivedMs = performance.now();
   const listAndMerge = (
     request: ListRequest,
     done: (page: EntryPage | Failed) => void,
@@ -98,7 +102,9 @@ function listEntries(
     const entries = (page.entries ?? []).map((entry) => entryJson(bucket, entry, settings.isAgreed, query.hasDetails));
     const next = page.next === undefined ? null : pageToken(bucket, page.next);
     const body: KeyPageResponse = { keys: [], entries, next, type: wrappedType(settings) };
-    sendText(edge, response, 200, "application/json", responseText(body, query.values));
+    const text = responseText(body, query.values);
+    const headers = exchange.background && [TOOK_HEADER, String(Math.ceil(performance.now() - arrivedMs))];
+    sendText(edge, response, 200, "application/json", text, headers);
   });
 }
 
