@@ -84,6 +84,7 @@ const ALONE = [
   "cluster/fuzz",
   "cluster/hosts/",
   "cluster/https",
+  "cluster/narrow-link",
   "cluster/torture",
   "cluster/upgrade/",
 ];

@@ -17,6 +17,8 @@ export interface Weather {
   lagMs?: number;
   /** Bytes per second; undefined: no limit. */
   bytesPerSecond: number | undefined;
+  /** With this, all connections share that rate. Otherwise each has all of it. */
+  readonly line?: { freeAtMs: number };
 }
 
 export const FAIR: Readonly<Weather> = { isCut: false, delayMs: 0, bytesPerSecond: undefined };
@@ -29,7 +31,7 @@ const HOST = "127.0.0.1";
 class Flow {
   private readonly chunks: { readonly bytes: Buffer; readonly dueMs: number }[] = [];
   private waitingBytes = 0;
-  private freeAtMs = 0;
+  private readonly line: { freeAtMs: number };
   private timer: NodeJS.Timeout | undefined;
   private hasEnded = false;
 
@@ -38,6 +40,7 @@ class Flow {
     private readonly sink: Socket,
     private readonly weather: Weather,
   ) {
+    this.line = weather.line ?? { freeAtMs: 0 };
     source.on("data", (bytes: Buffer) => {
       this.chunks.push({ bytes, dueMs: performance.now() + this.weather.delayMs + (this.weather.lagMs ?? 0) });
       this.waitingBytes += bytes.length;
@@ -57,7 +60,7 @@ class Flow {
     if (this.weather.isCut || this.sink.destroyed) return;
     const nowMs = performance.now();
     for (let next = this.chunks[0]; next !== undefined; next = this.chunks[0]) {
-      const waitMs = Math.max(next.dueMs, this.freeAtMs) - nowMs;
+      const waitMs = Math.max(next.dueMs, this.line.freeAtMs) - nowMs;
       if (waitMs > 0) {
         this.timer = setTimeout(() => this.pump(), waitMs);
         return;
@@ -72,7 +75,7 @@ class Flow {
   private pass(bytes: Buffer, nowMs: number): void {
     const { bytesPerSecond } = this.weather;
     if (bytesPerSecond !== undefined) {
-      this.freeAtMs = Math.max(nowMs, this.freeAtMs) + (1000 * bytes.length) / bytesPerSecond;
+      this.line.freeAtMs = Math.max(nowMs, this.line.freeAtMs) + (1000 * bytes.length) / bytesPerSecond;
     }
     this.waitingBytes -= bytes.length;
     if (this.waitingBytes <= WINDOW_BYTES && this.source.isPaused()) this.source.resume();
