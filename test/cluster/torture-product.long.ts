@@ -5,6 +5,7 @@ import { COVERAGE } from "./torture/product/coverage.js";
 import { LAST_RELEASE } from "./torture/product/earlier-release.js";
 import { runEpisode } from "./torture/product/episode.js";
 import { ACTIONS, drawScript } from "./torture/product/script.js";
+import { SYNC_FAULTS } from "./torture/schedule.js";
 import { reasonToSkip } from "./upgrade/releases.js";
 
 /**
@@ -13,10 +14,10 @@ import { reasonToSkip } from "./upgrade/releases.js";
  */
 const SCRIPTS = [2280, 3794].map((seed) => ({ ...drawScript(seed), hasArchive: false }));
 
-test("the fixed episodes have every action of an operator, and the fault hold", () => {
+test("the fixed episodes have every action of an operator, the fault hold, and slow and hung syncs", () => {
   const kinds = SCRIPTS.flatMap(({ steps }) => steps.map(({ kind }): string => kind));
   assert.deepEqual(
-    [...Object.keys(ACTIONS), "hold"].filter((kind) => !kinds.includes(kind)),
+    [...Object.keys(ACTIONS), "hold", ...SYNC_FAULTS].filter((kind) => !kinds.includes(kind)),
     [],
   );
 });

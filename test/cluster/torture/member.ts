@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
+import { releaseSyncs, slowSyncs, withSyncFaults } from "../../sync-faults.js";
 
 const NOTE_SYNCS = fileURLToPath(new URL("./note-syncs.js", import.meta.url));
 
@@ -88,6 +89,13 @@ export class Member {
     this.node.signal("SIGCONT");
   }
 
+  /** Delays the syncs of the present process, if there is one, until the returned function is called. */
+  delaySyncs(delayMs: number): () => void {
+    const { pid } = this.node;
+    if (pid !== undefined) slowSyncs({ pid }, delayMs);
+    return () => releaseSyncs({ pid });
+  }
+
   wipe(): void {
     this.node.wipe();
   }
@@ -122,7 +130,7 @@ export class Member {
     this.run = run;
     node.launch = {
       ...(earlierRelease && { processFile: earlierRelease.processFile, version: earlierRelease.version }),
-      env: { NODE_OPTIONS: `--require=${JSON.stringify(NOTE_SYNCS)}`, MURMUR_SYNC_NOTE: this.noteFile },
+      env: withSyncFaults({ NODE_OPTIONS: `--require=${JSON.stringify(NOTE_SYNCS)}`, MURMUR_SYNC_NOTE: this.noteFile }),
       config: this.readConfig(),
       wallOffsetMs,
       bootId: `boot ${this.boots}`,

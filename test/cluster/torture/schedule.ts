@@ -7,7 +7,8 @@
 import { below, between, fraction, happens, type Random, shuffled } from "../../../src/util/seeded-random.js";
 import { CLOCK_SKEW_MS_MAX } from "./cluster.js";
 
-export const KINDS = [
+export const SYNC_FAULTS = ["slow syncs", "hung syncs"] as const;
+export const OTHER_FAULTS = [
   "kill",
   "kill all",
   "rolling restart",
@@ -28,6 +29,7 @@ export const KINDS = [
   "clock",
   "storm",
 ] as const;
+const KINDS = [...OTHER_FAULTS, ...SYNC_FAULTS];
 export type Kind = (typeof KINDS)[number];
 
 export interface Episode {

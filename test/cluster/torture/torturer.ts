@@ -14,11 +14,12 @@ import type { Excuses } from "./excuses.js";
 import type { Member } from "./member.js";
 import { losePower } from "./power-loss.js";
 import { isRotten } from "./replicas.js";
-import { clockOffsetMs, type Episode, type Kind } from "./schedule.js";
+import { clockOffsetMs, type Episode, type Kind, SYNC_FAULTS } from "./schedule.js";
 
 export type Deed =
   | "kills"
   | "pauses"
+  | "limping disks"
   | "partitions"
   | "power losses"
   | "logs with a tail to cut"
@@ -37,8 +38,10 @@ const WHOLE_MS_MAX = 60_000;
 const REPAIR_MS_MAX = 15_000;
 const LOOK_AGAIN_MS = 200;
 const ROUNDS = 3;
+/** A hang lasts longer than other faults, so that many reach the five seconds after which a node reports it. */
+const HANG_FACTOR = 2.5;
 /** Faults that a storm combines. */
-const STORMY = ["kill", "pause", "one cut off", "flapping", "gray", "resets", "power loss"] as const;
+const STORMY = ["kill", "pause", "one cut off", "flapping", "gray", "resets", "power loss", ...SYNC_FAULTS] as const;
 
 export class Torturer {
   readonly deeds = new Map<Deed, number>();
@@ -86,6 +89,10 @@ export class Torturer {
         return this.roll(episode);
       case "pause":
         return this.pause(episode);
+      case "slow syncs":
+        return this.delaySyncs(episode, pick(new SeededRandom(episode.seed), [60, 500, 1500]));
+      case "hung syncs":
+        return this.delaySyncs({ ...episode, forMs: HANG_FACTOR * episode.forMs }, Number.POSITIVE_INFINITY);
       case "power loss":
         return this.power(episode);
       case "wipe":
@@ -178,6 +185,15 @@ export class Torturer {
     this.pauseMsMax = Math.max(this.pauseMsMax, forMs);
     await sleep(forMs);
     for (const id of victims) this.cluster.member(id).resume();
+  }
+
+  /** Mostly one disk limps, and sometimes all do, as on shared storage. */
+  private async delaySyncs({ ids, forMs, seed }: Episode, delayMs: number): Promise<void> {
+    const victims = ids.slice(0, pick(new SeededRandom(seed).fork("disks"), [1, 1, 1, 2, ids.length]));
+    const releases = victims.map((id) => this.cluster.member(id).delaySyncs(delayMs));
+    this.did("limping disks", victims.length);
+    await sleep(forMs);
+    for (const release of releases) release();
   }
 
   /**

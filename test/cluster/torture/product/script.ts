@@ -6,7 +6,7 @@
  */
 import type { Limits } from "../../../../src/core/config/limits.js";
 import { between, happens, pick, type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
-import { KINDS as FAULTS, type Kind as Fault } from "../schedule.js";
+import { type Kind as Fault, OTHER_FAULTS, SYNC_FAULTS } from "../schedule.js";
 import { type Declaration, drawDeclaration } from "./buckets.js";
 import { POINTS, type Point } from "./gate.js";
 
@@ -107,7 +107,7 @@ export function drawScript(seed: number, length = STEPS): Script {
   const kinds = shuffled<Step["kind"]>(random, [
     ...Object.entries(ACTIONS).flatMap(([action, cards]) => Array<Action>(cards).fill(action as Action)),
     ...Array<"hold">(HOLD_CARDS).fill("hold"),
-    ...shuffled(random, FAULTS).slice(0, FAULT_CARDS),
+    ...shuffled(random, OTHER_FAULTS).slice(0, FAULT_CARDS),
   ]).slice(0, length);
   if (isMixed) kinds.splice(between(random, 1, length >> 1), 0, "upgrade");
   const steps = kinds.map((kind, index) => ({
@@ -135,6 +135,10 @@ export function drawScript(seed: number, length = STEPS): Script {
     heldSteps: 0,
   } as const;
   steps.splice(between(random, 1 + (length >> 1), length), 0, rewind);
+  // A limping disk stops no node, so each episode can afford one, beside the step that follows it.
+  const disks = new SeededRandom(`${seed}/disks`);
+  const limping = { kind: pick(disks, SYNC_FAULTS), bucket, seed: `${seed}/syncs`, overlaps: true, heldSteps: 0 };
+  steps.splice(between(disks, 0, length), 0, limping);
   const setup = { isMixed, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
   return { seed, ...setup, declared, created, focus, workloads: WORKLOADS, steps };
 }
