@@ -33,6 +33,7 @@ export class PeerVerdicts {
   private hasGivenUp = false;
   /** The other members, and what each has said to this process. An acceptance is final. */
   private votes = new Map<NodeId, "accepted" | "refused" | undefined>();
+  private selfIfMember: NodeId | undefined;
 
   constructor(
     private readonly clock: Clock,
@@ -46,7 +47,8 @@ export class PeerVerdicts {
     return this.hasGivenUp || this.latest !== undefined;
   }
 
-  setMembers(others: readonly NodeId[]): void {
+  setMembers(others: readonly NodeId[], selfIfMember?: NodeId): void {
+    this.selfIfMember = selfIfMember;
     this.votes = new Map(others.map((peer) => [peer, this.votes.get(peer)]));
   }
 
@@ -64,7 +66,8 @@ export class PeerVerdicts {
   onRefused({ refusal, bySenior, byOlder, isRemoved }: RefusedEnd): void {
     this.handshakesRefused++;
     const { peer, field, ours, theirs } = refusal;
-    this.warn([peer, field, ours, theirs].join("\n"), refusalSentence(refusal), { ...refusal });
+    const sentence = refusalSentence(refusal, (node) => this.votes.has(node) || node === this.selfIfMember);
+    this.warn([peer, field, ours, theirs].join("\n"), sentence, { ...refusal });
     if (isRemoved) return this.giveUp(refusal);
     // It is the peer that was removed, or that must be upgraded, however senior it is.
     if (isAboutRemoval(refusal) || isPeerTooOld(refusal)) return;

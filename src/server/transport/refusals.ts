@@ -50,7 +50,7 @@ export function isPeerTooOld({ field, theirs }: Difference): boolean {
 }
 
 /** The refusal as a sentence for the log. */
-export function refusalSentence({ peer, field, ours, theirs }: Refusal): string {
+export function refusalSentence({ peer, field, ours, theirs }: Refusal, isMember?: (node: NodeId) => boolean): string {
   if (field === REMOVED.field) {
     const removed = ours === REMOVED.ours ? "it" : "this node";
     return `no connection with ${peer}: ${removed} was removed from the cluster, and runs with its data from before that`;
@@ -58,7 +58,10 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal): string 
   // Only ids have no spaces: the other refusals of this field are about strangers, and about two processes with one id.
   if (field === "node id" && !`${ours}${theirs}`.includes(" ")) {
     const [sought, found] = ours === peer ? [ours, theirs] : [theirs, ours];
-    const remedy = `that ends with \`murmur layout replace ${sought} ${found}\` if it is to take its place; otherwise correct the addresses in the cluster file`;
+    // A member takes the place of no other. It gets another one's address when pods are restarted, for example.
+    const remedy = isMember?.(found)
+      ? "that ends by itself if DNS still has an old address; otherwise correct the addresses in the cluster file"
+      : `that ends with \`murmur layout replace ${sought} ${found}\` if it is to take its place; otherwise correct the addresses in the cluster file`;
     return `no connection with ${peer}: the node id at the address of ${sought} is ${found}; ${remedy}`;
   }
   const remedy = REMEDIES[field];

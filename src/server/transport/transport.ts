@@ -160,7 +160,7 @@ export class TcpTransport implements Transport {
     assert(!this.isClosed, "a closed transport has no peers");
     const { self } = this.context.party;
     const wanted = new Map(peers.filter(({ id }) => id !== self).map((peer) => [peer.id, peer]));
-    this.context.peerVerdicts.setMembers([...wanted.keys()]);
+    this.context.peerVerdicts.setMembers([...wanted.keys()], peers.find(({ id }) => id === self)?.id);
     for (const [id, link] of this.links) {
       const peer = wanted.get(id);
       if (peer === undefined && mayStay(id)) this.visitors.add(id);

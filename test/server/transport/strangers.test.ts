@@ -186,10 +186,17 @@ describe("a node that dials another", () => {
     await eventually(() => one.warnedOf("node id") !== undefined && two.warnedOf("node id") !== undefined);
     assert.equal(
       one.warnedOf("node id")?.sentence,
-      "no connection with n3: the node id at the address of n3 is n2; that ends with `murmur layout replace n3 n2` if it is to take its place; otherwise correct the addresses in the cluster file",
+      "no connection with n3: the node id at the address of n3 is n2; that ends by itself if DNS still has an old address; otherwise correct the addresses in the cluster file",
     );
+    assert.match(two.warnedOf("node id")?.sentence ?? "", /ends by itself/);
     assert.deepEqual(one.verdicts, []);
     await exchange(one, two);
+  });
+
+  test("advises to replace a member only if the node at its address is no member", async () => {
+    const [one, two] = (await cluster(["n1", "n2"])) as [Member, Member];
+    one.transport.setPeers([{ id: "n3", host: HOST, port: two.port }]);
+    await eventually(() => one.warnings.some(({ sentence }) => sentence.includes("`murmur layout replace n3 n2`")));
   });
 
   test("after it was killed and restarted is accepted, although its old connection was never closed", async () => {
