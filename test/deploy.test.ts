@@ -107,6 +107,24 @@ test("Kubernetes: the Secret has each file that the cluster file names, and not 
   assert.deepEqual(secretGenerator[0].files, ["cluster.yaml", "tokens", "metrics.token", "ca.crt", ...own]);
 });
 
+test("Kubernetes: the image has this version, so that no restart upgrades a node", () => {
+  const { images } = parse(pageText("deploy/kubernetes/kustomization.yaml"));
+  assert.equal(images[0].newTag, JSON.parse(pageText("package.json")).version);
+});
+
+test("Kubernetes: only a component requires a machine for each pod, so that running installations still apply", () => {
+  const objects = parseAllDocuments(pageText("deploy/kubernetes/murmur.yaml")).map((document) => document.toJS());
+  const { template } = objects.find(({ kind }) => kind === "StatefulSet").spec;
+  assert.equal(template.spec.affinity, undefined);
+  assert.deepEqual(parse(pageText("deploy/kubernetes/kustomization.yaml")).components, []);
+
+  const [{ patch }] = parse(pageText("deploy/kubernetes/own-machines/kustomization.yaml")).patches;
+  const { podAntiAffinity } = parse(patch).spec.template.spec.affinity;
+  assert.deepEqual(podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution, [
+    { topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: template.metadata.labels } },
+  ]);
+});
+
 test("the overlays give all nodes one volume, at the folder that their line for the cluster file names", () => {
   const folderIn = (path: string) => parse(/archive: \{.*\}/.exec(pageText(path))?.[0] ?? "").archive.folder;
   const folder = folderIn("deploy/docker/compose.archive.yaml");

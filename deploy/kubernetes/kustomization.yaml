@@ -8,11 +8,14 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [murmur.yaml]
-# For backups and restores to any time, take the comment sign away here, and before `archive` in cluster.yaml.
-# components: [archive]
-# The image of deploy/docker/Dockerfile, in a registry that your machines can read.
+# Name the components that you want, as in [archive, own-machines]:
+# - archive is for backups and restores to any time. It needs the line `archive` of cluster.yaml.
+# - own-machines keeps two pods from sharing a machine, whose loss would end QUORUM for a part of the keys.
+components: []
+# The image of deploy/docker/Dockerfile, in a registry that your machines can read. Name a version: with `latest`, any
+# restart of a pod could upgrade its node.
 images:
-  - { name: murmurdb, newName: registry.example/murmurdb, newTag: latest }
+  - { name: murmurdb, newName: registry.example/murmurdb, newTag: 0.9.0 }
 secretGenerator:
   - name: murmur
     # ca.key is not among them: it stays with you.

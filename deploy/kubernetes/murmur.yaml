@@ -59,6 +59,7 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # This only prefers separate machines. The component own-machines/ requires them.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -92,7 +93,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # It chooses the pods of murmur-clients, which is a load balancer: a node that is cut off must leave it.
+          # It chooses the pods of murmur-clients, which is a load balancer: a node that is cut off, or whose disk hangs,
+          # must leave it.
           readinessProbe:
             httpGet: { path: /health/serving, port: http, scheme: HTTPS }
             periodSeconds: 5
@@ -123,4 +125,5 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
+          # Set this before the first apply. Kubernetes refuses a later change here: see docs/deployment.md.
           requests: { storage: 10Gi }

@@ -3,7 +3,7 @@
 # It ends with an error before it stops the last pod that serves a bucket, as after a mistake in cluster.yaml.
 #
 #   kubectl apply -k . && sh restart.sh
-#   sh restart.sh murmur-2          # only these, such as one that is down and holds up the others
+#   sh restart.sh murmur-2          # only these, such as one that holds up the others: down, cut off, or with a bad disk
 set -eu
 
 if [ $# -eq 0 ]; then
