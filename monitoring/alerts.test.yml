@@ -303,10 +303,73 @@ tests:
       - { series: 'murmur_archive_needs_backup{instance="n1"}', values: '1x20' }
       - { series: 'murmur_archive_needs_backup{instance="n2"}', values: '0x10 1x10' }
     promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!=""})
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="MurmurBackupTooOld", instance="n1"}', value: 1 }
           - { labels: '{alertname="MurmurArchiveLags", instance="n1"}', value: 1 }
           - { labels: '{alertname="MurmurArchiveBackupFails", instance="n1"}', value: 1 }
           - { labels: '{alertname="MurmurArchiveNeedsBackup", instance="n1"}', value: 1 }
+
+  - name: a pod leaves service discovery, and later all have
+    interval: 1m
+    input_series:
+      - { series: 'up{job="murmur", instance="n1"}', values: '1x10 stale' }
+      - { series: 'up{job="murmur", instance="n2"}', values: '1 1 0 stale' }
+      - { series: 'murmur_member_unreachable{job="murmur", instance="n1", peer="n2"}', values: '0 0 1x8 stale' }
+    alert_rule_test:
+      - { alertname: MurmurNodeDown, eval_time: 5m, exp_alerts: [] }
+      - alertname: MurmurMemberUnreachable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: murmur, peer: n2 }
+            exp_annotations:
+              summary: 'n2 is down, or cut off from another node'
+              description: '`murmur status` says which. Start it, or check the network between the peer ports, and stop no other node meanwhile.'
+      - { alertname: MurmurNodesMissing, eval_time: 10m, exp_alerts: [] }
+      - alertname: MurmurNodesMissing
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: murmur }
+            exp_annotations:
+              summary: 'Prometheus finds no node'
+              description: 'Start the nodes or pods, or correct the targets of the job murmur: docs/reference/metrics.md.'
+
+  - name: a rolling restart fires nothing, but a node that answers and is cut off does
+    interval: 1m
+    input_series:
+      - { series: 'up{job="murmur", instance="n3"}', values: '1x10' }
+      - { series: 'murmur_member_unreachable{job="murmur", instance="n1", peer="n2"}', values: '1 1 0x8' }
+      - { series: 'murmur_member_unreachable{job="murmur", instance="n1", peer="n3"}', values: '0 0 1 1 0 1x5' }
+    alert_rule_test:
+      - { alertname: MurmurMemberUnreachable, eval_time: 3m, exp_alerts: [] }
+      - alertname: MurmurMemberUnreachable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: murmur, peer: n3 }
+            exp_annotations:
+              summary: 'n3 is down, or cut off from another node'
+              description: '`murmur status` says which. Start it, or check the network between the peer ports, and stop no other node meanwhile.'
+
+  - name: one disk is slow, one hangs, and one was slow for a moment
+    interval: 1m
+    input_series:
+      - { series: 'murmur_disk_slow_sync_seconds{job="murmur", instance="n1"}', values: '0.5 0 0.5 0.5 0 0.5 0.5' }
+      - { series: 'murmur_disk_slow_sync_seconds{job="murmur", instance="n2"}', values: '0 6+60x5' }
+      - { series: 'murmur_disk_slow_sync_seconds{job="murmur", instance="n3"}', values: '0.3 0x5' }
+    alert_rule_test:
+      - alertname: MurmurDiskHangs
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: murmur, instance: n2 }
+            exp_annotations:
+              summary: 'The disk of n2 hangs: it stores no writes'
+              description: 'Check the device. `murmur ok-to-stop` says whether the node may be stopped for that: docs/disks.md.'
+      - { alertname: MurmurDiskSlow, eval_time: 4m, exp_alerts: [] }
+      - alertname: MurmurDiskSlow
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'The disk of n1 is slow'
+              description: 'Check the device, and what else uses it: docs/disks.md.'

@@ -10,6 +10,24 @@ groups:
           summary: '{{ $labels.instance }} does not answer'
           description: 'Read the end of its log, then start it again. `murmur ok-to-stop` says whether one more node may fail.'
 
+      # A node that has left service discovery has no series `up`, and one that is cut off still answers. The wait is counted
+      # for each member, so that a rolling restart fires nothing.
+      - alert: MurmurMemberUnreachable
+        expr: max by (job, peer) (murmur_member_unreachable) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.peer }} is down, or cut off from another node'
+          description: '`murmur status` says which. Start it, or check the network between the peer ports, and stop no other node meanwhile.'
+
+      - alert: MurmurNodesMissing
+        expr: absent(up{job="murmur"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Prometheus finds no node'
+          description: 'Start the nodes or pods, or correct the targets of the job murmur: docs/reference/metrics.md.'
+
       - alert: MurmurNodeNotReady
         expr: murmur_ready == 0
         for: 10m
@@ -81,6 +99,22 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is full: it takes only deletes'
           description: 'Delete rows, remove other files, or move the data directory to a larger disk: docs/disks.md.'
+
+      # The gauge returns to 0 between rare writes.
+      - alert: MurmurDiskSlow
+        expr: max_over_time(murmur_disk_slow_sync_seconds[2m]) > 0 unless murmur_disk_slow_sync_seconds > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is slow'
+          description: 'Check the device, and what else uses it: docs/disks.md.'
+
+      - alert: MurmurDiskHangs
+        expr: murmur_disk_slow_sync_seconds > 5
+        labels: { severity: critical }
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} hangs: it stores no writes'
+          description: 'Check the device. `murmur ok-to-stop` says whether the node may be stopped for that: docs/disks.md.'
 
       - alert: MurmurDamagedRows
         expr: |

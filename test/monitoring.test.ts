@@ -1,5 +1,6 @@
-/** The alert rules and the dashboard in monitoring/ ask for metrics and codes that exist. */
+/** The alert rules and the dashboard in monitoring/ ask for metrics and codes that exist, and the alerts fire. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { PROBLEMS } from "../src/api/problem.js";
@@ -28,4 +29,14 @@ test("the alerts on failing requests know each code that is no fault of the clie
   ];
   assert.equal(lists.length, 4);
   for (const [, codes] of lists) assert.deepEqual(codes?.split("|").toSorted(), expected.toSorted());
+});
+
+test("the alerts fire as monitoring/alerts.test.yml expects", (context) => {
+  const words = ["test", "rules", "monitoring/alerts.test.yml"];
+  const { error, status, stdout, stderr } = spawnSync("promtool", words, { cwd: ROOT, encoding: "utf8" });
+  if (error !== undefined) {
+    assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", "promtool is not installed");
+    return context.skip("promtool is not installed");
+  }
+  assert.equal(status, 0, stdout + stderr);
 });

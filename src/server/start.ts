@@ -438,6 +438,7 @@ class Starting {
       waitsFor: () => this.waitsFor(localNode),
       archive: () => this.archive?.status(),
       disk: () => this.storage?.disk,
+      slowDisk: () => this.storage?.slowDisk,
       roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.expiry,
       stopper: () => this.onStopRequest,

@@ -49,6 +49,19 @@ test("each trouble has a level, a sentence that names the node, and a command", 
       "murmur backup --list",
     ],
     [archived({ ownBackups: { bytes: 1, problem: "no room" } }), "warning", /n2 .*\(no room\)/, "murmur backup --list"],
+    [archived({ failure: "its folder is missing" }), "warning", /restart a container/, "mkdir -p shop/n2"],
+    [
+      verdict({ n2: { slowDisk: { state: "slow", syncMs: 510 } } }),
+      "warning",
+      /^The disk of n2 is slow.* 0\.5 s/,
+      "murmur slow",
+    ],
+    [
+      verdict({ n3: { slowDisk: { state: "hung", syncMs: 7000 } } }, ["n2"]),
+      "error",
+      /^The disk of n3 is hung.* 7 s/,
+      "murmur ok-to-stop n3",
+    ],
     [verdict({ n2: "silent" }), "ok", /as far as n1 knows, but n2 could not be asked/],
     ...Object.entries(GROWTH_CAUSES).map(([cause, because]) => {
       const growing = verdict({ n3: { deadRecordGrowth: { records: 2500, forMs: 86_400_000, cause, because } } });

@@ -39,6 +39,7 @@ export const VITALS = CLUSTER.pick({
   missingCopies: true,
   process: true,
   disk: true,
+  slowDisk: true,
   certificateEnds: true,
   hints: true,
 })

@@ -4,12 +4,14 @@
  *
  * The check asks each node itself whether it is ready, because what other nodes know of it may be seconds old. Then it
  * counts the ready replicas that each partition would have left, and looks for a bucket that only the stopped nodes serve.
+ * write-quorums.ts judges the disks of those replicas, and the links between them.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport } from "../../api/reports/layout-reports.js";
 import type { ClusterStatus, HintsReport, RingStatus } from "../../api/reports/reports.js";
 import type { Level } from "../../core/config/limits.js";
 import { planFor, quorumOf } from "../../core/coordinator/quorum.js";
+import { whyNoWrites } from "../../server/survey/takes-writes.js";
 import { isLocalUrl } from "../../util/network.js";
 import { checkNodeIds } from "../arguments.js";
 import {
@@ -24,9 +26,10 @@ import {
   urlOf,
 } from "../connection/cluster.js";
 import { targetNamed } from "../connection/each-node.js";
-import { askReadiness } from "../connection/readiness.js";
+import { askReadiness, type NodeReadiness } from "../connection/readiness.js";
 import { CommandFailure, EXIT, type ExitCode, failure, ignoreFailure } from "../exit.js";
 import { commandLine, counted, paint, print, printJson, say } from "../output/terminal.js";
+import { effectOfStop, isIsolated, type Replica, type StopEffect, troublesOf } from "./write-quorums.js";
 
 export interface OkToStopOptions extends ClusterOptions {
   readonly disk?: boolean;
@@ -39,6 +42,13 @@ interface Shortage {
   readonly partitions: number;
 }
 
+/** What a member says of itself, as far as it responds. Only a ready one is asked for its status. */
+interface Asked {
+  readonly id: string;
+  readonly readiness: NodeReadiness | undefined;
+  readonly status: ClusterStatus | undefined;
+}
+
 export async function okToStop(stopped: readonly string[], options: OkToStopOptions): Promise<ExitCode> {
   const isDisk = options.disk === true;
   const cluster = await openCluster(options);
@@ -48,54 +58,100 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const outside = stopped.every((id) => ids.includes(id)) ? [] : await nonMembers(cluster);
   checkNodeIds(stopped, [...ids, ...outside.map(({ node }) => node)]);
   const { placements, alsoWritten = [] } = await askJson<RingStatus>(cluster, "/v1/ring");
-  const troubles = await Promise.all(nodes.map((node) => notReadyReason(urlOf(node))));
-  const isLeft = (node: string) => !stopped.includes(node) && troubles[ids.indexOf(node)] === undefined;
+  const written = [...placements, ...alsoWritten];
+  const members = await Promise.all(nodes.map(askMember));
+
+  const ready = members.filter(({ readiness }) => readiness?.isReady);
+  const left = new Set(ready.map(({ id }) => id).filter((id) => !stopped.includes(id)));
+  const isLeft = (node: string) => left.has(node);
   const shortagesFor = (neededOf: (replicas: number) => number) =>
-    [...placements, ...alsoWritten].flatMap(({ owners: replicas }) => shortageOf(replicas, isLeft, neededOf) ?? []);
+    written.flatMap(({ owners: replicas }) => shortageOf(replicas, isLeft, neededOf) ?? []);
   const names = stopped.join(", ");
-  const otherTroubles = ids.flatMap((node, index) =>
-    stopped.includes(node) || troubles[index] === undefined ? [] : `${node} ${troubles[index]}`,
-  );
+  const notReady = members.filter(({ id }) => !stopped.includes(id) && !isLeft(id)).map(notReadyText);
   const forQuorum = shortagesFor(quorumOf);
-  const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, otherTroubles);
-  const ready = nodes.filter((_, index) => troubles[index] === undefined);
-  reasons.push(...(await unservedBuckets(ready, stopped)));
-  const withLostDisks = isDisk ? nodes.filter(({ node }) => stopped.includes(node)).map(urlOf) : [];
-  const [hints, shelved] = await Promise.all([hintsAt(withLostDisks), shelvedAt(withLostDisks)]);
+  const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, notReady);
+  reasons.push(...unservedBuckets(ready, stopped));
+  if (isDisk) reasons.push(...(await reasonsToKeepDisks(nodes, outside, stopped)));
+
+  // Data survive on a disk that takes no writes, and behind a cut.
+  const replicas = isDisk ? [] : replicasOf(members, stopped);
+  const troubles = troublesOf(replicas);
+  const effect = isDisk ? undefined : effectOfStop(written, replicas, stopped);
+  if (effect?.outcome === "takes-quorum" && forQuorum.length === 0)
+    reasons.push(`${effectText(effect, names)}: ${[...troubles, ...notReady].join("; ")}`);
+  else for (const trouble of troubles) say(`warning: ${trouble}`);
+
+  const ok = reasons.length === 0;
+  const partitionsFailing = effect?.outcome === "fails-already" ? effect.partitions : undefined;
+  if (options.json) printJson({ ok, stopped, disk: isDisk, reasons, partitionsFailing });
+  else if (!ok) for (const reason of reasons) print(paint("red", `no: ${reason}`));
+  else if (effect === undefined) print(paint("green", `all data survive without the disks of ${names}`));
+  else print(paint(effect.outcome === "goes-on" ? "green" : "yellow", effectText(effect, names)));
+  if (!ok) return EXIT.failure;
+
+  if (isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
+  if (stopped.some((id) => ids.includes(id))) warnOfStrongerLevels(status, placements, usableOf(left, replicas));
+  return EXIT.ok;
+}
+
+async function askMember(member: ClusterStatus["nodes"][number]): Promise<Asked> {
+  const url = urlOf(member);
+  const readiness = await askReadiness(new Cluster([url], RESPONSE_TIMEOUT_MS)).catch(ignoreFailure);
+  return { id: member.node, readiness, status: readiness?.isReady ? await statusAt(url) : undefined };
+}
+
+/** The members that serve now. One that is to be stopped may do so although only its peers reach it. */
+function replicasOf(members: readonly Asked[], stopped: readonly string[]): Replica[] {
+  const isSeen = (id: string) =>
+    members.some(({ status }) => status?.nodes.some(({ node, state }) => node === id && state === "up"));
+  return members
+    .filter(({ id, readiness }) => readiness?.isReady ?? (stopped.includes(id) && isSeen(id)))
+    .map(({ id, readiness, status }) => ({
+      id,
+      diskTrouble: whyNoWrites({ disk: readiness?.disk, ...status }),
+      misses: status?.nodes.filter(({ state }) => state === "down").map(({ node }) => node) ?? [],
+    }));
+}
+
+function effectText({ outcome, partitions }: StopEffect, names: string): string {
+  if (outcome === "goes-on") return `QUORUM goes on without ${names}`;
+  const where = `in ${counted(partitions, "partition")}`;
+  return outcome === "takes-quorum"
+    ? `writes at QUORUM would fail ${where} without ${names}`
+    : `writes at QUORUM fail ${where} already, and in no more without ${names}`;
+}
+
+/** What the disks of the stopped nodes have, and no replica has. */
+async function reasonsToKeepDisks(
+  nodes: ClusterStatus["nodes"],
+  outside: LayoutReport["members"],
+  stopped: readonly string[],
+): Promise<string[]> {
+  const reasons: string[] = [];
+  const urls = nodes.filter(({ node }) => stopped.includes(node)).map(urlOf);
+  const [hints, shelved] = await Promise.all([hintsAt(urls), shelvedAt(urls)]);
   if (shelved > 0)
     reasons.push(`these disks have ${counted(shelved, "shelved record")}: murmur shelf exports and discards them`);
   if (hints > 0)
     reasons.push(`these disks have ${counted(hints, "hint")} for other nodes: murmur hints --wait delivers them`);
   for (const { node, role } of outside) {
-    if (isDisk && role === "leaving" && stopped.includes(node))
+    if (role === "leaving" && stopped.includes(node))
       reasons.push(`${node} still hands over its records: murmur layout status --wait returns when it is done`);
   }
-  const ok = reasons.length === 0;
-  if (options.json) printJson({ ok, stopped, disk: isDisk, reasons });
-  else if (!ok) for (const reason of reasons) print(paint("red", `no: ${reason}`));
-  else
-    print(
-      paint("green", isDisk ? `all data survive without the disks of ${names}` : `QUORUM goes on without ${names}`),
-    );
-  if (ok && isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
-  if (ok && stopped.some((id) => ids.includes(id))) warnOfStrongerLevels(status, placements, isLeft);
-  return ok ? EXIT.ok : EXIT.failure;
+  return reasons;
 }
 
 /**
  * Says which buckets are served now, but by none of the nodes that remain. A node whose cluster file contradicts a
  * bucket is ready, and a replica of that bucket, but refuses its requests. restart.sh knows these reasons by their start.
  */
-async function unservedBuckets(ready: ClusterStatus["nodes"], stopped: readonly string[]): Promise<string[]> {
-  const reports = await Promise.all(
-    ready.map(async (member) => ({ id: member.node, status: await statusAt(urlOf(member)) })),
-  );
+function unservedBuckets(reports: readonly Asked[], stopped: readonly string[]): string[] {
   // A node that does not say what it refuses cannot be counted on.
   const others = reports.filter(({ id }) => !stopped.includes(id));
   const remaining = others.filter(({ status }) => status !== undefined);
   if (others.length > 0 && remaining.length === 0)
     return [`none of ${others.map(({ id }) => id).join(", ")} has told which buckets it serves: try again`];
-  const refuses = ({ status }: (typeof reports)[number], name: string) =>
+  const refuses = ({ status }: Asked, name: string) =>
     status?.misconfiguredBuckets?.some(({ bucket }) => bucket === name) === true;
 
   return (remaining[0]?.status?.misconfiguredBuckets ?? []).flatMap(({ bucket, detail }) => {
@@ -111,6 +167,19 @@ function statusAt(url: string): Promise<ClusterStatus | undefined> {
   return askJson<ClusterStatus>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/v1/cluster").catch(ignoreFailure);
 }
 
+type Usable = Readonly<Record<"read" | "write", ReadonlySet<string>>>;
+
+/** Those of the nodes that are `left` which can take part in reads, and in writes. */
+function usableOf(left: ReadonlySet<string>, replicas: readonly Replica[]): Usable {
+  const usable = { read: new Set(left), write: new Set(left) };
+  for (const replica of replicas) {
+    const isAway = isIsolated(replica, replicas);
+    if (isAway) usable.read.delete(replica.id);
+    if (isAway || replica.diskTrouble !== undefined) usable.write.delete(replica.id);
+  }
+  return usable;
+}
+
 /**
  * Names the buckets whose own levels would fail although QUORUM goes on. That leaves the response a yes, or no node of
  * a cluster with a bucket at ALL could ever be restarted.
@@ -118,24 +187,25 @@ function statusAt(url: string): Promise<ClusterStatus | undefined> {
 function warnOfStrongerLevels(
   { buckets = [], defaults, nodes }: ClusterStatus,
   placements: RingStatus["placements"],
-  isLeft: (node: string) => boolean,
+  usable: Usable,
 ): void {
-  const replicas = new Map(
-    nodes.map(({ node, datacenter }) => [node, { node, datacenter, alive: isLeft(node), avoided: false }]),
-  );
-  const fails = (level: Level, ids: readonly string[]): boolean => {
+  const datacenters = new Map(nodes.map(({ node, datacenter }) => [node, datacenter]));
+  const fails = (use: string, level: Level, ids: readonly string[]): boolean => {
+    const alive = use === "write" ? usable.write : usable.read;
     // A local level has to go on in each datacenter.
     const everywhere = level === "LOCAL_QUORUM" ? "EACH_QUORUM" : level;
     const plan = planFor(
       everywhere,
-      ids.flatMap((id) => replicas.get(id) ?? []),
+      ids.map((node) => ({ node, datacenter: datacenters.get(node) ?? "", alive: alive.has(node), avoided: false })),
       { self: "", datacenter: "" },
     );
     return !plan.ok && plan.kind === "unavailable";
   };
   for (const { bucket, consistency, placement = 0 } of [...buckets, { ...defaults, bucket: undefined }]) {
     const failing = Object.entries(consistency ?? {})
-      .filter(([, level]) => level !== "QUORUM" && placements[placement]?.owners.some((ids) => fails(level, ids)))
+      .filter(
+        ([use, level]) => level !== "QUORUM" && placements[placement]?.owners.some((ids) => fails(use, level, ids)),
+      )
       .map(([use, level]) => `${use}s at ${level}`);
     const where = bucket === undefined ? "buckets that are not declared" : `the bucket ${bucket}`;
     if (failing.length > 0) say(`warning: in ${where}, ${failing.join(" and ")} fail meanwhile`);
@@ -149,12 +219,9 @@ async function nonMembers(cluster: Cluster): Promise<LayoutReport["members"]> {
   return members.filter(({ role }) => role === "waiting" || role === "leaving");
 }
 
-/** Why a node is not ready, or undefined when it is. */
-async function notReadyReason(url: string): Promise<string | undefined> {
-  const readiness = await askReadiness(new Cluster([url], RESPONSE_TIMEOUT_MS)).catch(ignoreFailure);
-  if (readiness === undefined) return "does not answer";
-  if (readiness.isReady) return undefined;
-  return `is not ready${readiness.reason === undefined ? "" : ` (${readiness.reason})`}`;
+function notReadyText({ id, readiness }: Asked): string {
+  if (readiness === undefined) return `${id} does not answer`;
+  return `${id} is not ready${readiness.reason === undefined ? "" : ` (${readiness.reason})`}`;
 }
 
 /** The number of hints on the disks of these nodes. */

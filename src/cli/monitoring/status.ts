@@ -61,7 +61,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const exitCode = isReady ? EXIT.ok : EXIT.failure;
   const nodes = cluster.nodes.map((node) => {
     const own: NodeReport | undefined = reports.find(({ self }) => self === node.node);
-    return { ...node, version: own?.version, disk: own?.disk };
+    return { ...node, version: own?.version, disk: own?.disk, slowDisk: own?.slowDisk };
   });
   if (options.json) {
     printJson({ verdict, ...cluster, nodes, edits: edits.length === 0 ? undefined : edits });
@@ -227,7 +227,7 @@ function warningsOf({ node, state, membership }: NodeStatus, self: string): stri
 }
 
 function nodeRow(
-  node: NodeStatus & Pick<NodeReport, "disk"> & { readonly version: string | undefined },
+  node: NodeStatus & Pick<NodeReport, "disk" | "slowDisk"> & { readonly version: string | undefined },
   self: string,
 ): string[] {
   const offset = node.clockOffsetMs;
@@ -241,9 +241,17 @@ function nodeRow(
     grouped(node.partitions),
     node.rebuilding === undefined ? "?" : grouped(node.rebuilding),
     node.node === self ? "here" : offset == null ? "?" : clockText(offset),
-    node.disk === "full" ? paint("red", "FULL") : node.disk === "low" ? paint("yellow", "low") : (node.disk ?? "?"),
+    diskText(node),
     node.version === undefined ? "?" : shown(node.version),
   ];
+}
+
+/** The worst that is known of a disk. The verdict names the rest. */
+function diskText({ disk, slowDisk }: Pick<NodeReport, "disk" | "slowDisk">): string {
+  if (slowDisk?.state === "hung") return paint("red", "HUNG");
+  if (disk === "full") return paint("red", "FULL");
+  if (slowDisk !== undefined) return paint("yellow", "slow");
+  return disk === "low" ? paint("yellow", "low") : (disk ?? "?");
 }
 
 function clockText(offsetMs: number): string {

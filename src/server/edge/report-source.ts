@@ -33,8 +33,9 @@ export interface ReportSource {
   sizes(): StoreSizes | undefined;
   /** What the node still waits for. It is ready if `waitsFor` is undefined. */
   readiness(): Omit<reports.ReadinessReport, "ready" | "draining">;
-  /** Why most requests at a quorum would fail at this node, or undefined if they would not. */
-  cutOff(): string | undefined;
+  /** Why most requests at a quorum would fail at this node, or undefined if they would not, even `without` these. */
+  cutOff(without?: readonly string[]): string | undefined;
+  slowDisk(): reports.SlowDisk | undefined;
   /** By how many bytes the data of this node may still grow, or undefined if that is not known. */
   roomBytes(): number | undefined;
   /**

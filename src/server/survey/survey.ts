@@ -25,10 +25,13 @@ import type { ReadableMeter } from "../edge/request-sampler.js";
 import { History } from "./history.js";
 import { sumHotKeys } from "./hot-keys.js";
 import { joinIndexes, ownIndexes } from "./indexes.js";
+import { whyNoWrites } from "./takes-writes.js";
 import { verdictOf } from "./verdict.js";
 
 /** An overview is due each second, and a node that hangs must not hold it up for longer. */
 const PEER_TIMEOUT_MS = 900;
+/** Probes of health need no token, so those of this time share one question to each peer. */
+const PROBES_SHARE_MS = 1000;
 const TOP_KEYS = 100;
 const SUBJECTS = {
   vitals: VITALS,
@@ -44,6 +47,7 @@ type ReportOf<Of extends Subject> = TypeOf<(typeof SUBJECTS)[Of]>;
 
 export class Survey {
   readonly history: History;
+  private peerWrites: { readonly askedMs: number; readonly areTaken: Promise<boolean> } | undefined;
 
   constructor(
     private readonly edge: Edge,
@@ -66,6 +70,19 @@ export class Survey {
     const placements = ring && [...ring.placements, ...(ring.alsoWritten ?? [])];
     const { findings } = verdictOf([cluster, ...vitals.filter(({ self }) => self !== cluster.self)], placements);
     return { at: Math.round(wallMs()), cluster, findings, vitals, missing };
+  }
+
+  /**
+   * Why a load balancer should pass this node over for its disk. If its peers take no writes either, it would gain
+   * nothing by that, and lose the reads.
+   */
+  async hungDisk(): Promise<string | undefined> {
+    const { reports, node } = this.edge;
+    if (reports.slowDisk()?.state !== "hung") return undefined;
+    const nowMs = performance.now();
+    if (this.peerWrites === undefined || nowMs - this.peerWrites.askedMs > PROBES_SHARE_MS)
+      this.peerWrites = { askedMs: nowMs, areTaken: this.doPeersTakeWrites() };
+    return (await this.peerWrites.areTaken) ? `the disk of ${node.self} hangs, and its peers take writes` : undefined;
   }
 
   async top(): Promise<ClusterTop> {
@@ -107,6 +124,13 @@ export class Survey {
     const requests = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at));
     const skipped = reports.reduce((sum, report) => sum + report.skipped, 0);
     return { node: this.edge.node.self, thresholdMs: this.edge.limits.slowRequestMs, requests, skipped, missing };
+  }
+
+  private async doPeersTakeWrites(): Promise<boolean> {
+    const { reports, missing } = await this.addToBatch("vitals", 1);
+    const troubled = reports.filter((report) => whyNoWrites(report) !== undefined).map(({ self }) => self);
+    const silent = missing.filter(({ why }) => why !== "unable").map(({ node }) => node);
+    return this.edge.reports.cutOff([...troubled, ...silent]) === undefined;
   }
 
   private async addToBatch<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {

@@ -15,6 +15,7 @@ type Troubles =
   | "refusing"
   | "waitsFor"
   | "disk"
+  | "slowDisk"
   | "certificateEnds"
   | "dataLoss"
   | "deadRecordGrowth"
@@ -44,6 +45,7 @@ export interface Finding {
     | "cut-off"
     | "clock"
     | "disk"
+    | "slow-disk"
     | "certificate"
     | "authority"
     | "not-ready"
@@ -109,6 +111,7 @@ export function verdictOf(
     ...cutOf(reports, down),
     ...clocks,
     ...disksOf(reports),
+    ...slowDisksOf(reports),
     ...notReadyOf(waiting),
     ...misconfiguredOf(reports),
     ...shelvesOf(reports),
@@ -222,6 +225,20 @@ function disksOf(reports: Reports): Finding[] {
   });
 }
 
+function slowDisksOf(reports: Reports): Finding[] {
+  return (["hung", "slow"] as const).flatMap((state) => {
+    const ids = idsOf(reports, ({ slowDisk }) => slowDisk?.state === state);
+    if (ids.length === 0) return [];
+    const syncMs = Math.max(...reports.map(({ slowDisk }) => (slowDisk?.state === state ? slowDisk.syncMs : 0)));
+    const disks = ids.length === 1 ? `The disk of ${ids[0]} is` : `The disks of ${named(ids)} are`;
+    const text =
+      state === "hung"
+        ? `${disks} hung, and no write has been stored there for ${duration(syncMs / 1000)}: check the device, and \`murmur ok-to-stop ${ids[0]}\` says whether the node may be stopped for that`
+        : `${disks} slow, with syncs of about ${(syncMs / 1000).toFixed(1)} s: check the device and what else uses it, and \`murmur slow\` shows the requests that have waited`;
+    return finding(state === "hung" ? "error" : "warning", "slow-disk", ids, text);
+  });
+}
+
 function endsOf(reports: Reports, kind: "certificate" | "authority"): Finding[] {
   const nowMs = reports[0].clockMs;
   const endOf = ({ certificateEnds }: NodeReport) => {
@@ -308,7 +325,7 @@ function archivesOf(reports: Reports): Finding[] {
     const ids = reports.flatMap(({ self, archive }) => (archive?.failure === failure ? self : []));
     const remedy =
       failure === FOLDER_MISSING
-        ? `mount its volume again; if that was replaced, accept the new one with \`mkdir -p ${nodeFoldersOf(reports, ids)}\` in the archive's folder, as the user of the nodes`
+        ? `mount its volume again, and restart a container that does not see the mount; if the volume was replaced, accept the new one with \`mkdir -p ${nodeFoldersOf(reports, ids)}\` in the archive's folder, as the user of the nodes`
         : "correct that, and see with `murmur backup --list` which times can be restored";
     return finding("warning", "archive", ids, `The archive of ${named(ids)} is not written (${failure}): ${remedy}`);
   });

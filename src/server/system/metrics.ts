@@ -292,6 +292,9 @@ const DISK: Metrics = {
   murmur_store_bytes: gauge("The size of the store's files.", { file: "database, log" }),
   murmur_store_free_bytes: gauge("Free bytes within the database file, which later writes use."),
   murmur_disk_free_bytes: gauge("Free bytes of the file system with the data directory."),
+  murmur_disk_slow_sync_seconds: gauge(
+    "While the disk is slow or hangs, how long its latest slow sync has taken so far; otherwise 0.",
+  ),
   murmur_disk_refusals_total: counter(
     "Writes to this node's replica that were refused, because only the reserve for deletes is free on its disk.",
   ),
@@ -390,6 +393,9 @@ const JOBS: Metrics = {
 };
 
 const MEMBERS: Metrics = {
+  murmur_member_unreachable: gauge("1 while this node does not reach a member, which is down or cut off from it.", {
+    peer: PEER,
+  }),
   murmur_peers_lost_total: counter("How often a peer stopped answering this node."),
   murmur_suspicions_total: counter("Suspicions of other members that this node began or confirmed."),
   murmur_members_dead_total: counter("Suspected members that this node was the first to declare dead."),

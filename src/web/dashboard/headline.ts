@@ -27,6 +27,8 @@ const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   "cut-off": ({ nodes }) => `${are(nodes)} cut off.`,
   clock: ({ nodes }) => `The time is wrong at ${list(nodes, NAMED_MAX)}.`,
   disk: ({ nodes, level }) => `${are(nodes)} ${level === "error" ? "out of" : "running out of"} disk.`,
+  "slow-disk": ({ nodes, level }) =>
+    `The disk ${level === "error" ? "hangs" : "is slow"} at ${list(nodes, NAMED_MAX)}.`,
   certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate expires soon."),
   authority: ({ level }) =>
     level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon.",

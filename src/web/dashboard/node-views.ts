@@ -48,7 +48,7 @@ export function nodeViews({ overview, seconds: all }: Live): NodeView[] {
       wasDown = own[index] === undefined ? wasDown : own[index].down?.includes(id) === true;
       return second ?? (wasDown ? "away" : undefined);
     });
-    const state = cutOff.includes(id) ? "cut" : stateOf(member);
+    const state = cutOff.includes(id) ? "cut" : stateOf(member, vitals?.slowDisk !== undefined);
     return {
       id,
       state,
@@ -64,9 +64,10 @@ export function nodeViews({ overview, seconds: all }: Live): NodeView[] {
   });
 }
 
-function stateOf({ state, membership, rebuilding = 0 }: NodeStatus): NodeState {
+function stateOf({ state, membership, rebuilding = 0 }: NodeStatus, hasSlowDisk: boolean): NodeState {
   if (state === "down") return "down";
   if (rebuilding > 0) return "rebuilding";
+  if (hasSlowDisk) return "slow";
   return membership === "suspect" ? "suspect" : "up";
 }
 

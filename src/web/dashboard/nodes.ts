@@ -79,6 +79,10 @@ function notesOf({ id, vitals }: NodeView): VNode[] {
     vitals.refusing === undefined
       ? vitals.waitsFor && `is not ready: ${vitals.waitsFor}`
       : `refuses requests: ${vitals.refusing}`,
+    shown(
+      vitals.slowDisk,
+      ({ state, syncMs }) => `has a ${state} disk, on which a sync has taken ${(syncMs / 1000).toFixed(1)} s`,
+    ),
     unreached.length > 0 && `does not reach ${list(unreached, 6)}`,
     ...hints.map((kept) => `keeps ${counted(kept.hints, "write")} (${bytesText(kept.bytes)}) for ${kept.node}`),
   ].filter((note) => typeof note === "string");

@@ -312,15 +312,18 @@ export const ROUTES: readonly Route[] = [
     path: "/health/serving",
     role: "anyone",
     name: "getServing",
-    summary: "For load balancers: whether this node is ready, and reaches a quorum in at least half of the partitions.",
+    summary:
+      "For load balancers: whether this node is ready, reaches a quorum in at least half of the partitions, and has no hung disk while its peers take writes.",
     response: {
       schema: reports.SERVING,
       description: "It serves.",
       failure: { description: "Send requests to other nodes. `waitsFor` says why.", when: ({ serving }) => !serving },
     },
-    handle({ edge }) {
+    async handle({ edge, survey }) {
       const { draining, disk, ...readiness } = edge.readiness();
-      const waitsFor = draining ? "it is stopping" : (readiness.waitsFor ?? edge.reports.cutOff());
+      const waitsFor = draining
+        ? "it is stopping"
+        : (readiness.waitsFor ?? edge.reports.cutOff() ?? (await survey.hungDisk()));
       return { serving: waitsFor === undefined, waitsFor, disk };
     },
   }),

@@ -1,0 +1,19 @@
+/**
+ * Whether a node's disk takes writes, by the node's own report. `/health/serving` and `murmur ok-to-stop` share the rule.
+ */
+import type { ClusterStatus } from "../../api/reports/reports.js";
+import { duration } from "../../util/words.js";
+
+/** A sync of this length outlasts a write with the default timeout. */
+export const STALLED_SYNC_MS = 2000;
+
+/**
+ * Why a disk takes no writes, as the end of a sentence about it, or undefined if it takes them. What an earlier release
+ * does not report counts as healthy.
+ */
+export function whyNoWrites({ disk, slowDisk }: Pick<ClusterStatus, "disk" | "slowDisk">): string | undefined {
+  if (slowDisk?.state === "hung") return "hangs";
+  if (disk === "full") return "is full";
+  const { syncMs = 0 } = slowDisk ?? {};
+  return syncMs >= STALLED_SYNC_MS ? `has needed ${duration(syncMs / 1000)} for a sync` : undefined;
+}
