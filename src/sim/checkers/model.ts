@@ -26,6 +26,8 @@ export interface ClientOperation {
   readonly parts: readonly ReplicaCount[];
   /** How many replicas respond to the read that comes before a change, per datacenter. */
   readonly firstParts: readonly ReplicaCount[];
+  /** Whether this is the read of one cell within a range. */
+  readonly isOfRange?: boolean;
 }
 
 /** A change that was sent. Until one of the two callbacks is called, it may have happened or not. */

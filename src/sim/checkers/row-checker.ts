@@ -124,7 +124,7 @@ export class RowChecker {
     const parts = this.checker.ownership.partsOf(cell, level, datacenter);
     const operationId = `${name} cell ${cell}`;
     const onView = this.models[type].read(
-      { name: operationId, operationId, key: cell, client, parts, firstParts: parts },
+      { name: operationId, operationId, key: cell, client, parts, firstParts: parts, isOfRange: true },
       readRepair,
     );
     return { sort: sortOfCell(cell), onResponse: (view) => onView(view ?? NOTHING) };

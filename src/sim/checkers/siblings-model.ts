@@ -144,7 +144,7 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
     };
   }
 
-  /** Below a majority, a delete without a context "removes only what one replica has" (docs/types.md). */
+  /** Below a majority, a delete without a context "may remove only what one replica has" (docs/types.md). */
   private metByDelete(asked: ClientOperation, change: UpdateRequest, values: readonly Value[]): Iterable<Value> {
     const { ownership } = this.world;
     const readsFirst = change.isNamed || asked.parts.some((part) => ownership.isMajority(asked.key, part));
@@ -164,7 +164,8 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
       }
       if (shown.has(value)) this.violate(asked, `read one value twice: ${text}`);
       shown.add(value);
-      const overdueMs = this.world.nowMs() - value.expiry.byMs;
+      // A range "is not a snapshot" (docs/guarantees.md), so it may have read this cell when it began.
+      const overdueMs = (asked.isOfRange ? atMs : this.world.nowMs()) - value.expiry.byMs;
       const isOverdue = overdueMs > 0 && overdueMs > this.world.clocksOffMs(atMs);
       if (value.expiry !== NEVER) this.world.checks.count("siblingExpiry", overdueMs > 0 && !isOverdue);
       if (isOverdue) this.violate(asked, `read what had expired: ${text}`);
