@@ -46,7 +46,6 @@ function optionsOf(element: HTMLElement, onPoint: (index: number | undefined) =>
   const line = (name: string, width: number) => ({
     stroke: colour(name),
     width,
-    spanGaps: true,
     points: { size: 3, width: 0, fill: colour(name), filter: alone },
   });
   return {
@@ -86,7 +85,7 @@ function optionsOf(element: HTMLElement, onPoint: (index: number | undefined) =>
   } satisfies Partial<uPlot.Options>;
 }
 
-/** The seconds between two without requests. They get a dot, because the line runs on through the gaps. */
+/** The seconds between two without requests. They get a dot, because a line needs two points. */
 function alone(plot: uPlot, series: number): number[] {
   const times = plot.data[series] ?? [];
   const isThere = (index: number) => (times[index] ?? null) !== null;
