@@ -315,11 +315,22 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await sees(/eve(\["tea","(lemon|milk)"\]){2}/);
     await go("keys", "carts", "ada");
     await sees("Two values, and both may be right.");
+    const { siblings } = await carts.get("ada", { written: true });
+    for (const [index, { written }] of siblings.entries()) {
+      const text = await page.locator(".sibling").nth(index).innerText();
+      assert.match(text, new RegExp(`ago through ${written?.node}\\n.* ${written?.time.slice(11, 23)} UTC`));
+      assert.equal(text.includes("newest"), text.includes("milk"));
+    }
     await look("siblings");
     await page.getByRole("listitem").filter({ hasText: "milk" }).getByRole("button").click();
     await page.getByRole("button", { name: "Edit" }).waitFor();
     assert.deepEqual((await carts.get("ada")).values, [["tea", "milk"]]);
+    // A node of an earlier release shows the siblings without their times.
+    await page.route(/written=true/, (route) => route.fulfill({ status: 400, json: {} }), { times: 1 });
     await go("keys", "carts", "eve");
+    await sees("Two values, and both may be right.");
+    assert.equal(await page.locator(".sibling time").count(), 0);
+    assertQuiet(status(400));
     await press("Write a value");
     await page.locator("textarea").fill('["tea", "lemon", "milk"');
     await sees("This is no JSON");

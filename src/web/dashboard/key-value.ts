@@ -3,6 +3,7 @@
  *
  * A change is not made if the value has changed since it was shown. The screen then shows the newer value, and keeps the edit.
  */
+import type { StampReport } from "#built/api/reports/reports.js";
 import type { ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
@@ -10,7 +11,7 @@ import { Section } from "../parts/shell.js";
 import { duration } from "../parts/words.js";
 import { Refusal } from "./api.js";
 import { makeChange, type Outcome, type Shown, type ValueChange } from "./key-change.js";
-import { Failure } from "./texts.js";
+import { ago, Failure } from "./texts.js";
 import { base64Of, sizeOf, textOf, Value } from "./values.js";
 
 interface KeyValueProps extends Shown {
@@ -94,8 +95,11 @@ export function KeyValue(props: KeyValueProps): VNode {
   const contentType = example === undefined ? (first?.contentType ?? "application/json") : undefined;
   const expiryOf = (expiresAt: string) => `expires in ${duration((Date.parse(expiresAt) - nowMs) / 1000)}`;
   const branch = (content: ValueResponse) => [
-    h(Value, { content, form: "full" }),
-    content.expiresAt && html`<p class="quiet small">${expiryOf(content.expiresAt)}</p>`,
+    html`<div class="sibling">
+      ${h(Value, { content, form: "full" })}
+      ${content.written && writtenLines(content.written, contents, nowMs)}
+      ${content.expiresAt && html`<p class="quiet small">${expiryOf(content.expiresAt)}</p>`}
+    </div>`,
     button("Keep this one", () => put(content)),
   ];
   const expiry = first?.expiresAt && `, ${expiryOf(first.expiresAt)}`;
@@ -117,6 +121,15 @@ export function KeyValue(props: KeyValueProps): VNode {
       ${error && h(Failure, { what: failed, error })}
     </div>`,
   );
+}
+
+/** Siblings are often written within the same second, so their ages alone would not tell them apart. */
+function writtenLines({ time, timeUs, node }: StampReport, siblings: readonly ValueResponse[], nowMs: number): VNode {
+  const isNewest = siblings.every(({ written }) => (written?.timeUs ?? 0) <= timeUs);
+  return html`<p class="quiet small">
+    ${isNewest && html`<b>newest, </b>`}written ${ago(time, nowMs)}${node && ` through ${node}`}<br />
+    ${time.replace("T", " ").replace(/\d{3}Z$/, " UTC")}
+  </p>`;
 }
 
 /** A value that joins siblings lasts as long as the one that would have lasted longest. */

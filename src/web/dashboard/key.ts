@@ -4,6 +4,7 @@
  */
 import type { ReplicasReport } from "#built/api/reports/reports.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
+import type { EnvelopeResponse } from "#built/api/responses.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice, Command } from "../parts/controls.js";
 import { Section } from "../parts/shell.js";
@@ -45,13 +46,15 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
   const [round, setRound] = useState(0);
   const [repairFailure, setRepairFailure] = useState<Error | undefined>(undefined);
   const again = () => setRound((last) => last + 1);
-  const inspection = useLoaded("", () => inspect(name, level), { round: `${level} ${round}` });
+  const settings = settingsOf(cluster, name.bucket);
+  const keepsSiblings = (settings.cells ?? settings.type) === "siblings";
+  const inspection = useLoaded("", () => inspect(name, level, keepsSiblings), { round: `${level} ${round}` });
   if (inspection.value === undefined) return html`${whenLoaded(inspection, () => null)}`;
   const { replicas, stored, failure, calls, takenMs } = inspection.value;
   const owners = replicas.value ?? [];
   const reached = owners.filter(({ state }) => state === "same" || state === "behind");
   const repair = async () => {
-    const response = await read(name, String(reached.length), undefined).catch((error: Error) => error);
+    const response = await read(name, String(reached.length)).catch((error: Error) => error);
     setRepairFailure(
       response instanceof Error ? response : hasEnvelope(response) ? undefined : await refusalInResponse(response),
     );
@@ -63,7 +66,6 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
     again();
   };
   const isBehind = owners.some(({ state }) => state === "behind");
-  const settings = settingsOf(cluster, name.bucket);
   const copies = owners.length || copiesOf(settings.replication);
   const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
   const trace = {
@@ -166,23 +168,36 @@ function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: 
   </li>`;
 }
 
-function read({ bucket, key, sort }: KeyName, level: string, readRepair: "never" | undefined): Promise<Response> {
-  const query = queryOf({ r: level, sort, readRepair, merge: "never" });
+function read(
+  { bucket, key, sort }: KeyName,
+  level: string,
+  more: Readonly<Record<string, string>> = {},
+): Promise<Response> {
+  const query = queryOf({ r: level, sort, merge: "never", ...more });
   return send(`v1/buckets/${encodeURIComponent(bucket)}/keys64/${key64Of(key)}${query}`, {
     headers: { accept: ENVELOPE },
   });
 }
 
+async function readWithoutRepair(name: KeyName, level: string, asksTimes: boolean): Promise<Response> {
+  if (asksTimes) {
+    const response = await read(name, level, { readRepair: "never", written: "true" });
+    // A node before release 0.9.0 refuses the parameter.
+    if (response.status !== 400) return response;
+  }
+  return read(name, level, { readRepair: "never" });
+}
+
 /** A key without a value, or with several, has an envelope too. */
 const hasEnvelope = (response: Response) => response.headers.get("content-type")?.startsWith(ENVELOPE) === true;
 
-async function inspect(name: KeyName, level: string): Promise<Inspection> {
+async function inspect(name: KeyName, level: string, keepsSiblings: boolean): Promise<Inspection> {
   const path = `v1/replicas64/${encodeURIComponent(name.bucket)}/${key64Of(name.key)}${queryOf({ sort: name.sort })}`;
   const replicas: Inspection["replicas"] = await ask<ReplicasReport>(path).then(
     (report) => ({ value: report.replicas }),
     (error: Error) => ({ error }),
   );
-  const response = await read(name, level, "never");
+  const response = await readWithoutRepair(name, level, keepsSiblings);
   const about = { level, replicas, calls: callsOf(response.headers.get("server-timing")), takenMs: performance.now() };
   if (!hasEnvelope(response)) {
     const failure = await refusalInResponse(response);
@@ -190,7 +205,12 @@ async function inspect(name: KeyName, level: string): Promise<Inspection> {
     if (failure.status < 500) throw failure;
     return { ...about, stored: undefined, failure };
   }
-  void response.body?.cancel();
+  if (response.status === 300) {
+    const { siblings, context } = (await response.json()) as EnvelopeResponse;
+    if (siblings[0]?.written) return { ...about, stored: { contents: siblings, context }, failure: undefined };
+  } else {
+    void response.body?.cancel();
+  }
   return readStored(name, level).then(
     (stored) => ({ ...about, stored, failure: undefined }),
     (failure: Error) => ({ ...about, stored: undefined, failure }),
