@@ -92,6 +92,7 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 test("the data of a new project are still there after npm ci, and after murmur init", async () => {
   const output = await whileUp(() => npx(["put", "users", "ada", "1"], join(project, "src")));
   assert.match(output, /^acme-shop is up: 5 nodes$/m);
+  assert.match(output, /^Open http:\S+ in a browser for the dashboard\.$/m);
   assert.match(output, new RegExp(`^ +n1 +http://127.0.0.1:${ports[0]} `, "m"));
   assert.ok(output.includes(join(project, "data")), output);
   install("ci");

@@ -87,6 +87,8 @@ test("a node that dies is reported, and the others go on until they are stopped"
     (text) => text.includes(restart),
   );
   assert.equal((await cluster.get("n1", "users", "ada", "?r=ONE")).status, 404);
+  process.kill((ready[2] as Ready).pid, "SIGTERM");
+  await eventually(() => talk.includes("n3 has drained and stopped; the others go on. To start it again"));
   running.process.kill("SIGTERM");
   const { code, stderr } = await running.ended;
   assert.equal(code, 0);

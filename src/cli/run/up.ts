@@ -27,6 +27,8 @@ interface UpOptions {
 const STOP_GRACE_MS = 3000;
 /** After this time, the nodes that are still starting are named. */
 const START_EXPECTED_MS = 5000;
+/** How the process of a node ends that was asked to stop, as by `murmur drain` or SIGTERM. */
+const AFTER_DRAIN = "exit code 0";
 /** No way to quote JSON works in all shells of Windows. */
 const FIRST_VALUE = process.platform === "win32" ? "Lovelace" : '{"name":"Ada"}';
 
@@ -58,7 +60,7 @@ export async function up(options: UpOptions): Promise<ExitCode> {
   logs.showWarnings();
   await Promise.race([stopping.requested, watch(children, stopping, { config: path, data, json })]);
   await playground?.close();
-  if (!stopping.isRequested) throw new CommandFailure(EXIT.failure, "all nodes have stopped by themselves");
+  if (!stopping.isRequested) throw new CommandFailure(EXIT.failure, "all nodes have stopped");
   return stopping.finished();
 }
 
@@ -108,7 +110,7 @@ async function runningCluster(config: ClusterConfig, path: string | undefined): 
 
 /**
  * Reports each node that stops, with the command that starts it again. The other nodes go on. Resolves when all have
- * stopped by themselves.
+ * stopped, other than in the playground.
  */
 function watch(children: readonly NodeProcess[], stopping: Stopping, options: WordedOptions): Promise<void> {
   return new Promise((resolve) => {
@@ -117,7 +119,8 @@ function watch(children: readonly NodeProcess[], stopping: Stopping, options: Wo
         if (stopping.isRequested) return;
         if (child.wasKilled) return say(`${child.id} was stopped in the playground; you can start it again there`);
         const command = commandLine("node", [child.id], options);
-        say(`${child.id} has stopped by itself (${ending}); the others go on. To start it again: ${command}`);
+        const how = ending === AFTER_DRAIN ? "has drained and stopped" : `has stopped by itself (${ending})`;
+        say(`${child.id} ${how}; the others go on. To start it again: ${command}`);
         if (children.every(({ state, wasKilled }) => state === "down" && !wasKilled)) resolve();
       });
     }
@@ -149,8 +152,9 @@ function welcome(
   print(`  ${commandLine("put", ["users", "ada", FIRST_VALUE], { config: file })}`);
   print(`  ${commandLine("get", ["users", "ada"], { trace: true, config: file })}`);
   print(`  ${commandLine("status", [], { config: file })}`);
+  print(`\nOpen ${paint("bold", first.http)} in a browser for the dashboard.`);
   if (playground !== undefined) {
-    print(`\nOr open ${paint("bold", playground)} in a browser: a playground to break nodes in, and lessons.`);
+    print(`Or open ${paint("bold", playground)} in a browser: a playground to break nodes in, and lessons.`);
   }
   print("\nThe lines below are the nodes' logs. Ctrl-C stops all nodes.");
 }
