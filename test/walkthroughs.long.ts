@@ -18,13 +18,8 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { parse } from "yaml";
-import type { ClusterConfig } from "../src/core/config/cluster.js";
-import { computeLayout, type Layout, partitionOf } from "../src/core/ring/layout.js";
-import { layoutSpecOf } from "../src/core/ring/ring.js";
-import { loadClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { freePorts, releasePorts } from "../src/testing/processes.js";
 import type { ClusterOptions, TestCluster } from "../src/testing/start-cluster.js";
-import { tokenOf } from "../src/util/hash.js";
 import { murmur, start, temporaryFolder } from "./cli/harness.js";
 import { eventually } from "./eventually.js";
 import { pageText } from "./pages.js";
@@ -119,7 +114,7 @@ for (const page of WALKTHROUGHS) {
 /** Saves a cluster file, runs `murmur up` until all its nodes are ready, calls `use`, and presses Ctrl-C. */
 async function whileUp(file: string, text: string, use: () => Promise<void>): Promise<void> {
   writeFileSync(file, withPace(text, PATIENT));
-  const up = start(["up", "--json"], {}, dirname(file));
+  const up = start(["up", "--json", "--config", file], {}, dirname(file));
   let output = "";
   up.process.stdout?.on("data", (chunk: string) => {
     output += chunk;
@@ -139,7 +134,7 @@ async function whileUp(file: string, text: string, use: () => Promise<void>): Pr
   }
 }
 
-test("the README's cluster.yaml runs after npm start, reads at QUORUM but not at ALL with a node down, and loses no update", async (context) => {
+test("the README's commands print what it says and lose no update, and its cluster file runs after npm start", async (context) => {
   const ports = await freePorts(10);
   context.after(() => releasePorts(ports));
   const onFreePorts = (text: string) =>
@@ -152,20 +147,18 @@ test("the README's cluster.yaml runs after npm start, reads at QUORUM but not at
   const reader = new Reader(file);
   context.after(() => reader.leave());
 
-  await whileUp(file, onFreePorts(pageText("cluster.yaml")), () =>
-    reader.follow("program", "hello.mjs", codeOf("sample")),
-  );
-  await whileUp(file, codeOf("file"), async () => {
+  await whileUp(file, onFreePorts(pageText("cluster.yaml")), async () => {
     await reader.follow("program", "hello.mjs", codeOf("sample"));
     for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
     const { stdout } = await murmur(["conflicts", "--json", "--config", file]);
     assert.deepEqual(JSON.parse(stdout).conflicts, []);
+    assert.equal((await murmur(["get", "carts", "eve", "--config", file])).stdout, "book,pen");
   });
-});
 
-test("the node that the README stops is a replica of its key in the cluster of npm start too", () => {
-  const [, node = "", key = ""] = /murmur drain (\w+)\nnpx murmur get users (\w+)/.exec(pageText("README.md")) ?? [];
-  const config = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", import.meta.url))) as ClusterConfig;
-  const { owners, partitions } = computeLayout(undefined, layoutSpecOf(config)) as Layout;
-  assert.ok(owners[0]?.[partitionOf(partitions, tokenOf(Buffer.from(key)))]?.includes(node));
+  const ownName = all.find(([, action]) => action === "file")?.[2] ?? "";
+  assert.notEqual(ownName, "cluster.yaml", "the reader would overwrite a tracked file");
+  assert.ok(codeOf("up").includes(`--config ${ownName}`));
+  await whileUp(join(dirname(file), ownName), codeOf("file"), () =>
+    reader.follow("program", "hello.mjs", codeOf("sample")),
+  );
 });

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
+import { pageText } from "../pages.js";
 import { murmur, start, temporaryFolder } from "./harness.js";
 
 test("a lesson takes guesses, shows its requests, and leaves nothing behind", async () => {
@@ -22,6 +23,21 @@ test("a lesson takes guesses, shows its requests, and leaves nothing behind", as
   assert.match(stderr, /a guess is a number from 1 to 3/);
   assert.match(stdout, /Next: murmur lesson once\n$/);
   assert.deepEqual(readdirSync(folder), []);
+});
+
+test("the read repair of docs/concepts.md happens as that page shows it", async () => {
+  const [, name = "", lines = ""] =
+    /murmur lesson (\w+).*?```text\n(.*?)\n```/s.exec(pageText("docs/concepts.md")) ?? [];
+  const running = start(["lesson", name]);
+  running.process.stdin?.end();
+  const { code, stdout, stderr } = await running.ended;
+  assert.equal(code, 0, stderr);
+  const shown = lines.split("\n").map((line) => line.trim());
+  const printed = stdout.split("\n").map((line) => line.trim());
+  assert.deepEqual(
+    printed.filter((line) => shown.includes(line)),
+    shown,
+  );
 });
 
 test("without a name the lessons are listed, and a wrong name is corrected", async () => {
