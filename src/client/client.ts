@@ -65,6 +65,7 @@ import { learnNow } from "./requests/cluster-call.js";
 import type { Admission, Closable } from "./requests/deps.js";
 import { Drain } from "./requests/drain.js";
 import { OverloadErrors } from "./requests/overload-errors.js";
+import { PageTimes } from "./requests/page-times.js";
 import { PlainGets } from "./requests/plain-gets.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
@@ -213,6 +214,7 @@ export type {
   CompareOptions,
   CompareResult,
   Consistency,
+  CountCellsOptions,
   CreateOptions,
   DeleteCellsOptions,
   DeletedCells,
@@ -310,6 +312,7 @@ export class MurmurClient {
       learner: new RingLearner(knownNodes, limits, world, clock),
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
+      pageTimes: new PageTimes(limits),
       stats: { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 },
       plainGets: new PlainGets(world),
       contexts: new Contexts(limits.contextsMax, (bucket) => knownNodes.typeOf(bucket)),

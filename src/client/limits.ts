@@ -50,7 +50,7 @@ export const CLIENT_LIMITS = {
 
   /** A slow read is sent to a second node when the first exceeds its usual time, but not earlier than this. */
   hedgeMsMin: 2,
-  /** A slow read is sent to a second node after this time at the latest. */
+  /** A slow read of one key is sent to a second node after this time at the latest. */
   hedgeMsMax: 250,
   /** A slow read is sent to a second node after this time as long as the usual time of the first is unknown. */
   hedgeUnmeasuredMs: 50,

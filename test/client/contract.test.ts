@@ -103,6 +103,15 @@ const CALLS: Record<string, (episode: Episode) => Promise<void>> = {
     await real("rows").put(key, 1, { sort: "a" });
     assert.equal((await read(() => db.bucket("rows").range(key))).cells.length, 1);
   },
+  async "a range that is not hedged"({ db, key, read }) {
+    await real("rows").put(key, 1, { sort: "a" });
+    assert.equal((await read(() => db.bucket("rows").range(key, { hedge: "never" }))).cells.length, 1);
+    assert.equal(db.stats().hedgesSent, 0);
+  },
+  async countCells({ db, key, read }) {
+    await real("rows").put(key, 1, { sort: "a" });
+    assert.equal(await read(() => db.bucket("rows").countCells(key, { hedge: "p95" })), 1);
+  },
   async find({ db, key, read }) {
     await real("people").put(key, { name: key });
     assert.equal(

@@ -20,7 +20,7 @@ import {
   limitAfterTimeout,
   PAGE_ENTRIES_DEFAULT,
 } from "./entry-limit.js";
-import { allCells, listingCall, pagesOfKeys, untilAborted, warnOfBinaryKeys } from "./listing.js";
+import { allCells, isSmallLimit, listingCall, pagesOfKeys, untilAborted, warnOfBinaryKeys } from "./listing.js";
 import { getMany } from "./many-keys.js";
 
 type Entries<Value> = AsyncGenerator<Entry<Value>, void, undefined>;
@@ -44,12 +44,12 @@ async function* allEntries<Value>(
   signal: Abort,
 ): Entries<Value> {
   checkOptions("entries", options);
-  const { prefix, limit, consistency, r, timeoutMs, single } = options;
+  const { prefix, limit, consistency, r, hedge, timeoutMs, single } = options;
   const pages = new EntryPages<Value>(shared, bucket);
   let { after } = options;
   let last: Entry<Value> | undefined;
   do {
-    const rest = { prefix, after, limit, consistency, r, timeoutMs, single, signal };
+    const rest = { prefix, after, limit, consistency, r, hedge, timeoutMs, single, signal };
     const page = await pages.ask(rest);
     if (page === undefined) return yield* listAndRead(shared, bucket, rest, last);
     for (const entry of untilAborted(page.entries, signal)) {
@@ -75,12 +75,13 @@ class EntryPages<Value> {
 
   async ask(options: EntriesOptions): Promise<EntryPage<Value> | undefined> {
     const { shared, bucket, distance } = this;
-    if (options.limit !== undefined) return askForEntries(shared, bucket, options, distance);
+    if (options.limit !== undefined)
+      return askForEntries(shared, bucket, options, distance, isSmallLimit(options.limit));
 
     const { entries } = this.limit;
     const limit = entries < Math.min(PAGE_ENTRIES_DEFAULT, shared.nodeLimits.listKeys) ? entries : undefined;
     try {
-      const page = await askForEntries<Value>(shared, bucket, { ...options, limit }, distance);
+      const page = await askForEntries<Value>(shared, bucket, { ...options, limit }, distance, false);
       if (page !== undefined) this.limit = limitAfterPage(this.limit, page, options.timeoutMs ?? shared.timeoutMs);
       return page;
     } catch (error) {
@@ -104,14 +105,19 @@ class EntryPages<Value> {
   }
 }
 
-/** Returns undefined if the node can list only keys. */
+/** Returns undefined if the node can list only keys. A page that is sized to fill the link is never brief. */
 async function askForEntries<Value>(
   shared: ClientDeps,
   bucket: string,
   options: EntriesOptions,
   distance: WalkDistance,
+  isBrief: boolean,
 ): Promise<EntryPage<Value> | undefined> {
-  const call = { ...listingCall(shared, bucket, options, true), headers: Object.entries(distance.headers).flat() };
+  const call = {
+    ...listingCall(shared, bucket, options, true),
+    isBrief,
+    headers: Object.entries(distance.headers).flat(),
+  };
   const askedMs = shared.world.nowMs();
   const response = await askAny(shared, call, options).catch(unlessOfOldNode);
   if (response === undefined) return undefined;
@@ -165,8 +171,8 @@ async function* listAndRead<Value>(
   options: EntriesOptions,
   last: Entry<Value> | undefined,
 ): Entries<Value> {
-  const { consistency, r, timeoutMs, single, signal } = options;
-  const reading = { consistency, r, timeoutMs, single, signal };
+  const { consistency, r, hedge, timeoutMs, single, signal } = options;
+  const reading = { consistency, r, hedge, timeoutMs, single, signal };
   const { knownNodes } = shared;
   if (knownNodes.hasCells(bucket) === undefined) await learnBuckets(shared, reading);
   for await (const keys of pagesOfKeys("entries", shared, bucket, options)) {

@@ -22,6 +22,7 @@ import type {
   CellSelection,
   ChangeOptions,
   CompareOptions,
+  CountCellsOptions,
   CreateOptions,
   DeleteCellsOptions,
   DeleteOptions,
@@ -65,11 +66,12 @@ const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...C
 const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
 const PUT: Names<PutOptions> = { ...DELETE, ...UPDATE, ifAbsent: true };
 const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
+const COUNT_CELLS: Names<CountCellsOptions> = { ...CELLS, hedge: true };
 const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, after: true, limit: true };
-const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
-const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
+const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true, hedge: true };
+const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true, hedge: true };
 const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
-const FIND: Names<FindOptions> = { equal: true, ...RANGE, hedge: true };
+const FIND: Names<FindOptions> = { equal: true, ...RANGE };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
 const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
@@ -140,7 +142,7 @@ const TAKEN = {
   entries: ENTRIES,
   find: FIND,
   range: RANGE,
-  countCells: CELLS,
+  countCells: COUNT_CELLS,
   deleteCells: CELL_PAGE,
   deleteAllCells: CELLS,
   clearCells: CELLS,

@@ -7,6 +7,7 @@ import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import type { Subject } from "../tracing/subject.js";
 import type { AttemptFailure } from "./attempt-failure.js";
+import type { PageKind } from "./page-times.js";
 
 export interface ClientCall {
   /** A `key` call goes to a replica of its one key. A `bulk` call is a batch or a page, which any node can serve. */
@@ -16,6 +17,10 @@ export interface ClientCall {
   readonly replicas: readonly Endpoint[];
   /** Whether a `bulk` request goes to the first of these replicas, as one about a single key does. */
   readonly beginsAtReplica?: boolean;
+  /** Whether a `bulk` request is so little work that its time tells whether the node lags, as that of a `key` call does. */
+  readonly isBrief?: boolean | undefined;
+  /** The kind of a brief `bulk` read, whose usual time says when it is late. */
+  readonly page?: PageKind | undefined;
   /** Whether the request is sent to a second node as soon as the first is slower than usual. */
   readonly mayHedge: boolean;
   /** Whether each write has an idempotency key or a stamp, so that the call may be retried after an unknown outcome. */

@@ -15,6 +15,7 @@ import type { ClientLimits } from "../limits.js";
 import type { ClientWorld } from "../time/world.js";
 import type { ClientStats } from "../types/options.js";
 import type { Drain } from "./drain.js";
+import type { PageTimes } from "./page-times.js";
 
 /** A call under way that ends when the client is closed. */
 export interface Closable {
@@ -38,6 +39,7 @@ export interface RequestDeps extends Admission {
   readonly world: ClientWorld;
   readonly retries: TokenBucket;
   readonly hedges: TokenBucket;
+  readonly pageTimes: PageTimes;
   readonly stats: Record<keyof ClientStats, number>;
   readonly contexts: Contexts;
   readonly clock: ClusterClock;

@@ -14,6 +14,7 @@ import { checkOptions } from "../checks/option-checks.js";
 import { levelOfRequest } from "../cluster/local-levels.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../connection/messages.js";
+import { explainsItsTime } from "../connection/node-lag.js";
 import { type Explainer, promised } from "../errors.js";
 import { isTraced } from "../tracing/channels.js";
 import type { Consistency, GetOptions, GetResult } from "../types/options.js";
@@ -82,7 +83,7 @@ export class PlainGets {
     const replicas = knownNodes.replicasOf(name, key, keyBytes);
     // An operation tells the node which replica is late.
     if (replicas.length === 0 || replicas.some(isLate)) return undefined;
-    const endpoint = knownNodes.choose(replicas, NOT_TRIED);
+    const endpoint = knownNodes.choose(replicas, NOT_TRIED, "read");
     if (endpoint === undefined) return undefined;
     const nowMs = this.world.nowMs();
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
@@ -97,6 +98,7 @@ export class PlainGets {
     const result = get.send();
     if (result === undefined) return undefined;
 
+    endpoint.lag.onSent("read", nowMs);
     shared.retries.earn(limits.retryPercent);
     if (shared.mayHedge) shared.hedges.earn(limits.hedgePercent);
     get.lateAtMs = nowMs + waitMs;
@@ -222,6 +224,7 @@ class PlainGet implements HttpRequest {
     const { name, shared } = this.bucket;
     this.end();
     endpoint.recordOutcome(startedMs, outcome);
+    if (!explainsItsTime(outcome)) endpoint.lag.note("read", endpoint.lastLatencyMs, endpoint.respondedAtMs);
     inSession?.onResponse(outcome);
     const result = resultOf(outcome, endpoint.url);
     shared.contexts.onSeen({ bucket: name, key: this.key, sort: undefined }, result.context);

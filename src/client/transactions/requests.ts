@@ -209,9 +209,11 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
     const replicas = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];
     const what = { kind: "bulk", isWrite, replicas, mayHedge: false, isIdempotent: true, clock: undefined } as const;
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
+    const isContended = replicas.length > 0;
+    const isBrief = !isContended && keys.length <= SMALL_BATCH_ITEMS_MAX;
     begin(
       shared,
-      withFields(what, { beginsAtReplica: replicas.length > 0, waitsUntilMs, request, take, onFailed }),
+      withFields(what, { beginsAtReplica: isContended, isBrief, waitsUntilMs, request, take, onFailed }),
       bounds,
     );
   });

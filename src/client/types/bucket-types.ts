@@ -18,6 +18,7 @@ import type {
   ChangeResult,
   CompareOptions,
   CompareResult,
+  CountCellsOptions,
   CreateOptions,
   DeleteCellsOptions,
   DeletedCells,
@@ -261,7 +262,7 @@ export interface Bucket<Value = unknown, Input = Value> {
     options?: RangeOptions & Paged,
   ): AsyncGenerator<Cell<Read>, void, undefined>;
   /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all these cells to count them. */
-  countCells(key: string, options?: CellSelection): Promise<number>;
+  countCells(key: string, options?: CountCellsOptions): Promise<number>;
   /**
    * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the returned `next` as `after`, until
    * `next` is undefined, or call `deleteAllCells`.

@@ -386,7 +386,7 @@ export interface Paged {
 }
 
 /** Options of `keys` and `eachKey`. */
-export interface KeysOptions extends CallOptions {
+export interface KeysOptions extends CallOptions, Pick<GetOptions, "hedge"> {
   /** The most keys of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
   /** The `next` of the previous page. `null` and undefined ask for the first page. */
@@ -408,6 +408,9 @@ export interface CellSelection extends CallOptions {
   readonly prefix?: string | undefined;
 }
 
+/** Options of `countCells`. */
+export interface CountCellsOptions extends CellSelection, Pick<GetOptions, "hedge"> {}
+
 /** Options of `deleteCells`. */
 export interface DeleteCellsOptions extends CellSelection {
   /** The `next` of the previous page, and not a sort key. `null` and undefined ask for the first page. */
@@ -417,7 +420,7 @@ export interface DeleteCellsOptions extends CellSelection {
 }
 
 /** Options of `range` and `eachCell`. */
-export interface RangeOptions extends DeleteCellsOptions {
+export interface RangeOptions extends DeleteCellsOptions, Pick<GetOptions, "hedge"> {
   /** The `next` of the previous page, or a sort key, which is left out. `null` and undefined ask for the first page. */
   readonly after?: string | null | undefined;
   /** Begin with the last cell. `from` stays the lower bound and `to` the upper one. */

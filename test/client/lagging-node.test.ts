@@ -1,0 +1,320 @@
+/** How a client avoids a node that limps, and hedges small pages. Its connections and its time are simulated. */
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import type { MurmurClient, MurmurClientOptions } from "../../src/client/client.js";
+import {
+  type HttpOutcome,
+  type HttpRequest,
+  ordinaryResponse,
+  type Sent,
+} from "../../src/client/connection/messages.js";
+import { FORGOTTEN_MS, SMALL_BYTES_MAX } from "../../src/client/connection/node-lag.js";
+import { Pool } from "../../src/client/connection/pool.js";
+import { fraction, SeededRandom } from "../../src/util/seeded-random.js";
+import { Deadline } from "../eventually.js";
+import { SEED } from "../seed.js";
+import { SimWorld } from "./sim-world.js";
+
+const USUAL_MS = 3;
+const FAR_MS = 80;
+const LATE_MS = 400;
+const SLOW_MS = 100;
+const QUIET_GAP_MS = 250;
+const PARTITIONS = 256;
+const LARGE = "x".repeat(SMALL_BYTES_MAX + 1);
+
+interface Asked {
+  readonly node: string;
+  readonly path: string;
+  readonly isWrite: boolean;
+}
+
+type Call = (db: MurmurClient, key: string) => Promise<unknown>;
+type Done = (outcome: HttpOutcome) => void;
+
+const LATE = ({ node }: Asked) => (node === "n3" ? LATE_MS : 0);
+const HUNG_DISK = ({ node, isWrite }: Asked) => (node === "n3" && isWrite ? 60_000 : 0);
+
+/** A client in the east, and one node for each letter of `layout`, which is in the east or in the west. */
+class Scene {
+  readonly world = new SimWorld(new SeededRandom(SEED));
+  readonly db: MurmurClient;
+  /** The requests of the last `run`. */
+  asked: Asked[] = [];
+  delayOf: (asked: Asked) => number = () => 0;
+  headers: Record<string, string> = {};
+  padding = "";
+  private readonly ids: string[];
+  private calls = 0;
+
+  constructor(
+    context: TestContext,
+    private readonly layout = "eee",
+    options: Partial<MurmurClientOptions> = {},
+  ) {
+    this.ids = [...layout].map((_, index) => `n${index + 1}`);
+    const respond = this.respond.bind(this);
+    function send(this: { address: { host: string } }, request: HttpRequest | string, done: Done): Sent {
+      return respond(this.address.host, typeof request === "string" ? { path: request } : request, done);
+    }
+    const real = Object.getOwnPropertyDescriptors(Pool.prototype);
+    Object.assign(Pool.prototype, { send, sendInFrame: send, sendBulk: send, askOnNewConnection: send });
+    this.db = this.world.client({ nodes: this.ids.map((id) => `http://${id}:1`), ...options });
+    context.after(() => {
+      void this.db.close();
+      this.world.pass(60_000);
+      Object.defineProperties(Pool.prototype, real);
+    });
+  }
+
+  /** Begins a call every `gapMs`. Returns how many were slow, and when those began that have failed. */
+  async run(call: Call, count: number, gapMs = QUIET_GAP_MS): Promise<{ slow: number; failedAtMs: number[] }> {
+    const { world } = this;
+    const result = { slow: 0, failedAtMs: [] as number[] };
+    let open = count;
+    const begin = async (index: number) => {
+      if (index + 1 < count) world.after(gapMs, () => begin(index + 1));
+      const beganMs = world.nowMs();
+      await call(this.db, `k${this.calls++}`).catch(() => result.failedAtMs.push(index * gapMs));
+      if (world.nowMs() - beganMs > SLOW_MS) result.slow++;
+      open--;
+    };
+
+    this.asked = [];
+    world.after(gapMs, () => begin(0));
+    for (const deadline = new Deadline(); open > 0; deadline.check()) {
+      world.passToNextTimer();
+      // A transaction waits a turn before it commits.
+      await nextTurn().then(nextTurn);
+    }
+    return result;
+  }
+
+  async warmUp(call: Call): Promise<this> {
+    assert.deepEqual((await this.run(call, 30)).failedAtMs, []);
+    return this;
+  }
+
+  shareOf(id: string): number {
+    return this.asked.filter(({ node }) => node === id).length / this.asked.length;
+  }
+
+  private respond(node: string, { method = "GET", path = "", body }: Partial<HttpRequest>, done: Done): Sent {
+    const hasItems = path === "/v1/batch" || path === "/v1/transaction";
+    const { reads = [], writes = [] } = hasItems ? JSON.parse(Buffer.from(body ?? []).toString()) : {};
+    const asked = { node, path, isWrite: hasItems ? writes.length > 0 : method !== "GET" };
+    const results = [...reads.map(() => ({ status: 404 })), ...writes.map(() => ({ status: 204 }))];
+    const facts = this.factsAt(path);
+    if (facts === undefined) this.asked.push(asked);
+
+    const json = facts ?? {
+      value: 1,
+      keys: [],
+      entries: [],
+      cells: [],
+      items: [],
+      count: 0,
+      results,
+      padding: this.padding,
+    };
+    const headers = { "murmur-context": "AQ", "content-type": "application/json", ...this.headers };
+    const distanceMs = this.layout[this.ids.indexOf(node)] === "w" ? FAR_MS : 0;
+    const cancel = this.world.after(USUAL_MS + distanceMs + (facts ? 0 : this.delayOf(asked)), () =>
+      done(ordinaryResponse(200, headers, Buffer.from(JSON.stringify(json)))),
+    );
+    const destroy = () => {
+      cancel();
+      return true;
+    };
+    return { wasSent: true, isFramed: true, destroy, unref() {} };
+  }
+
+  private factsAt(path: string): object | undefined {
+    const { ids } = this;
+    const layout = { version: 1, digest: "1" };
+    if (path.startsWith("/health")) return { ready: true };
+    if (path.startsWith("/v1/ring")) {
+      const owners = Array.from({ length: PARTITIONS }, (_, at) =>
+        [0, 1, 2].map((step) => ids[(at + step) % ids.length]),
+      );
+      return { partitions: PARTITIONS, layout, placements: [{ replication: 3, owners }] };
+    }
+    if (!path.startsWith("/v1/cluster")) return undefined;
+    const nodes = ids.map((node, index) => ({ node, host: node, http: 1, datacenter: this.layout[index] }));
+    const buckets = [{ bucket: "hits", type: "counter", replication: 3 }];
+    return { layout, nodes, buckets, defaults: { type: "register", replication: 3 }, clockMs: this.world.wallMs() };
+  }
+}
+
+const get: Call = (db, key) => db.bucket("users").get(key);
+const put: Call = (db, key) => db.bucket("users").put(key, 1);
+const add: Call = (db, key) => db.bucket("hits").add(key, 1);
+const range: Call = (db, key) => db.bucket("rows").range(key);
+const transaction: Call = (db, key) =>
+  db.transaction(async (tx) => tx.put("jobs", key, (await tx.get("jobs", key)).found));
+const batch: Call = (db, key) => db.batch({ writes: [{ bucket: "users", key, value: 1 }] });
+const keysOf = (length: number) => Array.from({ length }, (_, index) => `k${index}`);
+
+const PAGES: Record<string, (db: MurmurClient, key: string, options?: { hedge: string }) => Promise<unknown>> = {
+  range: (db, key, options) => db.bucket("rows").range(key, options),
+  eachCell: (db, key, options) => db.bucket("rows").eachCell(key, options).next(),
+  countCells: (db, key, options) => db.bucket("rows").countCells(key, options),
+  keys: (db, _, options) => db.bucket("users").keys(options),
+  eachKey: (db, prefix, options) =>
+    db
+      .bucket("users")
+      .eachKey({ prefix, ...options })
+      .next(),
+  entries: (db, _, options) =>
+    db
+      .bucket("users")
+      .entries({ limit: 20, ...options })
+      .next(),
+  find: (db, _, options) => db.bucket("users").index("byName").find(options),
+  getMany: (db, _, options) => db.bucket("users").getMany(keysOf(40), options),
+};
+
+for (const [name, call] of Object.entries({ put, add, batch, transaction })) {
+  for (const [fault, delayOf] of Object.entries({ "a late node": LATE, "a hung disk": HUNG_DISK })) {
+    test(`${name}: a quiet client avoids ${fault}, and is back within a minute`, async (context) => {
+      const scene = await new Scene(context, "eeeee").warmUp(call);
+      scene.delayOf = delayOf;
+      const { slow, failedAtMs } = await scene.run(call, 120);
+      assert.ok(slow >= 1 && slow <= 2, `${slow} calls were slow`);
+      // This node does not hand an increment to another replica, so the one that finds the fault fails.
+      assert.equal(failedAtMs.length, call === add && delayOf === HUNG_DISK ? 1 : 0);
+
+      scene.delayOf = () => 0;
+      scene.world.pass(20_000);
+      await scene.run(call, 40);
+      assert.ok(scene.shareOf("n3") > 0.08);
+    });
+  }
+}
+
+test("quick reads do not bring writes back to a hung disk, and no increment is risked as a trial", async (context) => {
+  const mixed: Call = (db, key) => Promise.all([add(db, key), db.bucket("users").getMany(keysOf(30))]);
+  const scene = await new Scene(context).warmUp(mixed);
+  scene.delayOf = HUNG_DISK;
+  await scene.run(mixed, 12);
+  assert.deepEqual(await scene.run(mixed, 700, 40), { slow: 0, failedAtMs: [] });
+  assert.ok(scene.shareOf("n3") > 0, "reads have returned");
+});
+
+test("writes avoid a node that reads have found late", async (context) => {
+  const scene = await new Scene(context).warmUp(get);
+  scene.delayOf = LATE;
+  assert.equal((await scene.run(get, 20)).slow, 0);
+  assert.equal((await scene.run(put, 40)).slow, 0);
+});
+
+test("a busy client tries a late node with single writes, and is back within seconds", async (context) => {
+  const scene = await new Scene(context).warmUp(put);
+  scene.delayOf = LATE;
+  await scene.run(put, 500, 1);
+  assert.equal((await scene.run(put, 3000, 1)).slow, 1);
+  assert.equal(scene.asked.length, 3000, "no write is sent twice");
+
+  scene.delayOf = () => 0;
+  await scene.run(put, 3000, 1);
+  await scene.run(put, 300, 1);
+  assert.ok(scene.shareOf("n3") > 0.25);
+});
+
+test("under full load the shares stay level, and pages leave the budget of hedges alone", async (context) => {
+  const mixed: Call = (db, key) => Promise.all([put(db, key), range(db, key)]);
+  const random = new SeededRandom(SEED);
+  const scene = new Scene(context);
+  scene.delayOf = ({ isWrite }) => Math.round((isWrite ? -15 : -40) * Math.log(1 - fraction(random)));
+  await scene.warmUp(mixed);
+  await scene.run(mixed, 2000, 1);
+  for (const id of ["n1", "n2", "n3"]) assert.ok(scene.shareOf(id) > 0.27, `${id} has ${scene.shareOf(id)}`);
+  assert.ok(scene.db.stats().hedgesSent < 40);
+});
+
+test("distance is no lag, but a node lags behind those of its datacenter", async (context) => {
+  const scene = await new Scene(context, "ewewew").warmUp(batch);
+  await scene.run(batch, 60);
+  assert.equal(scene.shareOf("n2"), 1 / 6);
+  scene.delayOf = ({ node }) => (node === "n2" ? LATE_MS : 0);
+  assert.equal((await scene.run(batch, 60)).slow, 1);
+});
+
+test("a client stays in its datacenter, however slow the nodes there are", async (context) => {
+  const scene = await new Scene(context, "ewew", { datacenter: "e" }).warmUp(put);
+  scene.delayOf = LATE;
+  assert.equal((await scene.run(put, 60)).slow, 1);
+  scene.delayOf = ({ node }) => (node === "n1" || node === "n3" ? LATE_MS : 0);
+  await scene.run(put, 60);
+  assert.equal(scene.shareOf("n2") + scene.shareOf("n4"), 0);
+  assert.ok(scene.shareOf("n3") > 0.25, "no node lags if all are slow");
+});
+
+const EXCUSES: Record<string, [Call, Partial<Scene>?, Partial<MurmurClientOptions>?]> = {
+  "a large value that is written": [(db, key) => db.bucket("users").put(key, LARGE)],
+  "a large value that is read": [get, { padding: LARGE }],
+  "a large page": [(db, key) => db.bucket("rows").range(key, { limit: 500 })],
+  "a wait for a turn": [put, { headers: { "murmur-turn": "now" } }],
+  "a wait in the background queue": [put, {}, { priority: "background" }],
+};
+
+for (const [name, [call, changes, options]] of Object.entries(EXCUSES)) {
+  test(`${name} does not make a node slow`, async (context) => {
+    const scene = await new Scene(context, "eee", options).warmUp(put);
+    Object.assign(scene, { delayOf: LATE, ...changes });
+    await scene.run(call, 40, 2 * LATE_MS);
+    assert.ok(scene.shareOf("n3") > 0.15);
+  });
+}
+
+test("a read that waits for a lock at each node makes none of them slow", async (context) => {
+  const scene = await new Scene(context, "eeeee").warmUp(range);
+  scene.delayOf = () => LATE_MS;
+  await scene.run(range, 1);
+  assert.equal(scene.asked.length, 2, "a page gets one hedge");
+  scene.delayOf = () => 0;
+  await scene.run(range, 5);
+  assert.equal(new Set(scene.asked.map(({ node }) => node)).size, 5);
+});
+
+for (const [name, call] of Object.entries(PAGES)) {
+  test(`${name} is hedged, unless it has hedge: never`, async (context) => {
+    const scene = await new Scene(context).warmUp(call);
+    scene.delayOf = LATE;
+    assert.deepEqual(await scene.run(call, 30), { slow: 0, failedAtMs: [] });
+    assert.equal(scene.db.stats().hedgesWon, 1);
+
+    scene.world.pass(FORGOTTEN_MS);
+    assert.equal((await scene.run((db, key) => call(db, key, { hedge: "never" }), 30)).slow, 1);
+    assert.equal(scene.db.stats().hedgesSent, 1);
+    assert.ok(scene.asked.every(({ path }) => path === "/v1/batch" || path.includes("hedge=never")));
+  });
+}
+
+const UNHEDGED: Record<string, [Call, Partial<MurmurClientOptions>?]> = {
+  "a large range": [(db, key) => db.bucket("rows").range(key, { limit: 101 })],
+  "a default page of entries": [(db) => db.bucket("users").entries().next()],
+  "a large getMany": [(db) => db.bucket("users").getMany(keysOf(101))],
+  "the read of a transaction": [transaction],
+  "a batch with a write": [batch],
+  "a range in the background": [range, { priority: "background" }],
+  "a range of a client with hedge: never": [range, { hedge: "never" }],
+};
+
+for (const [name, [call, options]] of Object.entries(UNHEDGED)) {
+  test(`${name} is not hedged`, async (context) => {
+    const scene = await new Scene(context, "eee", options).warmUp(call);
+    scene.delayOf = LATE;
+    assert.ok((await scene.run(call, 6)).slow > 0);
+    assert.equal(scene.db.stats().hedgesSent + scene.db.stats().retries, 0);
+  });
+}
+
+test("without a budget of hedges, a page is still repeated before its deadline", async (context) => {
+  const scene = await new Scene(context, "eee", { limits: { hedgeTokensMax: 0 } }).warmUp(range);
+  scene.delayOf = ({ node }) => (node === "n3" ? 60_000 : 0);
+  assert.deepEqual(await scene.run(range, 6), { slow: 1, failedAtMs: [] });
+  assert.equal(scene.db.stats().retries, 1);
+});
