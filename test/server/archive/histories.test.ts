@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { instantText, lastArrivedCutMs } from "../../../src/cli/stores/as-of.js";
 import type { Leftover } from "../../../src/cli/stores/leftovers.js";
 import { encodeFile, markRecord, pathOf, runsIn } from "../../../src/server/archive/files.js";
 import { forksIn, type History, relationOf } from "../../../src/server/archive/histories.js";
@@ -34,11 +35,16 @@ async function listOf(
 }
 
 /** Restores second 30 into other stores, and starts these with the cluster's name and archive. */
-async function startDrill(cluster: ArchivedCluster): Promise<ArchivedNode[]> {
+async function startDrill(
+  cluster: ArchivedCluster,
+  ids: readonly string[] = ["n1", "n2", "n3"],
+  backups: readonly string[] = [],
+): Promise<ArchivedNode[]> {
   const data = temporaryFolder();
-  const { code, stderr } = await murmur(["restore", "--as-of", timeAt(30), "--data", data, "--config", cluster.file]);
+  const words = ["restore", ...backups, "--as-of", timeAt(30), "--data", data, "--config", cluster.file];
+  const { code, stderr } = await murmur(words);
   assert.equal(code, 0, stderr);
-  const drill = cluster.nodes.map(({ id }) => new ArchivedNode(cluster, id, data));
+  const drill = ids.map((id) => new ArchivedNode(cluster, id, data));
   cluster.copies = drill;
   for (const node of drill) node.start();
   for (const node of drill) await node.backUpItself();
@@ -139,6 +145,60 @@ test("a drill that outlives production does not become latest, even in a later r
   await cluster.runTo(90);
   for (const time of ["latest", 90] as const) await assertRefused(cluster.export(time, "--force"), /two histories/);
   assert.equal(cluster.periods(), "20-30");
+});
+
+/** From second 45 on, a second store of each of these nodes writes beside the first, and each has a value of its own. */
+async function forked(context: TestContext, ids: readonly string[]): Promise<ArchivedCluster> {
+  const cluster = new ArchivedCluster("7d");
+  context.after(() => cluster.stop());
+  await cluster.start();
+  await cluster.put("a", "1");
+  await cluster.runTo(45);
+  await startDrill(cluster, ids, [cluster.dir]);
+  await cluster.put(
+    "first",
+    "1",
+    cluster.nodes.filter(({ id }) => ids.includes(id)),
+  );
+  await cluster.put("b", "2");
+  await cluster.runTo(80);
+  return cluster;
+}
+
+test("both histories of one node are left out, with a warning, where the other nodes suffice", async (context) => {
+  const cluster = await forked(context, ["n3"]);
+  assert.equal(cluster.periods(), "20-80");
+  assert.doesNotMatch((await cluster.export(40)).stderr, /warning/);
+  for (const time of [60, "latest"] as const) assert.equal(await cluster.values(time), "a=1 b=2");
+  assert.equal(await cluster.values(60, "--force"), "a=1 b=2");
+  const place = ["--data", temporaryFolder(), "--config", cluster.file];
+  const restored = await murmur(["restore", cluster.dir, "--as-of", "latest", ...place]);
+  assert.match(restored.stderr, /warning: the archive of n3 is left out: it has two histories/);
+  assert.equal(restored.code, 0);
+
+  // The last file of a store that stops ends at the next cut, for which a rewind must wait for the others.
+  await cluster.copies[0]?.stop();
+  assert.equal(await cluster.values("latest"), "a=1 b=2");
+  assert.equal(instantText(lastArrivedCutMs(cluster.dir, "users", { config: cluster.file })), timeAt(80));
+});
+
+test("a fork is refused beside a second one, a gap or a damaged file, also with --force", async (context) => {
+  const twoForks = await forked(context, ["n2", "n3"]);
+  const gap = await forked(context, ["n3"]);
+  await gap.nodes[1].kill();
+  await gap.runTo(160);
+  const damaged = await forked(context, ["n3"]);
+  writeFileSync(damaged.nodes[1].files().at(-2) as string, "damaged");
+  assert.deepEqual([twoForks.periods(), gap.periods()], ["20-40", "20-80"]);
+
+  for (const [cluster, seconds] of [
+    [twoForks, 60],
+    [gap, 90],
+    [damaged, 80],
+  ] as const)
+    for (const time of [seconds, "latest"] as const)
+      for (const words of [[], ["--force"]])
+        await assertRefused(cluster.export(time, ...words), /archive has two histories/);
 });
 
 test("--archive needs --source beside a copy, but not beside an unrelated cluster", async (context) => {
