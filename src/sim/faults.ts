@@ -171,6 +171,7 @@ export class Faults {
       this.failReads(node, 0);
       if (node === this.dead) continue;
       if (!cluster.runs(node)) this.start(node);
+      cluster.storage(node).delaySyncs(0);
       this.setClockRight(node);
     }
   }
@@ -206,6 +207,9 @@ export class Faults {
         return true;
       case "reads":
         return this.failReads(node, fault.failRate);
+      case "syncs":
+        if (cluster.runs(node)) cluster.storage(node).delaySyncs(fault.delayMs);
+        return cluster.runs(node);
       case "copy":
         cluster.disk(node).copy();
         return true;
@@ -219,7 +223,7 @@ export class Faults {
   }
 
   private applyToRunning(
-    fault: Exclude<FaultOfNode, { kind: "slow" | "disk" | "reads" | "copy" | "start" }>,
+    fault: Exclude<FaultOfNode, { kind: "slow" | "disk" | "reads" | "syncs" | "copy" | "start" }>,
     node: NodeId,
   ): boolean {
     switch (fault.kind) {
@@ -384,6 +388,8 @@ function isHarmless(fault: Fault): boolean {
       return fault.groups === 0;
     case "reads":
       return fault.failRate === 0;
+    case "syncs":
+      return fault.delayMs === 0;
     case "busy":
       return fault.msPerFrame === 0;
     default:

@@ -103,12 +103,22 @@ const KINDS: readonly (readonly [name: string, draw: Draw])[] = [
   ["overload", repeatedly(6 * SECOND_MS, overload)],
 ];
 
+/** The kinds that `drawLimpingDisks` draws. A hung sync ends only when its fault does. */
+const LIMPING_KINDS: typeof KINDS = [
+  ["slow syncs", repeatedly(8 * SECOND_MS, delayedSyncs([100, 500]))],
+  ["hung syncs", repeatedly(10 * SECOND_MS, delayedSyncs([MINUTE_MS]))],
+];
+
 /** The kind of fault that cuts off a datacenter. It is drawn in draw.ts, for clusters with several. */
 export const DATACENTER_CUT = "datacenter cut";
 /** The kind of fault that flips bits of keys. It is drawn in draw-rot.ts. */
 export const ROTTEN_KEYS = "rotten keys";
 
-export const FAULT_KINDS: readonly string[] = [...KINDS.map(([name]) => name), DATACENTER_CUT, ROTTEN_KEYS];
+export const FAULT_KINDS: readonly string[] = [
+  ...[...KINDS, ...LIMPING_KINDS].map(([name]) => name),
+  DATACENTER_CUT,
+  ROTTEN_KEYS,
+];
 
 /** The kind of fault in which a member dies for good, only in runs that change the layout: see draw-layouts.ts. */
 export const DEAD_MEMBER = "dead member";
@@ -146,6 +156,18 @@ export function drawFaults(
   const excluded = happens(random, 0.5) ? ["damage"] : LOSING_KINDS.filter((name) => name !== "damage");
   const rots = drawn.some(([name]) => name === "damage");
   const enabled = drawn.filter(([name]) => !rots || !excluded.includes(name));
+  const faults = enabled.flatMap(([name, draw]) => stepsOf(draw(random, shape, durationMs), name));
+  return { swarm: enabled.map(([name]) => name), faults };
+}
+
+/** Draws slow and hung syncs, which share this chance. */
+export function drawLimpingDisks(
+  random: Random,
+  shape: Shape,
+  durationMs: number,
+  chance: number,
+): { swarm: string[]; faults: ScriptStep[] } {
+  const enabled = LIMPING_KINDS.filter(() => happens(random, chance / LIMPING_KINDS.length));
   const faults = enabled.flatMap(([name, draw]) => stepsOf(draw(random, shape, durationMs), name));
   return { swarm: enabled.map(([name]) => name), faults };
 }
@@ -304,6 +326,16 @@ function disk(random: Random, { nodes }: Shape, atMs: number): FaultAt[] {
     { atMs, kind: "disk", node, groups: between(random, 1, 20), error },
     { atMs: atMs + between(random, 100, 3000), kind: "disk", node, groups: 0, error },
   ];
+}
+
+function delayedSyncs(delaysMs: readonly number[]): Strike {
+  return (random, { nodes }, atMs) => {
+    const node = below(random, nodes);
+    return [
+      { atMs, kind: "syncs", node, delayMs: pick(random, delaysMs) },
+      { atMs: atMs + between(random, 500, 8000), kind: "syncs", node, delayMs: 0 },
+    ];
+  };
 }
 
 /** One node's disk fails some of its reads for a while. */

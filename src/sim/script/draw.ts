@@ -23,6 +23,7 @@ import { withAgreedClients, withDrops, withFeeds, withIndex, withSessions } from
 import {
   DATACENTER_CUT,
   drawFaults,
+  drawLimpingDisks,
   type FaultAt,
   linksAround,
   nodesOf,
@@ -65,9 +66,10 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
     : between(random, 8 * SECOND_MS, 30 * SECOND_MS);
   const drawnFaults = drawFaults(random.fork("faults"), shape, durationMs, FAULT_CHANCE);
   const cuts = drawDatacenterCuts(random.fork("datacenter cuts"), shape, durationMs, FAULT_CHANCE);
+  const limping = drawLimpingDisks(random.fork("limping disks"), shape, durationMs, FAULT_CHANCE);
   const usual = {
-    swarm: cuts.length === 0 ? drawnFaults.swarm : [...drawnFaults.swarm, DATACENTER_CUT],
-    faults: [...drawnFaults.faults, ...cuts],
+    swarm: [...drawnFaults.swarm, ...limping.swarm, ...(cuts.length === 0 ? [] : [DATACENTER_CUT])],
+    faults: [...drawnFaults.faults, ...limping.faults, ...cuts],
   };
   const single = drawOperations(random.fork("operations"), shape, durationMs, usual.swarm.includes("overload"));
   const operations = withCrowds(random.fork("crowds"), shape, single);

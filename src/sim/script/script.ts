@@ -108,6 +108,8 @@ export type Fault =
   | { readonly kind: "jump"; readonly node: number; readonly byMs: number }
   /** The next `groups` commits fail; 0: the disk works again. */
   | { readonly kind: "disk"; readonly node: number; readonly groups: number; readonly error: StorageError["kind"] }
+  /** Each sync of the running process takes `delayMs` longer; 0: the disk is quick again. */
+  | { readonly kind: "syncs"; readonly node: number; readonly delayMs: number }
   /** The share `failRate` of the reads fails. */
   | { readonly kind: "reads"; readonly node: number; readonly failRate: number }
   /** Each process needs `msPerFrame` for each frame. */
