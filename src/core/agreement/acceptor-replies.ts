@@ -2,6 +2,7 @@
  * What proposers and readers take from the reply of an acceptor.
  */
 
+import { refusalText } from "../coordinator/circuit-breaker.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import type { AgreementReply, AgreementResponse, AgreementStatus } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
@@ -22,7 +23,7 @@ const REASONS: Readonly<Record<AgreementStatus, string>> = {
 
 export function reasonOf(response: AgreementResponse | undefined, reply: AgreementReply | Refused | undefined): string {
   if (response !== undefined) return REASONS[response.status];
-  return reply?.kind === "refused" ? `refused (${reply.reason})` : "did not answer";
+  return reply?.kind === "refused" ? refusalText(reply) : "did not answer";
 }
 
 /**

@@ -319,7 +319,11 @@ class AgreedWrite {
   private get needsId(): boolean {
     const { id, op, condition } = this.wanted;
     if (id !== undefined || (op?.kind === "delete" && condition.kind === "always")) return false;
-    return this.deps.agreement.lastProposers.expectsTakeovers(bucketIn(this.place.storageKey));
+    const { agreement, replicaLag } = this.deps;
+    // Coordinators do not all notice a lag at the same moment.
+    const first = this.place.replicas[0]?.node;
+    if (first !== undefined && replicaLag.isSuspect(first)) return true;
+    return agreement.lastProposers.expectsTakeovers(bucketIn(this.place.storageKey));
   }
 
   private waitFor(lock: Slot, version: Stamp): void {

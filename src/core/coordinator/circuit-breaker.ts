@@ -1,6 +1,6 @@
 /**
  * A circuit breaker for each peer (Nygard, Release It!, 2007): after several failures in a row a peer gets no requests
- * for a while, and counts as down.
+ * for a while. It is *skipped*, and counts toward no level.
  *
  * Membership cannot replace it: a peer whose disk hangs, or that is overloaded, still responds to every ping. The
  * ranking by latency (replica-latency.ts) cannot either: it asks other replicas first, but a write goes to all
@@ -11,11 +11,16 @@
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
-import { isOverload, type Refused, traitsOf } from "../rpc/messages.js";
+import { isOverload, type Refused, type Request, traitsOf } from "../rpc/messages.js";
 import type { RpcCall } from "../rpc/rpc.js";
+import { neededDisk } from "./replica-lag.js";
+import { isAgreedRead } from "./replica-latency.js";
 
-/** Reads and writes have circuits of their own, because a peer whose disk hangs may still respond to every read. */
-const WORKS = ["read", "write"] as const;
+/**
+ * Each kind of work has a circuit of its own. A peer whose disk hangs may still respond to every read, and to the
+ * proposals and promises of consensus.
+ */
+const WORKS = ["read", "write", "consensus"] as const;
 type Work = (typeof WORKS)[number];
 
 interface Circuit {
@@ -42,7 +47,13 @@ const JITTER = 0.3;
  * coordinators try the peer again at the same moment.
  */
 export class CircuitBreaker {
-  private readonly circuits: Readonly<Record<Work, Map<NodeId, Circuit>>> = { read: new Map(), write: new Map() };
+  private readonly circuits: Readonly<Record<Work, Map<NodeId, Circuit>>> = {
+    read: new Map(),
+    write: new Map(),
+    consensus: new Map(),
+  };
+  /** No circuit is open after this time, which spares each request of a healthy cluster the lookups. */
+  private anyOpenUntilMs = 0;
 
   constructor(
     private readonly limits: Pick<Limits, "breakerOpenMs" | "breakerOpenMsMax">,
@@ -51,8 +62,9 @@ export class CircuitBreaker {
 
   /** Whether the peer gets no requests: it is enough that one of its circuits is open. */
   isOpen(node: NodeId, nowMs: number): boolean {
-    const { read, write } = this.circuits;
-    return nowMs < (read.get(node)?.openUntilMs ?? 0) || nowMs < (write.get(node)?.openUntilMs ?? 0);
+    if (nowMs >= this.anyOpenUntilMs) return false;
+    for (const work of WORKS) if (nowMs < this.circuitOf(node, work).openUntilMs) return true;
+    return false;
   }
 
   /** The peer has responded. Returns whether that closed its circuit. */
@@ -81,6 +93,7 @@ export class CircuitBreaker {
     const openMs = Math.min(breakerOpenMsMax, breakerOpenMs * 2 ** circuit.openings);
     circuit.openings++;
     circuit.openUntilMs = nowMs + jitter(this.random, openMs, JITTER);
+    this.anyOpenUntilMs = Math.max(this.anyOpenUntilMs, circuit.openUntilMs);
     circuit.judgedMs = nowMs;
     return true;
   }
@@ -118,6 +131,19 @@ interface CircuitBreakerHost {
 const OPEN: Refused = { kind: "refused", reason: "overloaded" };
 const NO_CANCEL = () => {};
 
+/** What an error says after the name of a replica that was not asked. */
+export const SKIPPED = "is skipped after repeated timeouts or refusals";
+
+/** What an error says after the name of a replica whose call has ended in a refusal. */
+export function refusalText(reply: Refused): string {
+  return reply === OPEN ? SKIPPED : `refused (${reply.reason})`;
+}
+
+function workOf(request: Request): Work {
+  if (!traitsOf(request).writes || isAgreedRead(request)) return "read";
+  return request.kind === "prepare" || request.kind === "propose" ? "consensus" : "write";
+}
+
 /**
  * Refuses requests at once, without sending them, while the peer's circuit is open. Then a write becomes a hint, and a
  * read asks a spare replica.
@@ -141,14 +167,16 @@ export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBre
       later(() => onReply(OPEN));
       return NO_CANCEL;
     }
-    const work = traitsOf(request).writes ? "write" : "read";
+    const work = workOf(request);
     return call(to, request, timeoutMs, (reply) => {
       if (reply === undefined) {
         // Silence for a short time does not mean that the peer has a problem.
         if (timeoutMs >= limits.breakerPatienceMs) onFailed(to, work, askedMs);
-      } else if (!isOverload(reply)) onResponded(to, work);
+      } else if (!isOverload(reply)) {
+        if (work !== "write" || neededDisk(reply)) onResponded(to, work);
+      }
       // An overloaded peer refuses reads first, to have time for writes. So a refused read must not stop the writes.
-      else if (work === "write") onFailed(to, work, clock.nowMs());
+      else if (work !== "read") onFailed(to, work, clock.nowMs());
       onReply(reply);
     });
   };

@@ -11,7 +11,7 @@
  *
  * A bad relay must not make a write fail. A replica with a late response is sent the write directly, and at once if the
  * relay refused; to merge a write twice does no harm. A relay that was silent, or did not forward, is not chosen for a
- * while. If no relay is up, all replicas are asked directly.
+ * while, nor is one that lags. If no relay is up, all replicas are asked directly.
  */
 
 import { Quantiles } from "../../util/quantile.js";
@@ -22,6 +22,7 @@ import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { Entry, Merge, MergeReply, Refused, Request } from "../rpc/messages.js";
 import type { Rpc, RpcCall } from "../rpc/rpc.js";
+import type { ReplicaLag } from "./replica-lag.js";
 
 type Reply = MergeReply | Refused | undefined;
 
@@ -174,6 +175,7 @@ interface RelayHost {
   >;
   readonly ring: { datacenterOf(node: NodeId): string };
   readonly isAlive: (node: NodeId) => boolean;
+  readonly replicaLag: Pick<ReplicaLag, "lags">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (callback: () => void) => void;
 }
@@ -257,10 +259,10 @@ class Relays {
 
   /** A random one of the replicas that may be chosen, because a relay has more work than the others. */
   private relayAmong(alive: readonly TrackedCall[]): NodeId | undefined {
-    const { clock, limits, random } = this.host;
+    const { clock, limits, random, replicaLag } = this.host;
     if (alive.length < limits.relayPeersMin) return undefined;
     const nowMs = clock.nowMs();
-    const eligible = alive.filter(({ to }) => (this.avoidedUntilMs.get(to) ?? 0) <= nowMs);
+    const eligible = alive.filter(({ to }) => (this.avoidedUntilMs.get(to) ?? 0) <= nowMs && !replicaLag.lags(to));
     return eligible.length === 0 ? undefined : eligible[below(random, eligible.length)]?.to;
   }
 

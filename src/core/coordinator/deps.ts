@@ -16,6 +16,7 @@ import type { Topology } from "../ring/topology.js";
 import type { RpcCall } from "../rpc/rpc.js";
 import type { Copies } from "./batching/waiting-copies.js";
 import type { LostUpdates } from "./diagnostics/lost-updates.js";
+import type { ReplicaLag } from "./replica-lag.js";
 import type { Latencies } from "./replica-latency.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "./requests.js";
 import type { DeadCells } from "./rows/dead-cells.js";
@@ -59,6 +60,7 @@ export interface CoordinatorDeps {
   readonly entryAges: EntryAges;
   readonly collections: Pick<CollectionCache, "expected" | "stateOf">;
   readonly latencies: Latencies;
+  readonly replicaLag: ReplicaLag;
   /** The distance of a node, without its load; see core/membership/round-trips.ts. */
   readonly roundTripMsTo: (node: NodeId) => number;
   /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
@@ -72,6 +74,8 @@ export interface CoordinatorDeps {
   /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly isAlive: (node: NodeId) => boolean;
+  /** Whether a node is up, and counts as not alive only because its circuit breaker is open. */
+  readonly isSkipped?: (node: NodeId) => boolean;
   /** Whether a node is this one, or is connected and has named this ability. */
   readonly can: (node: NodeId, ability: Ability) => boolean;
   /** Partitions whose replicas all had their disks replaced at once: a missing key may have existed there. */

@@ -42,12 +42,18 @@ export function locateRecord(deps: CoordinatorDeps, storageKey: Uint8Array, late
   const { ring } = deps;
   const nowMs = deps.clock.nowMs();
   const canHedge = deps.budget.canSpend;
-  const replicaOf = (node: NodeId) => ({
-    node,
-    datacenter: ring.datacenterOf(node),
-    alive: deps.isAlive(node),
-    avoided: node !== deps.self && (node === lateNode || deps.latencies.isAvoided(node, nowMs, canHedge)),
-  });
+  const replicaOf = (node: NodeId): ReplicaNode => {
+    const alive = deps.isAlive(node);
+    const isLate = node !== deps.self && (node === lateNode || deps.latencies.isAvoided(node, nowMs, canHedge));
+    return {
+      node,
+      datacenter: ring.datacenterOf(node),
+      alive,
+      skipped: !alive && deps.isSkipped?.(node) === true,
+      // A replica with a slow disk responds quickly, but is stale, and the read would have to wait for its repair.
+      avoided: isLate || deps.replicaLag.limps(node, nowMs),
+    };
+  };
 
   const [asked = [], other] = ring.writeReplicaSetsOf(
     placementIn(storageKey),

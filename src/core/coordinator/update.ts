@@ -29,6 +29,7 @@ import { hereOf } from "./locate.js";
 import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./quorum.js";
 import { readState } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
+import { withLast } from "./replica-lag.js";
 import { type FailureKind, type MergedState, ownStampOf, type WriteRequest } from "./requests.js";
 
 interface UpdateHost {
@@ -49,6 +50,7 @@ type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | R
 
 /**
  * Finds one replica that makes the change: this node if it is a ready replica, otherwise the nearest one that is up.
+ * A replica that lags is asked last, even if it is this node (replica-lag.ts).
  *
  * If a replica replies that it did nothing, the next one is asked. A silent replica may have made the change. Then no
  * other is asked, because a change that is made twice counts twice, and the client is told that the outcome is unknown.
@@ -75,9 +77,7 @@ export class UpdatePath {
     private readonly calls: ReplicaCalls,
     private readonly host: UpdateHost,
   ) {
-    const inOrder =
-      request.op.kind === "edit-redis" ? replicasForRedis(deps, replicas) : ranked(replicas, hereOf(deps));
-    this.candidates = inOrder.filter(({ alive }) => alive).map(({ node }) => node);
+    this.candidates = candidatesFor(deps, request, replicas);
   }
 
   /** Whether a replica may have made the change. */
@@ -271,6 +271,25 @@ export class UpdatePath {
 const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 /** A read that a change can do without gets this share of its time. */
 const OPTIONAL_READ_SHARE = 0.25;
+/** A key's first change waits for this share of `mintReadMs` for a replica that lags. */
+const LAGGING_READ_SHARE = 0.1;
+
+/** The replicas that may make a change, in the order in which they are asked. */
+function candidatesFor(deps: CoordinatorDeps, { op, level }: WriteRequest, replicas: readonly ReplicaNode[]): NodeId[] {
+  const { replicaLag, ring } = deps;
+  const here = hereOf(deps);
+  const isRedis = op.kind === "edit-redis";
+  const inOrder = isRedis ? replicasForRedis(deps, replicas) : ranked(replicas, here);
+  const nodes = inOrder.filter(({ alive }) => alive).map(({ node }) => node);
+
+  // Coordinators differ on who is merely slow, and two replicas would give two callers of INCR the same number.
+  const isBehind = (node: NodeId): boolean => (isRedis ? replicaLag.hangs(node) : replicaLag.lags(node));
+  if (!nodes.some(isBehind)) return nodes;
+
+  // A local level gains nothing from a replica in another datacenter.
+  const isLocal = level === "LOCAL_ONE" || level === "LOCAL_QUORUM";
+  return withLast(nodes, (node) => isBehind(node) || (isLocal && ring.datacenterOf(node) !== here.datacenter));
+}
 
 /**
  * The connected replicas in preference order, those of this datacenter first. Redis' clients rely on results such as
@@ -313,6 +332,7 @@ interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
  *
  * A silent replica must not block new keys for long. After `mintReadMs` a majority, with the replica itself, is enough.
  * At levels below a majority no response is needed then: a replica that is cut off still takes writes at ONE.
+ * A replica that is known to lag gets only a short wait, which is enough if just its writes are slow.
  */
 class OtherReplicas {
   private readonly awaited: Set<NodeId>;
@@ -323,6 +343,7 @@ class OtherReplicas {
   private isBusy = false;
   /** Whether all other replicas are still awaited, as they are until `mintReadMs` have passed. */
   private awaitsAll = true;
+  private awaitsLagging = true;
   private isDone = false;
 
   constructor(
@@ -342,6 +363,10 @@ class OtherReplicas {
     for (const node of [...this.awaited]) {
       calls.send(node, { kind: "read", storageKeys: [request.storageKey] }, (reply) => this.onResponse(node, reply));
     }
+    calls.after(deps.limits.mintReadMs * LAGGING_READ_SHARE, () => {
+      this.awaitsLagging = false;
+      this.decide();
+    });
     calls.after(deps.limits.mintReadMs, () => {
       this.awaitsAll = false;
       this.decide();
@@ -374,10 +399,15 @@ class OtherReplicas {
     if (this.isDone || this.calls.isFinished) return;
     const isEnough = this.responded >= this.request.needed;
     const isLast = this.awaited.size === 0;
-    if (!(isLast || (isEnough && !this.awaitsAll))) return;
+    if (!(isLast || (isEnough && !this.isWorthWaiting))) return;
     this.isDone = true;
     if (isEnough) this.host.onRead(this.known());
     else this.host.onUnread(this.isBusy ? "overloaded" : "unavailable", this.shortfall());
+  }
+
+  private get isWorthWaiting(): boolean {
+    if (!this.awaitsAll) return false;
+    return this.awaitsLagging || [...this.awaited].some((node) => !this.deps.replicaLag.lags(node));
   }
 
   private known(): KeyChange["known"] {

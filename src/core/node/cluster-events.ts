@@ -19,6 +19,7 @@ export function onPeerUp(
   pubsub.remind(peer);
   background.hintDelivery.onUp(peer);
   coordinators.breaker.onUp(peer, nowMs);
+  coordinators.single.replicaLag.onUp(peer, nowMs);
 }
 
 /** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */

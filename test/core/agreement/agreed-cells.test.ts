@@ -73,6 +73,7 @@ beforeEach(() => {
     can: () => true,
     ring: { topologyVersion: 1, topology, partitions: 1, writeReplicaSetsOf: () => [OWNERS] },
     topologyVersionOf: () => 1,
+    replicaLag: { proposersInOrder: (nodes: string[]) => nodes },
     responseTimes: new ResponseTimes(),
     later,
   };

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { CircuitBreaker, withCircuitBreaker } from "../../../src/core/coordinator/circuit-breaker.js";
+import { CircuitBreaker, refusalText, withCircuitBreaker } from "../../../src/core/coordinator/circuit-breaker.js";
 import type { WriteOutcome } from "../../../src/core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Reply, Request } from "../../../src/core/rpc/messages.js";
@@ -127,6 +127,39 @@ describe("calls through a breaker", () => {
       }
       assert.ok(breaker.isOpen("n2", host.clock.nowMs()), write.kind);
       assert.equal(asked.length, 19, "the read after the last of them is not asked");
+    }
+  });
+
+  test("take no reply for a sign of a working disk unless it has needed the disk", () => {
+    const storageKey = utf8("key");
+    const agreed = { kind: "agreement-reply", responses: [{ status: "ok" }] };
+    const withoutDisk: readonly [Request, unknown][] = [
+      [{ kind: "prepare", records: [{ storageKey, ballot: undefined }] }, agreed],
+      [{ kind: "prepare", records: [{ storageKey, ballot: { timeUs: 1, actor: 1n } }] }, agreed],
+      [
+        { kind: "accept", proposals: [] },
+        { kind: "agreement-reply", responses: [{ status: "behind" }] },
+      ],
+      [
+        { kind: "update", changes: [] },
+        { kind: "update-reply", results: [{ status: "absent" }] },
+      ],
+    ];
+    for (const [quick, reply] of withoutDisk) {
+      const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
+      const call = withCircuitBreaker(host, breaker, (_to, request, _timeoutMs, onReply) => {
+        onReply((request === quick ? reply : undefined) as never);
+        return () => {};
+      });
+      for (let round = 0; round < 10; round++) {
+        call("n2", quick, 1000, () => {});
+        call("n2", { kind: "merge", cause: "write", entries: [] }, 1000, () => {});
+      }
+      let said = "";
+      call("n2", quick, 1000, (refusal) => {
+        if (refusal?.kind === "refused") said = refusalText(refusal);
+      });
+      assert.match(said, /^is skipped/, quick.kind);
     }
   });
 

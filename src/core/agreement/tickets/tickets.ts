@@ -30,7 +30,7 @@ export interface TicketPeers {
   readonly isAble: (node: NodeId) => boolean;
 }
 
-type TicketDeps = Pick<CoordinatorDeps, "self" | "clock" | "later" | "isAlive">;
+type TicketDeps = Pick<CoordinatorDeps, "self" | "clock" | "later" | "isAlive" | "replicaLag">;
 
 export class Tickets {
   private readonly queue: TicketQueue;
@@ -88,9 +88,9 @@ export class Tickets {
   }
 
   keeperOf(names: readonly string[], candidates: readonly NodeId[]): NodeId {
-    const { self } = this.deps;
+    const { self, replicaLag } = this.deps;
     if (!names.some((name) => this.isContended(name))) return self;
-    return candidates.find((node) => node === self || this.isUsable(node)) ?? self;
+    return candidates.find((node) => node === self || (this.isUsable(node) && !replicaLag.isLate(node))) ?? self;
   }
 
   /** `done` is called once. It gets undefined if the keeper has refused, or was silent for `timeoutMs`. */
