@@ -38,7 +38,7 @@ export const ID_PARAMETER = headerParameter(
 
 export const CALL_PARAMETER = headerParameter(
   "Murmur-Call",
-  "For a call that reads and writes again after a 412: its name, the milliseconds since its first write, and those of its last read and computation, with spaces between them. Such calls take turns, and a 412 has `Murmur-Turn: now` or `later`.",
+  "For a call that reads and writes again after a 412: its name, the milliseconds since its first write, and those of its last read and computation, with spaces between them. Such calls take turns, and a 412 has `Murmur-Turn: now` or `later`. Another response has `Murmur-Turn: waited` if the queue has delayed it.",
 );
 
 /** The header `Murmur-Began`, with which a write of a register may be repeated. */

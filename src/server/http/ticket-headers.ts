@@ -3,6 +3,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { badRequest, type Problem } from "../../api/problem.js";
+import type { Queued } from "../../core/agreement/tickets/request-ticket.js";
 import type { Failure } from "../../core/coordinator/requests.js";
 import type { Caller } from "../../core/rpc/ticket-messages.js";
 
@@ -16,6 +17,9 @@ export function callerOf(headers: IncomingHttpHeaders): Caller | undefined | Pro
   );
 }
 
-export function ticketHeader({ turn }: Failure): string[] {
-  return turn === undefined ? [] : ["Murmur-Turn", turn];
+const NO_HEADER: readonly string[] = [];
+
+export function ticketHeader({ failure, hasQueued }: Queued & { readonly failure?: Failure }): readonly string[] {
+  const turn = failure?.turn ?? (hasQueued ? "waited" : undefined);
+  return turn === undefined ? NO_HEADER : ["Murmur-Turn", turn];
 }

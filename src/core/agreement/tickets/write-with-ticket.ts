@@ -36,7 +36,7 @@ export function writeWithTicket(
     write(deps, { ...request, timeoutMs: time.remainingMs }, (outcome) => {
       const isUnmet = !outcome.ok && outcome.failure.kind === "unmet";
       ticket.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, isUnmet ? keys : []);
-      if (!isUnmet) done(outcome);
+      if (!isUnmet) done(ticket.withWait(outcome));
       else ticket.awaitNextRun(outcome, keys, done);
     }),
   );

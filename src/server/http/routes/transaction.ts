@@ -13,12 +13,7 @@ import { badRequest, limitProblem, PROBLEM_TYPE, Problem } from "../../../api/pr
 import type { ItemResponse, TransactionRefusalResponse, TransactionResponse } from "../../../api/responses.js";
 import { TRANSACTION, TRANSACTION_REFUSAL } from "../../../api/responses.js";
 import { contextText, storedJson } from "../../../api/value-json.js";
-import type {
-  FailedItem,
-  TransactionKey,
-  TransactOutcome,
-} from "../../../core/agreement/transactions/transaction-api.js";
-import type { Failure } from "../../../core/coordinator/requests.js";
+import type { TransactionKey, TransactOutcome } from "../../../core/agreement/transactions/transaction-api.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { withFields } from "../../../util/with-fields.js";
@@ -126,9 +121,16 @@ function run({ exchange, edge, response }: HttpCall<unknown>, transaction: Parse
   }
   const respond = exchange.ending((outcome: TransactOutcome, startedMs) => {
     edge.recordTogether(usesOf(transaction), outcome, startedMs);
-    if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
+    if (!outcome.ok) return sendFailure(edge, response, transaction, outcome);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results } satisfies TransactionResponse));
+    sendText(
+      edge,
+      response,
+      200,
+      JSON_TYPE,
+      JSON.stringify({ results } satisfies TransactionResponse),
+      ticketHeader(outcome),
+    );
   });
   const checkedAtVersion = edge.node.topologyVersion;
   keepExpiries(edge, transaction, respond, (kept, leftMs) =>
@@ -165,14 +167,14 @@ function sendFailure(
   edge: HttpEdge,
   response: HttpResponse,
   { id, isFirst, writes, beganMs }: ParsedTransaction,
-  failure: Failure,
-  items: readonly FailedItem[],
+  outcome: Extract<TransactOutcome, { ok: false }>,
 ): void {
+  const { failure, failed: items = [] } = outcome;
   const attempt = beganMs === undefined ? undefined : { begunUs: beganMs * US_PER_MS, repeatedMs: undefined };
-  const problem = problemOf(failure, [...clockHeader(edge, attempt, true), ...ticketHeader(failure)]);
+  const problem = problemOf(failure, [...clockHeader(edge, attempt, true), ...ticketHeader(outcome)]);
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;
   const body = JSON.stringify({ ...problem.response, failed, remembered } satisfies TransactionRefusalResponse);
-  sendText(edge, response, problem.status, PROBLEM_TYPE, body, ticketHeader(failure));
+  sendText(edge, response, problem.status, PROBLEM_TYPE, body, ticketHeader(outcome));
 }
