@@ -17,6 +17,7 @@ import {
   VITALS,
   type Vitals,
 } from "../../api/reports/survey-reports.js";
+import { lastLosses } from "../../core/coordinator/diagnostics/lost-updates.js";
 import type { PeerQuestion, PeerResponse } from "../../core/node/node-api.js";
 import { addSize, type BucketSize } from "../../core/replica/diagnostics/size-sampler.js";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -107,7 +108,7 @@ export class Survey {
   async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
     const { reports, missing } = await this.addToBatch("conflicts", itemsMax, bucket);
     const all = reports.flatMap(({ node, conflicts }) => conflicts.map((each) => ({ ...each, noticedBy: node })));
-    const conflicts = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at)).slice(0, itemsMax);
+    const conflicts = lastLosses(all, itemsMax, ({ at }) => Date.parse(at));
     return { node: this.edge.node.self, conflicts, missing };
   }
 
