@@ -298,7 +298,7 @@ test("--datacenter sends the load only there, and --fault takes an agreed bucket
   context.after(() => two.stop());
   const run = (line: string) => murmur(["bench", ...COLD, ...line.split(" "), "--config", two.file]);
   for (const line of ["--consistency LOCAL_QUORUM --mix E", "--fault none --bucket locks"]) {
-    const { code, stdout, stderr } = await run(`${line} --datacenter west`);
+    const { code, stdout, stderr } = await run(`${line} --rate 20 --datacenter west`);
     assert.equal(code, 0, stdout + stderr);
     assert.match(stdout, /through MurmurClient in the datacenter west/);
   }
