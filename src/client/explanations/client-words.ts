@@ -12,7 +12,6 @@ export const WORDINGS: readonly Rewording[] = [
   [/`murmur bucket set (\S+) ([^`]+)`/, (_, name, flags) => callText("alterBucket", [name], flags)],
   [/`murmur bucket create ([^\s`]+)([^`]*)`/, (_, name, flags) => callText("createBucket", [name], flags)],
   [/`murmur bucket drop ([^\s`]+)`/, (_, name) => callText("dropBucket", [name])],
-  [/`murmur bucket list`/, "`db.listBuckets()`"],
   [/`murmur index create`/, "`db.createIndex(BUCKET, NAME, FIELDS)`"],
   [/`murmur export` and `murmur import` copy/, "a loop over entries() can copy"],
   [/; murmur range reads/, "; eachCell() reads"],
