@@ -41,6 +41,9 @@ const ACCOUNTS = Array.from({ length: 12 }, (_, index) => `account-${index}`);
 /** What an account has while its key has no value. */
 const UNUSED: Account = { balance: 100, serial: 0, change: -1 };
 const GAP_MS_MAX = 50;
+/** With this limit a client begins two transactions at a time, so the others of a burst wait in its window. */
+const LIMITS = { requestsPendingMax: 4 };
+const BURST = 4;
 
 /** By how much the accounts that have a value miss their sum. */
 export function surplusOf(accounts: readonly Pick<Account, "balance">[]): number {
@@ -100,7 +103,7 @@ export class BankLoad {
   }
 
   private async work(nodes: readonly string[], random: Random): Promise<void> {
-    const db = new MurmurClient({ nodes, token: this.token });
+    const db = new MurmurClient({ nodes, token: this.token, limits: LIMITS });
     while (!this.isOver && this.violations.length === 0) {
       await this.once(db, random).catch((error) => this.onError(error));
       await sleep(fraction(random) * GAP_MS_MAX);
@@ -113,6 +116,15 @@ export class BankLoad {
     const key = pick(random, ACCOUNTS);
     if (kind < 20) return this.sum(db);
     if (kind < 50) return this.single(db, key, kind < 30);
+    return kind < 55 ? this.burst(db, random) : this.transferFrom(db, key, random);
+  }
+
+  private async burst(db: MurmurClient, random: Random): Promise<void> {
+    const transfer = () => this.transferFrom(db, pick(random, ACCOUNTS), random).catch((error) => this.onError(error));
+    await Promise.all(Array.from({ length: BURST }, transfer));
+  }
+
+  private transferFrom(db: MurmurClient, key: string, random: Random): Promise<void> {
     const others = ACCOUNTS.filter((other) => other !== key);
     return this.transfer(db, [key, ...new Set([pick(random, others), pick(random, others)])], 1 + below(random, 20));
   }
