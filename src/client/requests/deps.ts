@@ -51,7 +51,7 @@ export interface RequestDeps extends Admission {
   /** The requests of a background client do not wait either, as those of a lock, which would run out meanwhile. */
   readonly isUrgent?: boolean;
   readonly onYielded: (() => void) | undefined;
-  /** Called when a node has refused an attempt as `overloaded`. */
+  /** Called when a node has refused an attempt for its own load, and not for that of one key's replicas. */
   readonly onOverloaded?: () => void;
   readonly mayHedge: boolean;
   /** The calls are made for many callers at once, so a trace counts them to none. */
