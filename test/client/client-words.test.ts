@@ -46,10 +46,12 @@ const addSiblings: Call = async (db) => {
 
 const readFormerFeed: Call = async (db) => {
   await db.createBucket("news", { feed: true });
-  const { value: first } = await db.bucket("news").changes({ after: "start", follow: false }).next();
+  await db.bucket("news").put("k", 1);
+  let cursor: string | undefined;
+  for await (const change of db.bucket("news").changes({ follow: false })) cursor = change.cursor;
   await db.dropBucket("news");
   await db.createBucket("news", { feed: true });
-  await db.bucket("news").changes({ after: first?.cursor, reset: false, follow: false }).next();
+  await db.bucket("news").changes({ after: cursor, reset: false, follow: false }).next();
 };
 
 const REFUSED: readonly (readonly [Call, ofClient: RegExp])[] = [
