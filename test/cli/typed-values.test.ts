@@ -110,3 +110,8 @@ test("commas that are read as decimal marks in a comma-separated file are told o
     assert.deepEqual([code, told.length], [0, notices], stderr);
   }
 });
+
+test("a last row that looks like a total is told", async () => {
+  assert.match((await importing("sku,stock\nS,3\nTotal,3\n")).stderr, /stdin:3: the last row looks like the total/);
+  assert.doesNotMatch((await importing("sku,stock\nTotal,3\nS,3\n")).stderr, /total/);
+});

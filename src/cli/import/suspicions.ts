@@ -1,5 +1,5 @@
 /**
- * Signs that the rows of a CSV file mean something else than the import reads in them. Each gets a notice with the
+ * Signs that the rows of a CSV file mean something else than the import reads in them. Each gets a notice with any
  * option that settles it. Only escapes beside `--null '\N'` are certain enough for a refusal.
  */
 import { usage } from "../exit.js";
@@ -25,12 +25,14 @@ type Sign =
 /** What databases write behind a backslash. */
 const ESCAPES = /\\([\\"bfnrtv0\t\r\n,;|]|x[\da-f]{2}|$)/g;
 const CQLSH_ESCAPES = /\\([\\nrt]|x[\da-f]{2})/g;
+const TOTAL = /^\s*(grand total|totals?|sum):?\s*$/i;
 
 export class Suspicions {
   /** The first line with each sign. */
   private readonly lines: Partial<Record<Sign, number>> = {};
   private shortRows = 0;
   private lastLine = 0;
+  private lastFields: readonly string[] = [];
 
   constructor(
     private readonly file: string,
@@ -42,6 +44,7 @@ export class Suspicions {
   see({ line, fields, raw, trouble }: Row): void {
     if (line <= this.lastLine || fields.length === 0) return;
     this.lastLine = line;
+    this.lastFields = fields;
 
     const { from } = this.options;
     const width = this.table.columns.findLastIndex((name) => name !== undefined) + 1;
@@ -77,6 +80,7 @@ export class Suspicions {
       [short, `too few cells in ${counted(this.shortRows, "row")} from here on; the missing cells count as empty`],
       [guard, "a ' that guards against a formula is stored with its text; --from spreadsheet takes it off"],
       [this.escapeLine, escapes],
+      [this.totalLine, "the last row looks like the total of a spreadsheet, but is read as a record like the others"],
       [this.lines.return, "the carriage return at the end of this row is stored with its last cell"],
       [this.lines.allQuoted, `the quotes around the cells are stored; --from ${this.options.from}-csv takes them off`],
       [this.lines.spaced, "the spaces behind the delimiters are stored with the cells"],
@@ -92,6 +96,10 @@ export class Suspicions {
   /** One backslash that no database would write, as in C:\Users, shows that the others are no escapes either. */
   private get escapeLine(): number | undefined {
     return this.lines.plainBackslash === undefined ? this.lines.escape : undefined;
+  }
+
+  private get totalLine(): number | undefined {
+    return !isDump(this.table.dialect) && TOTAL.test(this.lastFields[0] ?? "") ? this.lastLine : undefined;
   }
 
   private get dumps(): string {
