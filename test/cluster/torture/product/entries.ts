@@ -5,6 +5,7 @@
  * which meets another type after a drop cannot be taken for a write of that type. Keys of Redis' clients have the name of
  * their bucket and a colon before it.
  */
+import type { Written } from "../../../../src/client/errors.js";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { type Effect, type Entries, type Entry, effectsOf, NEVER, nowMs } from "./model.js";
 
@@ -23,6 +24,7 @@ export interface Item {
   readonly sort?: string | undefined;
   readonly value: unknown;
   readonly expiresAtMs?: number | undefined;
+  readonly written?: Written | undefined;
 }
 
 /** A collection of Redis' clients, or one of their strings with an expiry, outside their protocol. */

@@ -21,6 +21,7 @@ import {
 } from "./entries.js";
 import { type Level, strengthOf } from "./levels.js";
 import type { Workload } from "./script.js";
+import { type Stamped, withStamps } from "./written.js";
 
 /** The user of a session. The token lives through all that happens to the cluster, as a cookie does. */
 export interface Visitor {
@@ -65,6 +66,8 @@ export interface Ways {
   readonly change?: readonly Way<Change>[];
   readonly remove: readonly Way<Place>[];
   readonly read: readonly Way<Place, Item[]>[];
+  /** A get of a register, a cell or siblings, with the option `written`. */
+  readonly readWritten?: Way<Place, Item[]>;
   readonly readElement?: Way<Element, Item[]>;
   /** These two are about all cells of a row. */
   readonly clear?: readonly Way<Place>[];
@@ -117,6 +120,11 @@ async function elementIn(bucket: Pick<Bucket, "has" | "field">, element: Element
   return itemsOfElement(element, await (shape === "set" ? bucket.has(key, part) : bucket.field(key, part)));
 }
 
+async function writtenIn(bucket: Pick<Bucket, "get">, { key, sort }: Place): Promise<Item[]> {
+  const result = await bucket.get(key, { sort, written: true });
+  return withStamps(itemsOfResult(key, sort, result), result);
+}
+
 function expectWritten({ writes }: BatchResult): void {
   for (const write of writes) if (!write.ok) throw write.error;
 }
@@ -126,6 +134,8 @@ function expectMet(isMet: boolean): void {
 }
 
 const CLIENT: Ways = {
+  readWritten: (doors, place) =>
+    doors.client("get", (db) => writtenIn(db.bucket(place.bucket, levelsOf(place)), place)),
   readElement: (doors, element) =>
     doors.client(element.shape === "set" ? "has" : "field", (db) =>
       elementIn(db.bucket(element.bucket, levelsOf(element)), element),
@@ -219,6 +229,7 @@ function inSession<Result>(
 }
 
 const SESSION: Ways = {
+  readWritten: (doors, place) => inSession(doors, place, (bucket) => writtenIn(bucket, place)),
   readElement: (doors, element) => inSession(doors, element, (bucket) => elementIn(bucket, element)),
   put: [
     (doors, put) =>
@@ -315,6 +326,10 @@ function wordsOf({ bucket, key, sort, consistency }: Place, ...values: string[])
 }
 
 const COMMAND: Ways = {
+  async readWritten(doors, place) {
+    const envelope: Told & Stamped = JSON.parse((await doors.command("get", wordsOf(place, "--written"))).stdout);
+    return withStamps(itemsOfEnvelope(place, envelope), envelope);
+  },
   put: [
     (doors, put) =>
       doors.command("put", wordsOf(put, JSON.stringify(documentOf(put.id)), ...optionsOf({ ttl: put.ttl }))),

@@ -41,6 +41,7 @@ import {
 } from "./requests.js";
 import { drawHold, FOCUS_SHARE, TABLE, type Workload } from "./script.js";
 import type { Site } from "./site.js";
+import { StampCheck } from "./written.js";
 
 const PAUSE_MS: Readonly<Record<Workload, number>> = {
   client: 120,
@@ -64,6 +65,8 @@ const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
 const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, element: 0.6, ownTtl: 0.3, brief: 0.05 };
+/** This share of the gets of registers, cells and siblings asks when each value was written. */
+const WRITTEN_SHARE = 0.2;
 /** This share of the client's turns lists a whole bucket with its values, in pages of one of these sizes. */
 const WALK_SHARE = 0.05;
 const WALK_LIMITS = [13, 1000];
@@ -102,6 +105,7 @@ export class Workloads {
   private readonly open = new Map<Promise<void>, readonly string[]>();
   private readonly increments = new Map<string, number>();
   private readonly opened = new Map<string, Doors>();
+  private readonly stamps = new StampCheck();
   private hurryUntilMs = 0;
   private wakeUp = new AbortController();
   private loops: Promise<void>[] = [];
@@ -304,7 +308,7 @@ export class Workloads {
 
   private async read(turn: Turn, shape: Shape, drawn: Place): Promise<void> {
     const { workload, bucket, doors, random } = turn;
-    const { read, range, readElement } = waysOf(workload);
+    const { range, readElement } = waysOf(workload);
     const isRange =
       shape === "row" && range !== undefined && turn.visitor?.remember !== "all" && happens(random, SHARES.wholeRow);
     const place = { ...drawn, consistency: readLevelOf(turn), ...(isRange && { sort: undefined }) };
@@ -313,7 +317,7 @@ export class Workloads {
     const way: Way<Place, Item[]> =
       readElement && part
         ? () => readElement(doors, { ...place, shape, part: storedNameOf(part) })
-        : pick(random, isRange ? range : read);
+        : pick(random, isRange ? range : this.waysToGet(turn, shape));
     const scope = slotOf(place.key, part ?? place.sort);
     const terms = termsOf(turn, place.consistency, isRange ? "list" : "read");
     const check = `read at ${terms.strength}${terms.session ? " in a session" : ""}`;
@@ -323,6 +327,20 @@ export class Workloads {
     this.site.note(
       `${doors.who} has read ${bucket.name} ${scope}: ${[...found].map(([slot, { value }]) => slot + value)}`,
     );
+  }
+
+  private waysToGet({ workload, random }: Turn, shape: Shape): readonly Way<Place, Item[]>[] {
+    const { read, readWritten } = waysOf(workload);
+    const hasStamps = shape === "register" || shape === "row";
+    if (readWritten === undefined || !hasStamps || !happens(random, WRITTEN_SHARE)) return read;
+
+    const checked: Way<Place, Item[]> = async (doors, place) => {
+      const items = await readWritten(doors, place);
+      this.stamps.check(place.bucket, items);
+      this.site.tally.count(`${workload} reads with written`);
+      return items;
+    };
+    return [checked];
   }
 
   private async write(turn: Turn, shape: Shape, place: Place, isRemoval: boolean): Promise<void> {
