@@ -16,8 +16,19 @@ export class WalkDistance {
     if (roundTripMs < this.leastMs) this.leastMs = Math.max(0, roundTripMs);
   }
 
+  /** The least round trip so far, or undefined if no response has told it. */
+  get roundTripMs(): number | undefined {
+    return Number.isFinite(this.leastMs) ? this.leastMs : undefined;
+  }
+
+  /** Takes the time of a request that has cost the node no work. */
+  onProbe(elapsedMs: number): void {
+    this.leastMs = Math.min(this.leastMs, elapsedMs);
+  }
+
   /** The headers of the next request. */
   get headers(): Readonly<Record<string, string>> {
-    return Number.isFinite(this.leastMs) ? { [ROUND_TRIP_HEADER]: String(Math.floor(this.leastMs)) } : {};
+    const { roundTripMs } = this;
+    return roundTripMs === undefined ? {} : { [ROUND_TRIP_HEADER]: String(Math.floor(roundTripMs)) };
   }
 }

@@ -16,6 +16,7 @@ import type {
   ValueResponse,
 } from "../../api/responses.js";
 import { problemSubjectOf } from "../../client/requests/earlier-releases.js";
+import { pagesPerRoundTrip } from "../../core/jobs/distance.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -49,6 +50,8 @@ import type { ExportSource, PageEnd } from "./source.js";
 
 /** How many keys of a row bucket are listed at the same time. */
 const ROWS_AT_ONCE = 16;
+/** A node counts as far if so many bare requests are all slow. */
+const DISTANCE_PROBES = 3;
 
 export async function clusterSource(
   bucket: string,
@@ -159,7 +162,7 @@ export class BucketReader {
   readonly type: string;
 
   constructor(
-    cluster: Cluster,
+    private readonly cluster: Cluster,
     readonly bucket: string,
     { type, cells }: ClusterStatus["defaults"],
     private readonly level: string | undefined,
@@ -198,6 +201,7 @@ export class BucketReader {
     prefix?: string,
   ): AsyncGenerator<{ writes: Write[]; next: string | null }> {
     let page = await this.entries(after, prefix);
+    if (page?.next) await this.confirmDistance();
     while (page !== undefined) {
       const { entries = [], next } = page;
       // The next page is requested while the caller works on this one. If it fails, the error is thrown below.
@@ -205,6 +209,17 @@ export class BucketReader {
       upcoming?.catch(() => {});
       yield { writes: entries.flatMap((entry) => writesOf(entry, entry, this.type)), next };
       page = await upcoming;
+    }
+  }
+
+  /** The times of pages include this process's work on them, by which a near node may seem far. */
+  private async confirmDistance(): Promise<void> {
+    const { cluster, distance } = this;
+    for (let probes = 0; probes < DISTANCE_PROBES && pagesPerRoundTrip(distance.roundTripMs ?? 0) > 1; probes++) {
+      // An outage is left to the request for the next page, which waits it out.
+      const response = await cluster.ask({ method: "GET", path: "/health/live" }).catch(() => undefined);
+      if (response === undefined) return;
+      distance.onProbe(response.elapsedMs);
     }
   }
 

@@ -19,6 +19,8 @@ export const SLICE_WEIGHT = 16;
 /** The most records of a listing or a range in a slice. To scan a record costs less than to read it by its key. */
 export const SLICE_RECORDS = 64;
 const BYTES_PER_WEIGHT = 4096;
+/** About the most bytes that a slice writes. This does not grow with distance, because a far link may be narrow. */
+export const SLICE_WRITTEN_BYTES: number = SLICE_WEIGHT * BYTES_PER_WEIGHT;
 /** After this time a slice is taken to wait for a hung replica or a far datacenter, and holds up no other. */
 export const SLICE_MS_MAX = 8;
 /**

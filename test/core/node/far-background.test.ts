@@ -76,7 +76,7 @@ class Scene {
   walk(level: Level = "QUORUM", clientRoundTripMs = 0): number[] {
     const sizes: number[] = [];
     let after: ListPosition | undefined;
-    do {
+    for (let pages = 0; pages <= KEYS.length; pages++) {
       const request = { ...HOW, level, after, keysMax: 1000, wantsValues: true };
       // A client knows its distance from the second page on.
       const background = new BackgroundRequest("a", 0, true, after ? clientRoundTripMs : 0);
@@ -86,9 +86,10 @@ class Scene {
       assert.ok(page.ok);
       this.cluster.run(clientRoundTripMs);
       sizes.push(page.entries?.length ?? 0);
+      if (page.next === undefined) return sizes;
       after = page.next;
-    } while (after !== undefined);
-    return sizes;
+    }
+    assert.fail("the walk does not end");
   }
 
   readRow(): void {
@@ -114,6 +115,12 @@ for (const roundTripMs of [30, 80, 400])
     context.diagnostic(JSON.stringify(ratios));
     for (const [name, ratio] of Object.entries(ratios)) assert.ok(ratio <= RATIO_MAX, `${name}: ${ratio}`);
   });
+
+test("large values still cross a far link in small slices", () => {
+  const scene = new Scene(80);
+  const op = { kind: "put", contentType: "text/plain", value: new Uint8Array(32_768), expiresAtMs: undefined } as const;
+  assert.ok(scene.ratioOf(() => scene.store(() => ({ op }), KEYS.slice(0, 20))) > 2);
+});
 
 test("a far walk over many nearly empty partitions keeps its wide waves", () => {
   const scene = new Scene(80, 1024);

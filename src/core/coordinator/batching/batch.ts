@@ -16,7 +16,7 @@ import { timeLeftMs } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
 import { isEmptyContext } from "../../crdt/causal-context.js";
 import { bytesOfView } from "../../crdt/lattice.js";
-import { SLICE_WEIGHT, type Slicing, weightOf } from "../../jobs/background-queue.js";
+import { SLICE_WEIGHT, SLICE_WRITTEN_BYTES, type Slicing, weightOf } from "../../jobs/background-queue.js";
 import type { CoordinatorDeps } from "../deps.js";
 import { sliceFactor } from "../far-slices.js";
 import { storageKeyOf } from "../locate.js";
@@ -197,8 +197,13 @@ class BatchRun {
     const factor = sliceFactor(this.deps, storageKeyOf(this.deps, item), item.level);
     let end = first;
     let weight = 0;
-    while (end < this.count && weight < factor * SLICE_WEIGHT) weight += this.weightAt(end++);
-    this.slicing.add(weight / factor, (onEnd) => {
+    let bytes = 0;
+    for (; end < this.count && weight < factor * SLICE_WEIGHT && bytes < SLICE_WRITTEN_BYTES; end++) {
+      weight += this.weightAt(end);
+      const op = this.uniqueWrites[end - this.reads.length]?.request.op;
+      if (op?.kind === "put") bytes += op.value.length;
+    }
+    this.slicing.add(Math.max(weight / factor, weightOf(bytes)), (onEnd) => {
       let running = end - first;
       this.startItems(first, end, () => {
         if (--running === 0) onEnd();
