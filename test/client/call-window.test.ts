@@ -78,13 +78,15 @@ test("the size follows the time that requests spend in queues", () => {
   for (const [size, leastMs, queuedMs, wasFull, expected] of [
     [100, 80, 5, true, 200],
     [100, 80, 5, false, 100],
+    [100, 300, 80, true, 100],
     [100, 10, 40, true, 120],
     [100, 10, 50, true, 100],
     [400, 10, 70, false, 300],
-    [400, 10, 900, true, 200],
-    [100, 10, 900, true, USUAL_SIZE],
+    [400, 10, 400, true, 200],
+    [100, 10, 400, true, USUAL_SIZE],
+    [64, 10, 900, true, 32],
     [16, 10, 0, true, 20],
-    [62, 10, 900, false, USUAL_SIZE],
+    [62, 10, 400, false, USUAL_SIZE],
   ] as const)
     assert.equal(sizeAfter(size, { leastMs, queuedMs, wasFull }), expected, `${size} with ${queuedMs} ms`);
 });
@@ -122,10 +124,23 @@ for (const workMs of [0.05, 0.5]) {
   });
 }
 
+test("a cluster that is slow for all requests gets no more of them for that", async () => {
+  const scene = new Scene(20);
+  await scene.finish(times(400, () => scene.transaction()));
+  assert.ok(scene.longestMs < CLIENT_LIMITS.timeoutMs, `${scene.longestMs} ms`);
+});
+
 test("requests that hang give their places up", async () => {
   const scene = new Scene();
   for (let calls = 0; calls < 2 * USUAL_SIZE; calls++) scene.hang();
   assert.ok((await scene.finish(scene.transaction())) < 1000);
+});
+
+test("after a refusal, slow requests keep their places until their retries are due", async () => {
+  const scene = new Scene();
+  for (let calls = 0; calls < USUAL_SIZE; calls++) scene.hang();
+  scene.window.onOverloaded();
+  assert.equal(Math.floor((await scene.finish(scene.transaction())) / 1000), 3);
 });
 
 test("calls for an unavailable partition fail no other call, and hold it up only briefly", async () => {

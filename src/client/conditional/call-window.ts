@@ -23,10 +23,9 @@ export const WAITING_CALLS_MAX = 100_000;
 const KEYS_PER_PLACE = 4;
 /** While calls wait, the window looks so often for requests that are stuck, and for an outage. */
 const REVIEW_MS = 50;
-/** A request is stuck after this many times the usual latency, within the two bounds below. */
+/** A request is stuck after this many times the recent latency. So none is if the whole cluster is slow. */
 const STUCK_FACTOR = 4;
 const STUCK_MS_MIN = 250;
-const STUCK_MS_MAX = 1000;
 /** A waiting call without a `timeoutMs` fails when no node was up for this time. A begun one retries about as long. */
 const OUTAGE_MS = 1000;
 /** No call begins while the window's requests are this share of `requestsPendingMax`, so that other calls have room. */
@@ -245,7 +244,9 @@ export class CallWindow {
 
   /** A request that waits for a popular key, a hung node or missing replicas is no load, and gives its places up. */
   private releaseStuck(nowMs: number): void {
-    const slowMs = Math.min(STUCK_MS_MAX, Math.max(STUCK_MS_MIN, STUCK_FACTOR * this.size.usualMs));
+    // A request that waits after a refusal is load, and a new call in its place would be refused as well.
+    if (this.size.wasRefusedLately(nowMs)) return;
+    const slowMs = Math.max(STUCK_MS_MIN, STUCK_FACTOR * this.size.recentMs);
     const stuckMs = this.isUnavailable ? 0 : slowMs;
     for (const holder of this.holders) {
       if (nowMs - holder.startedMs < stuckMs) return;

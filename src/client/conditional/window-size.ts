@@ -6,11 +6,19 @@
  * TCP Vegas (Brakmo and Peterson 1995).
  */
 
-/** A window begins with this size. Only refusals make it smaller, because latency has other causes than load too. */
+/** A window begins with this size. Only a clear overload makes it smaller, because latency has other causes too. */
 export const USUAL_SIZE = 64;
 const SIZE_MIN = 8;
 /** Requests should spend this long in queues. A busy node refuses some when they take 100 ms (`admissionWaitMs`). */
 const QUEUED_MS_GOAL = 50;
+/** The requests of a far client come in waves. The nodes stay busy between them if the queue lasts for a round trip. */
+const QUEUED_MS_GOAL_MAX = 80;
+/** So long a time in queues is a clear overload, even if no node refuses: timeouts are near. */
+const QUEUED_MS_MAX = 500;
+/** The weight of each response in the recent latency. */
+const RECENT_WEIGHT = 1 / 16;
+/** A refused request waits for at most this time before its retry, as its node has asked. */
+const RETRY_AFTER_MS_MAX = 3000;
 /** Refusals within this time count as one, because a node revises its limit no more often. */
 const REFUSALS_APART_MS = 100;
 /** The least latency is forgotten after one or two such periods, because the way to the nodes may become longer. */
@@ -29,10 +37,16 @@ export interface Round {
 }
 
 export function sizeAfter(size: number, { leastMs, queuedMs, wasFull }: Round): number {
+  if (queuedMs > QUEUED_MS_MAX) return halved(size);
   if (size < USUAL_SIZE) return Math.min(USUAL_SIZE, size + SIZE_MIN / 2);
-  const hasRoom = queuedMs < QUEUED_MS_GOAL / 2;
-  const factor = hasRoom ? 2 : Math.max(1 / 2, (leastMs + QUEUED_MS_GOAL) / (leastMs + queuedMs));
+  const goalMs = Math.min(QUEUED_MS_GOAL_MAX, Math.max(QUEUED_MS_GOAL, leastMs));
+  const hasRoom = queuedMs < goalMs / 2;
+  const factor = hasRoom ? 2 : Math.max(1 / 2, (leastMs + goalMs) / (leastMs + queuedMs));
   return factor > 1 && !wasFull ? size : Math.max(USUAL_SIZE, Math.round(size * factor));
+}
+
+function halved(size: number): number {
+  return Math.max(SIZE_MIN, Math.floor(size / 2));
 }
 
 class Latencies {
@@ -65,8 +79,8 @@ class Latencies {
 
 export class WindowSize {
   places: number = USUAL_SIZE;
-  /** The usual latency in the last round. */
-  usualMs = 0;
+  /** A moving average of the latency. It follows an overload long before a round ends. */
+  recentMs = 0;
   private readonly latencies = new Map<RequestKind, Latencies>();
   private roundBeganMs = Number.NEGATIVE_INFINITY;
   /** A round ends when it has as many responses as the window has places. */
@@ -79,6 +93,8 @@ export class WindowSize {
   }
 
   onResponse(kind: RequestKind, startedMs: number, nowMs: number): void {
+    this.recentMs += RECENT_WEIGHT * (nowMs - startedMs - this.recentMs);
+
     // An older request tells of the size before the last change.
     if (startedMs < this.roundBeganMs) return;
     const latencies = this.latencies.get(kind) ?? new Latencies();
@@ -90,16 +106,19 @@ export class WindowSize {
     if (this.responses < this.places) return;
 
     const leastMs = this.meanOfKinds("leastMs");
-    this.usualMs = this.meanOfKinds("medianMs");
-    const round = { leastMs, queuedMs: this.usualMs - leastMs, wasFull: this.wasFull };
+    const round = { leastMs, queuedMs: this.meanOfKinds("medianMs") - leastMs, wasFull: this.wasFull };
     this.beginRound(sizeAfter(this.places, round), nowMs);
   }
 
   /** A node has refused a request of this client as `overloaded`. */
   onRefused(nowMs: number): void {
-    if (nowMs - this.refusedAtMs < Math.max(REFUSALS_APART_MS, this.usualMs)) return;
+    if (nowMs - this.refusedAtMs < Math.max(REFUSALS_APART_MS, this.recentMs)) return;
     this.refusedAtMs = nowMs;
-    this.beginRound(Math.max(SIZE_MIN, Math.floor(this.places / 2)), nowMs);
+    this.beginRound(halved(this.places), nowMs);
+  }
+
+  wasRefusedLately(nowMs: number): boolean {
+    return nowMs - this.refusedAtMs < RETRY_AFTER_MS_MAX;
   }
 
   /** Each kind counts by the number of its requests in this round. */
