@@ -126,6 +126,7 @@ export {
   MurmurError,
   OverloadedError,
   type Sibling,
+  type Written,
   SiblingsError,
   TimeoutError,
   UnavailableError,
