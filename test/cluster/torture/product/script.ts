@@ -136,7 +136,7 @@ export function drawScript(seed: number, length = STEPS): Script {
   } as const;
   steps.splice(between(random, 1 + (length >> 1), length), 0, rewind);
   // A limping disk stops no node, so each episode can afford one, beside the step that follows it.
-  const disks = new SeededRandom(`${seed}/disks`);
+  const disks = new SeededRandom(`${seed}/sync faults`);
   const limping = { kind: pick(disks, SYNC_FAULTS), bucket, seed: `${seed}/syncs`, overlaps: true, heldSteps: 0 };
   steps.splice(between(disks, 0, length), 0, limping);
   const setup = { isMixed, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
