@@ -60,8 +60,9 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
   // It is also waited for before it has heard of the change, and until then it is not ready.
   await eventually(
     () => mayStop("n3"),
-    (text) => text.includes("QUORUM goes on"),
+    (text) => /^no: writes at QUORUM would fail .*far is cut off from n3 and n4/.test(text),
   );
+  assert.match(await mayStop("far"), /^QUORUM goes on/);
   assert.match(await mayStop("n3", "far"), /^no: 3 of 4 replicas are a QUORUM/);
   await cluster.kill("far");
   await cluster.wipe("far");
