@@ -188,3 +188,11 @@ test("the reason of a failed copy is told also while the archive's folder hangs"
   });
   assert.match(findings.map(({ sentence }) => sentence).join(), /slow or hung.*given up/);
 });
+
+test("a node whose disk hangs is not said to catch up", () => {
+  const { findings } = verdict({ n1: hints, n2: { slowDisk: { state: "hung", syncMs: 7000 } } });
+  assert.deepEqual(
+    findings.map(({ kind }) => kind),
+    ["slow-disk"],
+  );
+});

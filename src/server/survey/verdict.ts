@@ -103,6 +103,7 @@ export function verdictOf(
   const unasked = silent.filter((id) => !down.includes(id));
   const clocks = clocksOf(reports, unasked);
   const waiting = waitingOf(reports, [...down, ...clocks.flatMap(({ nodes }) => nodes)]);
+  const hung = idsOf(reports, ({ slowDisk }) => slowDisk?.state === "hung");
   const all = [
     ...downOf(down, [...waiting.keys()], reports, placements),
     ...lossOf(reports),
@@ -118,7 +119,7 @@ export function verdictOf(
     ...changeOf(reports),
     ...copiesOf(reports),
     ...settingsOf(reports),
-    ...hintsOf(reports, down),
+    ...hintsOf(reports, [...down, ...hung]),
     ...archivesOf(reports),
     ...archiveVolumesOf(reports),
     ...deadRecordsOf(reports),
@@ -376,12 +377,12 @@ function nodeFoldersOf([{ cluster = "CLUSTER" }]: Reports, ids: readonly string[
   return ids.map((id) => `${cluster}/${id}`).join(" ");
 }
 
-/** Hints for nodes that are up. */
-function hintsOf(reports: Reports, down: readonly string[]): Finding[] {
+/** Hints for nodes that can take them. */
+function hintsOf(reports: Reports, unable: readonly string[]): Finding[] {
   const targets = new Set(
     reports.flatMap(({ hints = [] }) => hints.flatMap((each) => (each.hints > 0 ? each.node : []))),
   );
-  const ids = reports[0].nodes.map(({ node }) => node).filter((id) => targets.has(id) && !down.includes(id));
+  const ids = reports[0].nodes.map(({ node }) => node).filter((id) => targets.has(id) && !unable.includes(id));
   if (ids.length === 0) return [];
   const what = `${subject(ids)} catching up, and ${writes(hintsFor(reports, ids))} for ${ids.length === 1 ? "it" : "them"}`;
   return [finding("warning", "hints", ids, `${what}: \`murmur hints --wait\` returns when all are delivered`)];
