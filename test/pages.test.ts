@@ -50,7 +50,7 @@ test("docs/reference/client.md shows a method with the options that it inherits,
   assert.deepEqual(missing, []);
   assert.deepEqual(
     optionsOf("bucket.getMany"),
-    optionsOf("bucket.get").filter((name) => name !== "sort"),
+    optionsOf("bucket.get").filter((name) => name !== "sort" && name !== "written"),
   );
   assert.deepEqual(optionsOf("bucket.exists"), optionsOf("bucket.get"));
   assert.deepEqual(optionsOf("db.publish"), ["signal", "timeoutMs"]);

@@ -97,7 +97,7 @@ export interface Sibling<Value = unknown> {
   readonly value: Value;
   /** The content type with which this value was written. */
   readonly contentType: string;
-  /** When this value was written. Only a `get` with `written: true` tells that. */
+  /** When this value was written, if a `get` has `written: true`. */
   readonly written?: Written;
 }
 

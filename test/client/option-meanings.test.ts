@@ -66,7 +66,7 @@ type Wish = keyof typeof OPTIONS;
 
 /** These are no options, or need a response to show their effect: options-on-node.test.ts has `single`. */
 const LEFT_OUT =
-  "bucket key value delete op reads writes nodes cluster ca headersFor onYielded single merge reset follow schema".split(
+  "bucket key value delete op reads writes nodes cluster ca headersFor onYielded single merge written reset follow schema".split(
     " ",
   );
 

@@ -164,7 +164,7 @@ export interface GetOptions extends CellOptions {
   readonly merge?: "never" | undefined;
   /** Reject with a SiblingsError when the key has more than one value. */
   readonly single?: boolean | undefined;
-  /** Tell when each value was written. Only for `get`, of registers and siblings. */
+  /** Only for `get` of a register or of siblings: tell when each value was written. */
   readonly written?: boolean | undefined;
 }
 
