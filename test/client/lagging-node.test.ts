@@ -234,6 +234,14 @@ test("under full load the shares stay level, and pages leave the budget of hedge
   assert.ok(scene.db.stats().hedgesSent < 40);
 });
 
+test("pages that are slow at all nodes do not count against the node that responds first", async (context) => {
+  const scene = new Scene(context, "eee", { hedge: "never" });
+  await scene.run((db) => db.ready(), 1);
+  scene.delayOf = () => LATE_MS;
+  await scene.run(range, 300, 10);
+  for (const id of ["n1", "n2", "n3"]) assert.ok(scene.shareOf(id) > 0.27, `${id} has ${scene.shareOf(id)}`);
+});
+
 test("distance is no lag, but a node lags behind those of its datacenter", async (context) => {
   const scene = await new Scene(context, "ewewew").warmUp(batch);
   await scene.run(batch, 60);
