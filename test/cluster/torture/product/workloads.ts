@@ -60,7 +60,10 @@ const TIMEOUT_MS = 3000;
 const KEYS = 8;
 /** Only the first keys are written at ONE. Little is promised after such a write, which would blunt the other checks. */
 const WEAK_KEYS = 3;
-/** In the other kinds, a removal at ONE may take a later value and uncover an earlier one. */
+/**
+ * In the other kinds, "a removal that has missed a write can uncover an earlier value" (docs/types.md), as one at ONE may.
+ * The model has one value for each slot, and cannot express that.
+ */
 const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
@@ -291,9 +294,17 @@ export class Workloads {
     const place = this.placeOf(turn, shape, turn.ownKey ?? `${number}`);
     if (mayRead && happens(random, SHARES.read)) return this.read(turn, shape, place);
 
-    const isRemoval = happens(random, SHARES.remove);
-    const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kindOf(bucket.settings)));
-    await this.write(turn, shape, { ...place, consistency: writeLevelOf(turn, mayBeWeak) }, isRemoval);
+    const kind = kindOf(bucket.settings);
+    const isRemoval =
+      happens(random, SHARES.remove) && !(kind === "siblings" && this.site.excuses("deletes of siblings"));
+    const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kind));
+    const needsAll = kind === "map" && this.site.excuses("fields after a restart");
+    await this.write(
+      turn,
+      shape,
+      { ...place, consistency: needsAll ? "ALL" : writeLevelOf(turn, mayBeWeak) },
+      isRemoval,
+    );
     if (farDoors !== undefined) await this.read({ ...turn, doors: farDoors }, shape, place);
   }
 
