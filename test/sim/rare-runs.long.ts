@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { RECORDS_BEFORE_FEED } from "../../src/core/feed/journals.js";
 import { cellOf } from "../../src/sim/cells.js";
 import { CURSOR_EXPIRED } from "../../src/sim/feed-reader.js";
-import type { Fault, LayoutOrder, Operation, ScriptStep, Shape } from "../../src/sim/script/script.js";
+import type { Fault, LayoutOrder, Operation, ScriptStep, Shape, UpdateRequest } from "../../src/sim/script/script.js";
 import { simulate } from "../../src/sim/simulation.js";
 
 const HOUR_MS = 3_600_000;
@@ -30,6 +30,11 @@ const WITH_FEEDS = { feeds: { awayMsMax: 0, pageSize: 10 } };
 function request(atMs: number, kind: Operation["kind"], more: Partial<Operation> = {}): ScriptStep {
   const usual = { client: 0, node: 0, retries: 0, key: 0, deadlineMs: 2000, isAware: false, readRepair: true };
   return { atMs, deed: { operation: { ...usual, kind, level: "QUORUM", ttlMs: undefined, ...more } } };
+}
+
+function update(atMs: number, change: Pick<UpdateRequest, "type" | "kind"> & Partial<UpdateRequest>): ScriptStep {
+  const usual = { client: 0, node: 0, retries: 0, key: 1000, deadlineMs: 2000, isAware: false, readRepair: true };
+  return { atMs, deed: { change: { ...usual, level: "QUORUM", ...change } } };
 }
 
 const strike = (atMs: number, drawnFor: string, ...faults: Fault[]): ScriptStep[] =>
@@ -58,6 +63,32 @@ test("a cluster without clients for hours collects its tombstones, and no other 
     request(1.5 * HOUR_MS, "read"),
   );
   assert.ok(probes.includes("a row was forgotten"));
+});
+
+test("siblings are deleted at a replica that has missed one of them", () => {
+  const { operations } = passing(
+    {},
+    update(0, { type: "siblings", kind: "put", level: "ALL" }),
+    strike(100, "one-way cut", { kind: "cut", from: [0], to: [2] }),
+    update(200, { type: "siblings", kind: "put" }),
+    update(300, { type: "siblings", kind: "delete", node: 2 }),
+    update(1500, { type: "siblings", kind: "read", node: 1 }),
+  );
+  assert.equal(operations.acknowledged, 4);
+});
+
+test("a field is set soon after a restart, and then at a replica that has missed it", () => {
+  const set = { type: "map", kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
+  const { checks } = passing(
+    {},
+    update(100, { ...set, level: "ALL" }),
+    strike(200, "crash", { kind: "crash", node: 0, tail: "kept" }, { kind: "start", node: 0 }),
+    strike(900, "one-way cut", { kind: "cut", from: [0], to: [2] }),
+    update(1000, set),
+    update(1100, { ...set, node: 2 }),
+    update(3000, { type: "map", kind: "read", node: 1 }),
+  );
+  assert.ok((checks.fieldOrder?.made ?? 0) > 0);
 });
 
 for (const hasLog of [true, false]) {

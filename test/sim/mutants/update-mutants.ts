@@ -169,6 +169,28 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: "sibling-delete-reads-nothing",
+    defect: "a delete of siblings without a context leaves the values that its replica has missed",
+    needs: ({ steps }) =>
+      steps.some(({ deed }) => "change" in deed && deed.change.type === "siblings" && deed.change.kind === "delete"),
+    killedBy: ["sim/rare-runs.long", "siblings are deleted at a replica that has missed"],
+    edits: [{ file: SIBLINGS, find: '=> kind === "delete" && isEmptyContext(context),', replace: "=> false," }],
+  },
+  {
+    name: "stale-refusal-is-final",
+    defect: "a replica that has missed a delete refuses a valid write",
+    needs: withChangesOf("siblings"),
+    killedBy: ["core/coordinator/update.test", "refusal is checked against the others"],
+    edits: [{ file: COORDINATOR, find: "const isFinal = change.hasRead ||", replace: "const isFinal = true ||" }],
+  },
+  {
+    name: "starts-ahead-of-the-clock",
+    defect: "a restarted node does not wait for its clock, so its field of a map beats a later one",
+    needs: withChangesOf("map"),
+    killedBy: ["sim/rare-runs.long", "a field is set soon after a restart"],
+    edits: [{ file: "core/replica/start-delay.js", find: "Math.min(aheadMs,", replace: "Math.min(0," }],
+  },
+  {
     name: "silent-minter-replaced",
     defect: "when an owner is silent, another one is asked for the same update although it has no id",
     needs: withChangesOf("counter"),
