@@ -5,7 +5,7 @@ import { getEventListeners } from "node:events";
 import { after, before, type TestContext, test } from "node:test";
 import { type CallOptions, MurmurClient } from "../../src/client/client.js";
 import { WindowSize } from "../../src/client/conditional/window-size.js";
-import { eventually } from "../eventually.js";
+import { Deadline, eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { FakeCluster, LONG_MS, problem } from "./fake-cluster.js";
 import { LONGEST_WAITS, SimWorld } from "./sim-world.js";
@@ -101,7 +101,8 @@ test("functions that poll with nested calls keep no waiting call out", async (co
   const db = newClient(context);
   const isSet = () => db.transaction(async (tx) => (await tx.get(bucket, "flag")).found);
   const poll = async () => {
-    while (!(await isSet()));
+    const deadline = new Deadline();
+    while (!(await isSet())) deadline.check();
     return 1;
   };
   const keys = newKeys(BEGUN + 2);
