@@ -9,7 +9,7 @@ import { before, test } from "node:test";
 import { Redis } from "ioredis";
 import { BadRequestError, MurmurClient } from "../../../src/client/client.js";
 import type { TestCluster } from "../../../src/testing/start-cluster.js";
-import { eventually } from "../../eventually.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { type Call, MATRIX, type Row, SIBLINGS_MAX } from "./matrix.js";
@@ -151,7 +151,7 @@ function refusalOf(error: unknown): { refused: string } {
 /** Lengthens a key until it has the first replica that its row needs. */
 async function chooseKey(cluster: TestCluster, sequence: Sequence): Promise<void> {
   const { bucket, row } = sequence;
-  while (row.firstReplica !== undefined) {
+  for (const deadline = new Deadline(); row.firstReplica !== undefined; deadline.check()) {
     const response = await fetch(`${cluster.node("n1").url}/v1/owners/${bucket}/${encodeURIComponent(sequence.key)}`);
     const { owners } = (await response.json()) as { owners: { node: string }[] };
     if (owners[0]?.node === row.firstReplica) return;
