@@ -11,7 +11,7 @@
  *
  * A bad relay must not make a write fail. A replica with a late response is sent the write directly, and at once if the
  * relay refused; to merge a write twice does no harm. A relay that was silent, or did not forward, is not chosen for a
- * while, nor is one that lags. If no relay is up, all replicas are asked directly.
+ * while, nor is one that limps. If no relay is up, all replicas are asked directly.
  */
 
 import { Quantiles } from "../../util/quantile.js";
@@ -175,7 +175,7 @@ interface RelayHost {
   >;
   readonly ring: { datacenterOf(node: NodeId): string };
   readonly isAlive: (node: NodeId) => boolean;
-  readonly replicaLag: Pick<ReplicaLag, "lags">;
+  readonly replicaLag: Pick<ReplicaLag, "limps">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (callback: () => void) => void;
 }
@@ -262,7 +262,9 @@ class Relays {
     const { clock, limits, random, replicaLag } = this.host;
     if (alive.length < limits.relayPeersMin) return undefined;
     const nowMs = clock.nowMs();
-    const eligible = alive.filter(({ to }) => (this.avoidedUntilMs.get(to) ?? 0) <= nowMs && !replicaLag.lags(to));
+    const eligible = alive.filter(
+      ({ to }) => (this.avoidedUntilMs.get(to) ?? 0) <= nowMs && !replicaLag.limps(to, nowMs),
+    );
     return eligible.length === 0 ? undefined : eligible[below(random, eligible.length)]?.to;
   }
 

@@ -116,12 +116,14 @@ const relayedTo = (crossings: readonly Crossing[], node: string) =>
 test("a relay that was late once, as after a lost packet, is chosen again when it has answered", () => {
   const cluster = datacenters(2, "lost packet", { distanceMs: FAR_MS });
   for (let round = 0; round < 40; round++) assert.equal(put(cluster, "n1", "before", "ALL"), "ok");
-  cluster.network.pause("n2");
   const crossings = watchCrossings(cluster);
-  for (const deadline = new Deadline(); relayedTo(crossings, "n2") === 0; deadline.check())
+  // Each pause lasts for one write, because a node that stays silent is not chosen at all.
+  for (const deadline = new Deadline(); relayedTo(crossings, "n2") === 0; deadline.check()) {
+    cluster.network.pause("n2");
     assert.equal(put(cluster, "n1", "during", "EACH_QUORUM"), "ok");
-  cluster.network.resume("n2");
-  cluster.run(2 * FAR_MS);
+    cluster.network.resume("n2");
+    cluster.run(2 * FAR_MS);
+  }
   for (let round = 0; round < 10; round++) assert.equal(put(cluster, "n1", "after", "EACH_QUORUM"), "ok");
   assert.ok(relayedTo(crossings, "n2") > 1);
 });

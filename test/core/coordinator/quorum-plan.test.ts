@@ -58,7 +58,7 @@ const TABLE: readonly (readonly [level: Level, owners: string, self: string, exp
   ["ONE", "~a1 a2 a3", "a9", "1 of a2,a3,a1"],
   ["ONE", "~a1 ~a2 ~a3", "a9", "1 of a1,a2,a3"],
   ["QUORUM", "~a1 !a2 a3", "a3", "2 of a3,a1,a2"],
-  ["QUORUM", "~a1 a2 a3", "a1", "2 of a1,a2,a3"],
+  ["QUORUM", "~a1 a2 a3", "a1", "2 of a2,a3,a1"],
   ["QUORUM", "b1 ~a1 b2 a2", "a9", "3 of a2,b1,b2,a1"],
   ["ANY", "a1 a2 a3", "a1", "1 of a1,a2,a3 or a hint"],
   ["ANY", "!a1 !a2 !a3", "a9", "1 of a1,a2,a3 or a hint"],
