@@ -64,6 +64,7 @@ function fetchState(deps: JoiningDeps, onDone: () => void): void {
   const turn = new Turn(world);
   const host = {
     refusal: () => undefined,
+    onSent() {},
     onEnded() {},
     onRequest() {},
     onResponded() {},

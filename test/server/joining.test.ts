@@ -54,6 +54,7 @@ function join({ answers, isStillDialling, cancelledFromRequest = Number.POSITIVE
       { topologyVersion: STATE.topology.step },
       {
         refusal: () => undefined,
+        onSent() {},
         onEnded() {},
         waitForDisk: () => false,
         onLaterTopology() {},

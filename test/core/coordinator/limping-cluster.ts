@@ -25,6 +25,7 @@ export type Fault = (typeof FAULTS)[number];
 export const ADD: Op = { kind: "add", by: 1 };
 const PUT: Op = putOf("", '{"n":1}').op;
 const KEYS = 11;
+const ROUND_MS = 200;
 
 export function writeOf(bucket: string, key: string, op: Op = PUT, level: Level = "QUORUM"): WriteRequest {
   return { bucket, key: utf8(key), op, level, timeoutMs: QUORUM.timeoutMs, context: EMPTY_CONTEXT };
@@ -139,7 +140,7 @@ export class LimpingCluster extends TransactionCluster {
     const elapsedMs = (): number => this.clock.nowMs() - startMs;
     const calls = Object.entries(CALLS);
     let begun = 0;
-    while (elapsedMs() < forMs) {
+    for (let dueMs = 0; dueMs < forMs; dueMs += ROUND_MS) {
       const round = this.rounds++;
       for (const [index, [kind, call]] of calls.entries()) {
         const node = this.member(coordinators[(round + index) % coordinators.length] as string);
@@ -153,7 +154,7 @@ export class LimpingCluster extends TransactionCluster {
             failure: outcome.ok ? undefined : outcome.failure,
           }),
         );
-        this.run(200 / calls.length);
+        this.run(ROUND_MS / calls.length);
       }
     }
     this.runUntil(() => ended.length === begun);

@@ -71,6 +71,7 @@ export class Flock {
         { topologyVersion: 1 },
         {
           refusal: () => undefined,
+          onSent() {},
           onEnded() {},
           onRequest: (from, request, reply) => respond(made, from, request, reply),
           onResponded: (from) => made.reach.onResponded(from),

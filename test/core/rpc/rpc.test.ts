@@ -33,6 +33,7 @@ function nodesOf(refusal?: Refused["reason"]) {
     const turn = new Turn(world);
     const rpc = new Rpc(self, turn, topology, {
       refusal: () => refusal,
+      onSent() {},
       onEnded() {},
       waitForDisk: (_request, onDone) => disk.isSlow && disk.waiting.push(() => turn.run(onDone)) > 0,
       onRequest(from, { kind }, reply) {
