@@ -80,9 +80,10 @@ test("when a node is paused, no read fails, and no write once the pause was noti
   } finally {
     cluster.signal(paused, "SIGCONT");
   }
+  // The client tries a lagging node again after a number of requests, so many at a time shorten the wait.
   await eventually(
-    () => coordinatorOf("key 0"),
-    (node) => node === paused,
+    () => Promise.all(Array.from({ length: 100 }, () => coordinatorOf("key 0"))),
+    (nodes) => nodes.includes(paused),
   );
   // Later tests expect that all nodes are up.
   await cluster.allSeeAll();
