@@ -61,8 +61,10 @@ describe("keys", () => {
     for (const [name, operation] of Object.entries(operations)) {
       const { options } = commands.find((command) => command.name() === name) ?? assert.fail(name);
       const sent = options.filter((option) => PARAMETERS[operation].has(option.attributeName()));
-      await murmur([name, "users", "ada", ...sent.map(({ long }) => `${long}=30s`), "--node", node.url]);
-      assert.deepEqual([...node.last.query].sort(), sent.map((option) => [option.attributeName(), "30s"]).sort(), name);
+      const flags = sent.map((option) => (option.isBoolean() ? `${option.long}` : `${option.long}=30s`));
+      await murmur([name, "users", "ada", ...flags, "--node", node.url]);
+      const expected = sent.map((option) => [option.attributeName(), option.isBoolean() ? "true" : "30s"]);
+      assert.deepEqual([...node.last.query].sort(), expected.sort(), name);
     }
   });
 

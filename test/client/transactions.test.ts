@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { MurmurClient, type TransactItems, type Transaction } from "../../src/client/client.js";
+import { CallWindow } from "../../src/client/conditional/call-window.js";
 import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
 import { ContendedKeys } from "../../src/client/transactions/contended-keys.js";
 import { UNDER_WAY_MAX } from "../../src/util/request-frames.js";
@@ -68,6 +69,8 @@ describe("transactions on a node", () => {
     };
     await eventually(async () => (await framedAmong(1, 2)) > 0);
     assert.equal(await framedAmong(1, 33), 0);
+    // A window can grow to hold so many calls at once.
+    context.mock.method(CallWindow.prototype, "enter", () => undefined);
     assert.ok((await framedAmong(UNDER_WAY_MAX, 1)) < UNDER_WAY_MAX);
   });
 

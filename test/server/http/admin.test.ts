@@ -304,6 +304,7 @@ test("the API's description has every query parameter", async () => {
     merge: "never",
     hedge: "never",
     return: "minimal",
+    written: "true",
   };
   const key = "/v1/buckets/{bucket}/keys/{key}";
   const operations = Object.entries((await describedPaths())[key] ?? {}).filter(([name]) => name !== "parameters");
