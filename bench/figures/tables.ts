@@ -242,7 +242,7 @@ export function headlineTail({ rows, measured }: Saved): string {
   if (!unhedged?.["p99.9 ms"] || !hedged?.["p99.9 ms"]) throw new Unfit("tail: there are too few reads for a p99.9");
   const [withoutMs, withMs] = [unhedged, hedged].map((row) => roughly(row["p99.9 ms"]));
   return (
-    `While ${FAULT_TEXTS.stall}, the slowest read in a thousand takes **${withoutMs} ms** without hedging ` +
+    `While ${FAULT_TEXTS.stall}, the slowest get in a thousand takes **${withoutMs} ms** without hedging ` +
     `and **${withMs} ms** with it, for ${roughly(hedged["extra reads %"])} % more reads ` +
     `([measured on ${counted(measured.cores, "core")}](docs/speed.md#the-tail)).\n`
   );
