@@ -21,8 +21,12 @@ const KEPT_SHARE = 0.8;
  */
 export function lags(ms: number, groupMs: readonly number[]): boolean {
   if (ms <= LAG_MS_MIN) return false;
-  const medianMs = [...groupMs].sort((a, b) => a - b)[(groupMs.length - 1) >> 1];
+  const medianMs = lowerMedian(groupMs);
   return medianMs !== undefined && ms > LAG_FACTOR * medianMs;
+}
+
+export function lowerMedian(values: readonly number[]): number | undefined {
+  return [...values].sort((a, b) => a - b)[(values.length - 1) >> 1];
 }
 
 /**

@@ -203,6 +203,17 @@ test("quick reads do not bring writes back to a hung disk, and no increment is r
   assert.ok(scene.shareOf("n3") > 0, "reads have returned");
 });
 
+test("after a slow start of all nodes, the pages of one late node do not pass for usual", async (context) => {
+  const scene = new Scene(context);
+  scene.delayOf = () => LATE_MS;
+  await scene.run(range, 12);
+  scene.delayOf = () => 0;
+  await scene.run(range, 40);
+  scene.delayOf = LATE;
+  const { slow } = await scene.run(range, 120);
+  assert.ok(slow <= 2, `${slow} calls were slow`);
+});
+
 test("writes avoid a node that reads have found late", async (context) => {
   const scene = await new Scene(context).warmUp(get);
   scene.delayOf = LATE;
