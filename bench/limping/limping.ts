@@ -9,9 +9,9 @@ import { type Plan, runRound, type Sample } from "./round.js";
 import { progressOf, rowsOfCallers, SLOW_MS, summaryOf } from "./table.js";
 
 const PLANS = {
-  full: { perSecond: 4, warmUpMs: 5000, lastingMs: 30_000 },
-  quick: { perSecond: 4, warmUpMs: 2000, lastingMs: 5000 },
-  tiny: { perSecond: 2, warmUpMs: 500, lastingMs: 500 },
+  full: { perSecond: 4, keys: 30, warmUpMs: 3000, lastingMs: 30_000 },
+  quick: { perSecond: 4, keys: 10, warmUpMs: 2000, lastingMs: 5000 },
+  tiny: { perSecond: 2, keys: 1, warmUpMs: 500, lastingMs: 500 },
 } as const;
 const USUAL_ROWS = ["kill", "slow-disk", "hung-disk", "late"];
 /** The patient nodes of a test would wait for a hung disk very long. */
@@ -55,11 +55,11 @@ export async function run({ quick, tiny, choice, onProgress = () => {} }: BenchO
   };
 }
 
-function methodOf({ perSecond, warmUpMs, lastingMs }: Plan, rounds: number): string[] {
+function methodOf({ perSecond, lastingMs }: Plan, rounds: number): string[] {
   return [
     `The kinds: ${Object.keys(KINDS).join(", ")}. Redis' commands go to a healthy node.`,
     `Each kind is called ${perSecond} times a second by a client of its own, and as often by one that all but the merged INCR share. A latency counts from when its call was due.`,
-    `Rounds: ${rounds}, each on a new cluster, with ${warmUpMs / 1000} s of warm-up and ${lastingMs / 1000} s of the fault. The figures count the calls of all rounds.`,
+    `Rounds: ${rounds}, each on a new cluster, with a warm-up and ${lastingMs / 1000} s of the fault. The figures count the calls of all rounds.`,
   ];
 }
 

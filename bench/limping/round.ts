@@ -8,6 +8,7 @@ import { eventually } from "../../test/eventually.js";
 import { type Build, clientIn } from "../release/builds.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { benchCluster, portsOf } from "../shared/cluster.js";
+import { inFlight } from "../shared/in-flight.js";
 import { spreadOf } from "../shared/spread.js";
 import { timeoutFromTest } from "../shared/test-limits.js";
 import { Caller } from "./caller.js";
@@ -17,6 +18,8 @@ import { type Case, FAULTY_NODE, type Layout, variablesForFaults } from "./cases
 export interface Plan {
   /** The rate of each caller. */
   readonly perSecond: number;
+  /** The number of keys of each caller. */
+  readonly keys: number;
   readonly warmUpMs: number;
   readonly lastingMs: number;
 }
@@ -37,6 +40,8 @@ export interface Sample {
   readonly wrongKeys: readonly string[];
 }
 
+const WARM_UP_IN_FLIGHT = 8;
+
 export function runRound(build: Build, { name, fault, layout }: Case, plan: Plan): Promise<Sample> {
   return closingAfter(async (keep) => {
     const consistency = { read: "QUORUM", write: "QUORUM" } as const;
@@ -49,8 +54,10 @@ export function runRound(build: Build, { name, fault, layout }: Case, plan: Plan
 
     const connect = await connector(keep, build, cluster, layout);
     await fill(connect());
-    // The warm-up writes each key once, so that only one kind of call meets new keys.
-    const callers = callersOf(connect, (plan.perSecond * plan.warmUpMs) / 1000);
+    const callers = callersOf(connect, plan.keys);
+    // This compiles the nodes' code. It also writes each key once, so that only one kind of call meets new keys.
+    const callInTurn = (index: number) => (callers[index % callers.length] as Caller).call();
+    await inFlight(WARM_UP_IN_FLIGHT, plan.keys * callers.length, callInTurn);
     const warmUp = await callOnSchedule(callers, plan.perSecond, plan.warmUpMs);
     await fault.begin(node);
     const calls = await callOnSchedule(callers, plan.perSecond, plan.lastingMs);
