@@ -82,10 +82,10 @@ class ClockBench {
   }
 
   /** Gets a stamp, and waits for the disk if necessary. */
-  stamp(aboveUs = 0): Stamp | undefined {
+  stamp(aboveUs = 0, method: "tick" | "tickOwn" = "tick"): Stamp | undefined {
     let response: { stamp: Stamp | undefined } | undefined;
     this.turn.run(() =>
-      this.hybridClock.tick(aboveUs, (stamp) => {
+      this.hybridClock[method](aboveUs, (stamp) => {
         response = { stamp };
       }),
     );
@@ -332,6 +332,7 @@ test("a stamp comes although the time has passed each bound before the disk has 
   bench.start();
   let isStamped = false;
   bench.clock.after(10 * bench.commitMs, () => assert.ok(isStamped));
-  isStamped = bench.stamp() !== undefined;
+  // The spare actor would hide a wait that never ends.
+  isStamped = bench.stamp(0, "tickOwn") !== undefined;
   assert.ok(isStamped);
 });

@@ -35,7 +35,7 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
       {
         file: "core/agreement/forwarded-proposal.js",
         find: "this.candidates = ",
-        replace: "this.candidates = order.wanted === READING ? replicas : ",
+        replace: "this.candidates = order.wanted === READING ? place.replicas.map(({ node }) => node) : ",
       },
     ],
   },
