@@ -126,10 +126,10 @@ export {
   MurmurError,
   OverloadedError,
   type Sibling,
-  type Written,
   SiblingsError,
   TimeoutError,
   UnavailableError,
+  type Written,
 } from "./errors.js";
 export type {
   Change,
