@@ -12,7 +12,7 @@ import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import type { Slot } from "../crdt/agreement/slot.js";
 import type { Cancel } from "../ports.js";
-import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
+import type { ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";
 import type { LastProposers } from "./last-proposers.js";
 import { type PromisedBallot, type ProposalDeps, Proposer } from "./proposer.js";
@@ -69,7 +69,7 @@ export class AgreedCells {
   constructor(private readonly deps: AgreedCellsDeps) {}
 
   /** Makes a change once those before it are done. `reply` is called exactly once. */
-  propose(request: Omit<Propose, "kind">, reply: (reply: ProposeReply) => void): void {
+  propose(request: QueuedRequest["request"], reply: (reply: ProposeReply) => void): void {
     if (this.isStopped) return reply(notMade("failed", STOPPING));
     const { limits, clock } = this.deps;
     if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)

@@ -27,7 +27,10 @@ import { judgePhase, keptCalls } from "./transactions/transaction-change.js";
 
 /** A request that waits for its outcome. */
 export interface QueuedRequest {
-  readonly request: Omit<Propose, "kind">;
+  readonly request: Omit<Propose, "kind"> & {
+    /** Whether this read must leave a decision under a new ballot. Only the node's own upkeep asks for that. */
+    readonly isSettling?: boolean;
+  };
   readonly reply: (reply: ProposeReply) => void;
   /** When the request's sender gives up. */
   readonly untilMs: number;

@@ -60,7 +60,8 @@ export function proposeRead(
 
 /** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
 export function settle(deps: AgreedDeps, cells: AgreedCells, storageKey: Uint8Array, timeoutMs: number): void {
-  proposeRead(cells, storageKey, timeoutMs, ({ state }) => {
+  const request = { ...READING, storageKey, version: NO_VERSION, isRepeated: false, timeoutMs, isSettling: true };
+  cells.propose(request, ({ state }) => {
     const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
     if (slot !== undefined) finish(deps, storageKey, slot, new RequestTime(deps.clock, timeoutMs), () => {});
   });
