@@ -188,6 +188,6 @@ export function entryIn({ key: storageKey, value }: StoreEntry): JournalEntry {
   }
 }
 
-function sizeOf(key: Uint8Array, sort: Uint8Array): number {
+export function sizeOf(key: Uint8Array, sort: Uint8Array): number {
   return ENTRY_BYTES + key.length + sort.length;
 }

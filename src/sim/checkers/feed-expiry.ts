@@ -3,7 +3,7 @@
  * disks and changes of the layout alone are none.
  */
 import { type Cursor, placeOf } from "../../core/feed/feed-cursor.js";
-import { ALL_JOURNALS, entryIn, feedOfKey } from "../../core/feed/journal.js";
+import { ALL_JOURNALS, entryIn, feedOfKey, sizeOf } from "../../core/feed/journal.js";
 import type { NodeId } from "../../core/ports.js";
 import { skewMsMax } from "../../core/replica/entry-age.js";
 import { isSoundRecord } from "../../core/replica/storage-keys.js";
@@ -57,7 +57,8 @@ function mayBeTrimmed(cluster: SimCluster, node: NodeId, cursor: Cursor, doubted
     .at(-1);
   const value = key && disk.peek(key);
   if (key === undefined || value === undefined || !isSoundRecord(key, value)) return false;
-  return entryIn({ key, value }).offset > feedBytesMax;
+  const last = entryIn({ key, value });
+  return last.offset + sizeOf(last.key, last.sort) > feedBytesMax;
 }
 
 /** Whether a disk or the layout has changed since the watermark. */
