@@ -12,7 +12,7 @@ export const PUBLISHED = {
   chores: "--keys 60000",
   peers:
     "--stores cassandra --rows read-one/16,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,stall",
-  release: "",
+  release: "--rounds 2",
   size: "--stores cassandra --from 1000000",
   agreed: "--stores etcd --rows cas-new,put-sustained",
   transactions: "--stores etcd --rows create-10,shared-2/16,shared-10/16",

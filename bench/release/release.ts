@@ -7,7 +7,7 @@ import { detailTable, ratioTable, samplesOf } from "../shared/round-tables.js";
 import { Rounds } from "../shared/rounds.js";
 import { builds } from "./builds.js";
 import { hedgedTails, type TailPlan } from "./hedged-tail.js";
-import { COST_CASES, cpuTable, requestCosts, SETUPS_NOTE, USUAL_ROWS } from "./request-cost.js";
+import { COST_CASES, cpuTable, pooled, requestCosts, SETUPS_NOTE, USUAL_ROWS } from "./request-cost.js";
 
 const TAIL = { name: "tail" };
 
@@ -22,7 +22,8 @@ export async function run(options: BenchOptions): Promise<Result> {
   rounds.say("compiling the last release");
   const both = builds();
   const keys = tiny ? 16 : quick ? 1000 : 10_000;
-  const { arms, notes } = await requestCosts(both, cases, rounds, keys);
+  const costs = await requestCosts(both, cases, rounds, keys);
+  const arms = pooled(costs.arms);
   const tables: Table[] = [];
   if (arms.length > 0)
     tables.push(ratioTable(`This build beside ${both[1].name}`, arms), cpuTable(arms), detailTable(arms));
@@ -32,8 +33,9 @@ export async function run(options: BenchOptions): Promise<Result> {
     `${NODES} nodes that hold all ${keys} keys of ${VALUE_BYTES} bytes. The number in a row's name is that of the requests in flight.`,
     SETUPS_NOTE,
     "Both builds were warmed up in turns, with the same number of calls of each kind.",
-    ...notes,
-    ...rounds.notesOn(arms),
+    "The rounds ran on two pairs of clusters, so that each build started first once. The notes name them in that order.",
+    ...costs.notes,
+    ...rounds.notesOn(costs.arms),
   ];
   const command = commandOf("release", choice);
   return {
@@ -42,7 +44,7 @@ export async function run(options: BenchOptions): Promise<Result> {
     command,
     more,
     notes: arms.length > 0 ? onCosts : [],
-    leftOut: rounds.leftOut(arms),
+    leftOut: rounds.leftOut(costs.arms),
     samples: samplesOf(arms),
   };
 }

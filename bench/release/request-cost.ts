@@ -46,7 +46,7 @@ export const COST_CASES: readonly CostCase[] = [
   ...casesOf("synced", { durability: "group" }, WRITES),
 ];
 
-/** The rows without `--rows`. They share one pair of clusters, because each setup needs two minutes to get warm. */
+/** The rows without `--rows`. They share one setup, because each pair of clusters needs two minutes to get warm. */
 export const USUAL_ROWS: readonly string[] = [
   "os/write-quorum/1",
   "os/write-quorum/16",
@@ -73,34 +73,59 @@ export interface Costs {
   readonly notes: string[];
 }
 
-/** Measures the cases of one setup after the other, so that only two clusters run at a time. */
+/**
+ * Measures the cases of one setup after the other, so that only two clusters run at a time. Two clusters of one build
+ * can differ by some percent in every round, so each build gets two, and starts first once.
+ */
 export async function requestCosts(
   builds: readonly Build[],
   all: readonly CostCase[],
   rounds: Rounds,
   keys: number,
 ): Promise<Costs> {
-  const costs: Costs = { arms: [], notes: [] };
+  const costs: Costs[] = [];
   for (const setup of new Set(all.map((each) => each.setup))) {
     const cases = all.filter((each) => each.setup === setup);
-    await closingAfter(async (keep) => {
-      const stores: Running[] = [];
-      const filled: FilledStore[] = [];
-      for (const build of builds) {
-        const store = { ...(await startMurmur(keep, build, setup)), name: build.name, cases };
-        stores.push(store);
-        filled.push(await fillStore(keep, store, rounds, keys));
-      }
-      await rounds.warmAlike(filled.map(({ warming }) => warming));
-
-      const arms = filled.flatMap((each) => each.arms);
-      const byRow = cases.flatMap(({ name }) => arms.filter(({ row }) => row === name));
-      await rounds.alternate(byRow);
-      costs.arms.push(...byRow);
-      costs.notes.push(...memoryNote(stores));
-    });
+    for (const inStartOrder of [builds, builds.toReversed()])
+      costs.push(await costsOnNewClusters(inStartOrder, { setup, cases, keys }, rounds));
   }
-  return costs;
+  return { arms: costs.flatMap(({ arms }) => arms), notes: costs.flatMap(({ notes }) => notes) };
+}
+
+interface Workload {
+  readonly setup: Setup;
+  readonly cases: readonly Case[];
+  readonly keys: number;
+}
+
+function costsOnNewClusters(
+  builds: readonly Build[],
+  { setup, cases, keys }: Workload,
+  rounds: Rounds,
+): Promise<Costs> {
+  return closingAfter(async (keep) => {
+    const stores: Running[] = [];
+    const filled: FilledStore[] = [];
+    for (const build of builds) {
+      const store = { ...(await startMurmur(keep, build, setup)), name: build.name, cases };
+      stores.push(store);
+      filled.push(await fillStore(keep, store, rounds, keys));
+    }
+    await rounds.warmAlike(filled.map(({ warming }) => warming));
+
+    const arms = filled.flatMap((each) => each.arms);
+    const byRow = cases.flatMap(({ name }) => arms.filter(({ row }) => row === name));
+    await rounds.alternate(byRow);
+    return { arms: byRow, notes: memoryNote(stores) };
+  });
+}
+
+/** One arm for each row and build, with the rounds of all its clusters. Rounds that were neighbours keep equal indexes. */
+export function pooled(arms: readonly Arm[]): Arm[] {
+  return arms.flatMap((arm) => {
+    const alike = arms.filter(({ row, store }) => row === arm.row && store.name === arm.store.name);
+    return alike[0] === arm ? { ...arm, rounds: alike.flatMap(({ rounds }) => rounds) } : [];
+  });
 }
 
 /** The CPU time of all nodes for a request, in each build. A ratio below 1 means that this build is cheaper. */

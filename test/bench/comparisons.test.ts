@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { commits } from "../../bench/compare-and-set/commits.js";
 import { Missing } from "../../bench/other-stores/store.js";
+import { pooled } from "../../bench/release/request-cost.js";
 import { ChosenStores, choiceOf, chosenRows } from "../../bench/shared/choice.js";
 import { ratioTable } from "../../bench/shared/round-tables.js";
 import { type Arm, type Round, Rounds } from "../../bench/shared/rounds.js";
@@ -72,6 +73,13 @@ test("stores take turns in going first, and are compared round by round", async 
   const arms = ["this build", "etcd"].map((name) => armOf(name, { load: async () => roundOf(rates.shift() ?? 0) }));
   await new Rounds({ quick: true, tiny: true, choice: { rounds: 2 } }).alternate(arms);
   assert.deepEqual(ratioTable("", arms).rows[0]?.["of etcd"], { median: 3, least: 2, most: 4 });
+});
+
+test("a handicap of the cluster that starts first shows as spread, and not as a slower build", () => {
+  const ran = (name: string, ...rates: number[]) => armOf(name, { rounds: rates.map((rate) => roundOf(rate)) });
+  const arms = [ran("this build", 80, 160), ran("old", 100, 200), ran("old", 40, 400), ran("this build", 50, 500)];
+  const ratios = ratioTable("", pooled(arms)).rows.map((row) => row["of old"]);
+  assert.deepEqual(ratios, [{ median: 1.025, least: 0.8, most: 1.25 }]);
 });
 
 /** Rounds whose results are given, and that need no pauses. */
