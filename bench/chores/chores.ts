@@ -71,7 +71,7 @@ function progressOf(sample: Sample): string {
 function methodOf({ keys, perSecond, warmUpMs }: Plan, rounds: number): string[] {
   return [
     `Three nodes with fsync. The application sends ${perSecond} requests a second at QUORUM, half of them puts, after ${warmUpMs / 1000} s of warm-up. A latency counts from when its request was due.`,
-    `The chores work on ${numberText(keys)} keys of ${VALUE_BYTES} bytes in another bucket. The batches and the puts in flight write half as many values, with \`priority: 'background'\` if the build has it.`,
+    `The chores work on ${numberText(keys)} keys of ${VALUE_BYTES} bytes in another bucket. The batches and the puts in flight write half as many values, with \`priority: 'background'\`.`,
     `Rounds: ${rounds}, each on a new cluster. Failures are summed over them. The p99 beside a chore rests on about one request for each of its seconds.`,
   ];
 }

@@ -39,8 +39,6 @@ const WRITER = fileURLToPath(new URL("./writer.js", import.meta.url));
 /** Both builds get the default of a background client. */
 const WRITER_TIMEOUT_MS = 10_000;
 const BATCH_BYTES_MAX = 2_000_000;
-/** The client of this release has no option `priority`. */
-const RELEASE_WITHOUT_PRIORITY = "0.7.0";
 const LOOK_EVERY_MS = 250;
 /** The longest wait for a node's start, its hints or its job. */
 export const NODES_WORK_MS_MAX = 600_000;
@@ -90,10 +88,9 @@ function occupyCores(deps: ChoreDeps): Promise<unknown> {
 
 function writeInBulk(deps: ChoreDeps, callsInFlight: number, putsPerCallMax: number): Promise<void> {
   const { build, cluster, keys, valueBytes } = deps;
-  const priority = build.name === RELEASE_WITHOUT_PRIORITY ? {} : ({ priority: "background" } as const);
   const order: WriterOrder = {
     build,
-    client: { nodes: cluster.urls, timeoutMs: timeoutFromTest() ?? WRITER_TIMEOUT_MS, ...priority },
+    client: { nodes: cluster.urls, timeoutMs: timeoutFromTest() ?? WRITER_TIMEOUT_MS, priority: "background" },
     puts: Math.ceil(keys / 2),
     valueBytes,
     callsInFlight,
