@@ -226,6 +226,28 @@ test("when a connection breaks, a write may have been applied, and a read goes t
   assert.deepEqual(who(cluster.node("n2").asked), ["n2 GET"]);
 });
 
+test("when a node dies, its reads go to another node, even if they are more than the retry tokens", async () => {
+  await learned({ hedge: "never" });
+  const n1 = cluster.node("n1");
+  const held: ServerResponse[] = [];
+  n1.instead = (_asked, response) => held.push(response) > 0;
+  const count = CLIENT_LIMITS.retryTokensMax + 10;
+  const reads = Promise.allSettled(Array.from({ length: count }, (_, index) => db.bucket("b").get(`k${index}`)));
+  await eventually(() => held.length === count);
+
+  for (const response of held) response.destroy();
+
+  assert.equal((await reads).filter(({ status }) => status === "fulfilled").length, count);
+  assert.equal(cluster.asked.length, 2 * count);
+});
+
+test("without retry tokens, a read whose connections all break is sent to each node once", async () => {
+  await learned({ limits: { retryTokensMax: 0, retryPercent: 0 } });
+  for (const node of cluster.nodes) node.instead = (_asked, response) => response.destroy() !== undefined;
+  await assert.rejects(db.bucket("b").get("k"), { name: "ConnectionError" });
+  assert.deepEqual(whoFor("k"), ["n1 GET", "n2 GET", "n3 GET"]);
+});
+
 test("if all nodes are down, the call fails within its deadline, and a write was certainly not applied", async () => {
   await learned();
   await Promise.all(cluster.nodes.map((node) => node.stop()));

@@ -36,7 +36,7 @@ const PUT: Facts = {
 const INCREMENT: Facts = { ...PUT, isIdempotent: false };
 
 const NOTHING_LEFT: Prospects = {
-  attempts: 1,
+  attempts: 2,
   attemptsMax: 4,
   isOtherUnderWay: false,
   hasUntriedAddress: false,
@@ -56,7 +56,7 @@ test("each failure of a write has its cause", () => {
   const table: [AttemptFailure, Facts, Cause][] = [
     [broken(false), { ...INCREMENT, wasUnsent: true }, "node-away"],
     [broken(true), INCREMENT, "in-doubt"],
-    [broken(true), PUT, "transient"],
+    [broken(true), PUT, "broken-connection"],
     [ofNode(503, "draining"), INCREMENT, "node-away"],
     [ofNode(503, "unavailable"), INCREMENT, "too-few-replicas"],
     [ofNode(503, "behind"), PUT, "too-few-replicas"],
@@ -88,6 +88,7 @@ const ACTIONS: Record<Cause, [withAllLeft: Action, withOnlyBudget: Action, withN
   "timeout-too-long": ["ask-best-node", "ask-best-node", "ask-best-node"],
   "wrong-clock": ["ask-same-node", "ask-same-node", "ask-same-node"],
   "node-away": ["ask-best-node", "back-off", "back-off"],
+  "broken-connection": ["back-off", "back-off-on-budget", "exhausted"],
   "old-node": ["ask-best-node", "back-off-on-budget", "exhausted"],
   "proxy-outage": ["ask-best-node", "back-off-on-budget", "exhausted"],
   "proxy-refusal": ["ask-best-node", "exhausted", "exhausted"],
@@ -108,6 +109,11 @@ test("each cause has its action, by the nodes and the budget that are left", () 
   assert.equal(nextAction("too-few-replicas", onlyUnhealthy), "ask-other-replica");
   assert.equal(nextAction("proxy-outage", onlyUnhealthy), "back-off-on-budget");
   assert.equal(nextAction("node-away", onlyUnhealthy), "back-off");
+  assert.equal(nextAction("broken-connection", onlyUnhealthy), "back-off");
+});
+
+test("a client with one address needs no token for the first retry after a broken connection", () => {
+  assert.equal(nextAction("broken-connection", { ...NOTHING_LEFT, attempts: 1 }), "back-off");
 });
 
 test("no failure leads to a retry beside another attempt, or after the last one", () => {
