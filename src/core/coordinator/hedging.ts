@@ -101,7 +101,7 @@ export class Hedges {
     const spare = this.host.spareFor(late);
     if (spare === undefined) return true;
 
-    if (this.isBudgeted && !this.deps.budget.spend()) {
+    if (!this.admitSpareFor(late)) {
       if (!this.wasRefused) this.count("refused");
       this.wasRefused = true;
       return false;
@@ -111,6 +111,15 @@ export class Hedges {
     this.sent.push({ spare, late });
     this.host.askSpare(spare);
     return true;
+  }
+
+  /**
+   * Takes a token if one is needed. A silent replica is replaced even when none is left: only new reads earn tokens,
+   * and no new reads come while all callers wait for a replica that has died.
+   */
+  private admitSpareFor(late: NodeId): boolean {
+    const { budget, clock, latencies } = this.deps;
+    return !this.isBudgeted || budget.spend() || latencies.isSilent(late, clock.nowMs());
   }
 
   /** Whether hedges are paid from the budget. Those of the policy `always` are not. */

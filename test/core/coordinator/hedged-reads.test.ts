@@ -150,6 +150,25 @@ test("when all replicas are slow, no more reads are hedged than the budget allow
   assert.ok(hedgesOf(cluster, "refused") > 1000);
 });
 
+test("reads that wait for a replica when it dies ask a spare, although no further read refills the budget", () => {
+  const cluster = clusterOf({ limits: { hedgeTokensMax: 5 } });
+  cluster.crash("n2");
+  load(cluster, { reads: 200, everyMs: 0, hedge: hedgeOf("2ms") });
+  assert.ok(hedgesOf(cluster, "refused") > 0, "the budget was spent while the replica was only late");
+});
+
+test("replicas that are very late, but go on responding, get no spares beyond the budget", () => {
+  const cluster = clusterOf({ limits: { hedgeTokensMax: 5 } });
+  for (const node of ["n2", "n3"]) cluster.network.slow(node, 800);
+  let sentEarly = 0;
+  // Until its first response, a late replica cannot be told from a dead one.
+  cluster.clock.after(2000, () => (sentEarly = hedgesOf(cluster, "sent")));
+  const sorted = load(cluster, { reads: 5000, everyMs: 1, hedge: hedgeOf("2ms", 0) });
+  assert.ok(at(sorted, 0.5) > 400, `the median is ${at(sorted, 0.5)} ms`);
+  const sent = hedgesOf(cluster, "sent") - sentEarly;
+  assert.equal(sent, 0);
+});
+
 test("each spare is counted as won or wasted, and the client sees which replica was hedged", () => {
   const cluster = clusterOf();
   stall(cluster, "n2", 5);
