@@ -94,8 +94,9 @@ async function checkBucket({ site, workloads, random }: Operator, bucket: Bucket
   if (settings.hasIndex) {
     await agrees("index", async (doors, reference) => {
       const items = await Promise.all(TAGS.map((tag) => (name === TABLE ? scanOrQuery : find)(doors, name, tag)));
-      // The values of Redis' clients have no tag.
-      const tagged = new Map([...reference].filter(([slot]) => !slot.includes(":")));
+      // The values of Redis' clients have no tag, but the writers beside a rewind put documents under their keys too.
+      const documents = entriesOf((await readAll(doors, bucket)).filter(({ value }) => "tag" in Object(value)));
+      const tagged = new Map([...reference].filter(([slot]) => !slot.includes(":") || documents.has(slot)));
       return differenceOf(tagged, entriesOf(items.flat()));
     });
   }
