@@ -337,3 +337,18 @@ test("without a budget of hedges, a page is still repeated before its deadline",
   assert.deepEqual(await scene.run(range, 6), { slow: 1, failedAtMs: [] });
   assert.equal(scene.db.stats().retries, 1);
 });
+
+for (const [name, call] of Object.entries({ get, put, range })) {
+  test(`${name}: a burst leaves a node that hangs, although it is larger than the budgets`, async (context) => {
+    const scene = await new Scene(context).warmUp(call);
+    scene.delayOf = ({ node }) => (node === "n3" ? 60_000 : 0);
+    assert.equal((await scene.run(call, 900, 0)).failedAtMs.length, 0);
+  });
+
+  test(`${name}: a burst leaves a node that hangs, although the others are busy for long`, async (context) => {
+    const scene = await new Scene(context).warmUp(call);
+    const busyUntilMs = scene.world.nowMs() + 1100;
+    scene.delayOf = ({ node }) => (node === "n3" ? 60_000 : Math.max(0, busyUntilMs - scene.world.nowMs()));
+    assert.equal((await scene.run(call, 30, 0)).failedAtMs.length, 0);
+  });
+}
