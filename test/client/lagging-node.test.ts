@@ -352,3 +352,12 @@ for (const [name, call] of Object.entries({ get, put, range })) {
     assert.equal((await scene.run(call, 30, 0)).failedAtMs.length, 0);
   });
 }
+
+test("without a token, a late write stays at a node that responds to other requests", async (context) => {
+  const scene = await new Scene(context, "eee", { limits: { retryTokensMax: 0 } }).warmUp(put);
+  // The burst's responses trickle in from n3 for a second and a half.
+  let queued = 0;
+  scene.delayOf = ({ node }) => (node === "n3" ? Math.min(1500, 50 * ++queued) : 0);
+  assert.deepEqual((await scene.run(put, 120, 0)).failedAtMs, []);
+  assert.equal(scene.db.stats().retries, 0);
+});

@@ -177,3 +177,11 @@ test("the usual time falls within seconds after a busy spell, however many calls
   const nowMs = respond(latencies, "a1", 3, 4000, 5015);
   assert.ok(latencies.usualMs("a1", 0.95, nowMs) <= 3 * QUANTILE_ERROR);
 });
+
+test("a replica with an old open call is silent only while it replies to no other", () => {
+  const latencies = latenciesOf();
+  latencies.onAsked("a1", 0);
+  assert.deepEqual([latencies.isSilent("a1", 100), latencies.isSilent("a1", 1000)], [false, true]);
+  latencies.onResponded(latencies.onAsked("a1", 1000), 1001);
+  assert.deepEqual([latencies.isSilent("a1", 1100), latencies.isSilent("a1", 1500)], [false, true]);
+});
