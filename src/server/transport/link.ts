@@ -90,7 +90,7 @@ export class Link {
   private connection: Connection | undefined;
   private isConnected = false;
   private hasConnected = false;
-  /** The optional messages that the connected peer understands. */
+  /** The optional messages that the peer understands. They are known whenever the link accepts frames. */
   private abilities: ReadonlySet<Ability> = NO_ABILITIES;
   /** Whether the peer has dialled this node, and is being dialled back. Frames wait meanwhile. */
   private isExpected = false;
@@ -139,10 +139,14 @@ export class Link {
     this.nextAddress = this.connection === undefined ? 0 : 1;
   }
 
-  /** Dials the peer at once: it has dialled this node, so it is up. */
-  onDialled(): void {
+  /**
+   * Dials the peer at once: it has dialled this node, so it is up. Its requests arrive from now on, and without its
+   * abilities the replies would leave out fields that it relies on, such as that this node's disk was empty.
+   */
+  onDialled(abilities: ReadonlySet<Ability>): void {
     if (this.isConnected || this.isClosed) return;
     this.isExpected = true;
+    this.abilities = abilities;
     if (this.connection !== undefined) return;
     this.cancelRedial?.();
     this.dial();

@@ -127,7 +127,7 @@ export class TcpTransport implements Transport {
     this.acceptor = new Acceptor(
       this.context,
       (from, frames) => this.receiver?.(from, frames),
-      (by) => this.links.get(by)?.onDialled(),
+      (by, abilities) => this.links.get(by)?.onDialled(abilities),
     );
   }
 

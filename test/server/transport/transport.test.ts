@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, test } from "node:test";
 import type { Limits } from "../../../src/core/config/limits.js";
 import type { NodeId } from "../../../src/core/ports.js";
@@ -89,6 +91,28 @@ describe("the transport over TCP", () => {
     const { framesSent, bytesSent } = one.transport.statistics();
     const { framesReceived, bytesReceived } = two.transport.statistics();
     assert.deepEqual([framesReceived, bytesReceived], [framesSent, bytesSent]);
+  });
+
+  test("a peer's abilities are known while it is dialled back, so that the replies that wait are complete", async (t) => {
+    const silent = createServer().listen(0, HOST);
+    t.after(() => silent.close());
+    await once(silent, "listening");
+    const one = await listen("n1");
+    const two = await listen("n2");
+    one.transport.setPeers([{ id: "n2", host: HOST, port: (silent.address() as AddressInfo).port }]);
+    const [dial] = await once(silent, "connection");
+    t.after(() => dial.destroy());
+    assert.equal(one.transport.can("n2", "disk-news"), false);
+
+    two.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
+    await eventually(() => isConnected(two, "n1"));
+    await exchange(two, one);
+    assert.equal(isConnected(one, "n2"), false);
+    assert.equal(one.transport.can("n2", "disk-news"), true);
+
+    silent.close();
+    dial.destroy();
+    await eventually(() => !one.transport.can("n2", "disk-news"));
   });
 
   test("sent bytes are counted by the datacenter of the receiver", async () => {
