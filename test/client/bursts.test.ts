@@ -115,7 +115,9 @@ test("functions that poll with nested calls keep no waiting call out", async (co
 
 test("the queue of a popular key holds no places, so a later call overtakes it", async (context) => {
   for (const call of [CALLS.update, CALLS.transaction, CALLS["transaction without reads"]] as Call[]) {
-    const db = newClient(context);
+    // On a real clock, a stall of a second would dismiss the queue, and all its calls would commit at once.
+    const db = new SimWorld().client({ nodes: [node.url], timeoutMs: LONG_MS, limits });
+    context.after(() => db.close());
     const [popular, other] = newKeys(2) as [string, string];
     let ended = 0;
     const queued = Array.from({ length: BURST }, () => call(db, popular).then(() => ended++));
