@@ -273,6 +273,18 @@ test("after a partition, each owner gets the request once, because one of them m
   assert.equal(cluster.asked.length, asked + 3);
 });
 
+test("the error names the missing replicas, even if the last attempt has gone to the dead one", async () => {
+  await learned({ limits: { attemptsMax: 3 } });
+  await cluster.node("n3").stop();
+  for (const id of ["n1", "n2"])
+    cluster.node(id).instead = (_asked, response) => problem(response, 503, "unavailable", { required: 3, alive: 2 });
+
+  const read = db.bucket("b").get("k", { consistency: "ALL" });
+
+  await assert.rejects(read, { name: "UnavailableError", required: 3, alive: 2, mayHaveApplied: false });
+  assert.equal(db.stats().retries, 2);
+});
+
 test("retries end when their budget is used up, and after Retry-After they go to another node", async () => {
   await learned({ limits: { retryTokensMax: 2, retryPercent: 0, unavailableRestMs: 0 } });
   cluster.node("n1").instead = (_asked, response) =>

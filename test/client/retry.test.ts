@@ -14,6 +14,7 @@ import {
   causeOf,
   type FailedAttempt,
   isClusterAway,
+  keepsEarlierError,
   nextAction,
   type Prospects,
   repeatWriteAfterMs,
@@ -114,6 +115,19 @@ test("each cause has its action, by the nodes and the budget that are left", () 
 
 test("a client with one address needs no token for the first retry after a broken connection", () => {
   assert.equal(nextAction("broken-connection", { ...NOTHING_LEFT, attempts: 1 }), "back-off");
+});
+
+test("a dead node hides no lack of replicas, unless it may have applied the write or no node is left", () => {
+  const tooFew = { ...ofNode(503, "unavailable"), required: 3 };
+  const table: [later: AttemptFailure, earlier: AttemptFailure, isAnyNodeUp: boolean, isKept: boolean][] = [
+    [broken(false), tooFew, true, true],
+    [broken(true), tooFew, true, false],
+    [broken(false), tooFew, false, false],
+    [broken(false), ofNode(503, "draining"), true, false],
+    [ofNode(503, "overloaded"), tooFew, true, false],
+  ];
+  for (const [row, [failure, earlier, isAnyNodeUp, isKept]] of table.entries())
+    assert.equal(keepsEarlierError({ ...PUT, failure }, earlier, isAnyNodeUp), isKept, `row ${row}`);
 });
 
 test("no failure leads to a retry beside another attempt, or after the last one", () => {
