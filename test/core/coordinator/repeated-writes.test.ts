@@ -265,3 +265,56 @@ test("a second attempt that is a little late does not replace what its client wr
   write("n3", put("one"), { begunUs, repeatedMs: 500 });
   assert.equal(read(), "two");
 });
+
+/** A client sends its write to a second node after a quarter of its time, and still waits for the first. */
+const REPEATED_MS = 700;
+
+const withClockAhead = (ahead: number, offsetMs: number) => ({
+  clock: (index: number) => ({ offsetMs: index === ahead ? offsetMs : 0 }),
+});
+
+test("a second attempt that the first has overtaken leaves a later write, while a peer's clock is doubted", () => {
+  // The later write comes before the read of the second attempt, between its read and its write, or after both.
+  for (const pauseMs of [0, 25, 50, 100, 150, 200, 400]) {
+    for (const op of [put("one"), DELETE]) {
+      const { cluster, write, read, nowUs } = clusterOf("overtaken in doubt", {}, withClockAhead(1, 150));
+      const begunUs = nowUs();
+      cluster.run(REPEATED_MS);
+      cluster.network.slow("n3", 100);
+      const attempt = { begunUs, repeatedMs: REPEATED_MS };
+      cluster.member("n3").write({ ...TIMED, op, context: EMPTY_CONTEXT, attempt }, () => {});
+      assert.ok(write("n1", op, { begunUs, repeatedMs: undefined }).ok);
+      cluster.run(pauseMs);
+      assert.ok(write("n1", put("two"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
+      cluster.run(TIMED.timeoutMs);
+      assert.equal(read(), "two", `${op.kind}, and the next write after ${pauseMs} ms`);
+    }
+  }
+});
+
+test("a repeated write succeeds and leaves a newer value from a clock that is a little ahead", () => {
+  const { cluster, write, read, nowUs } = clusterOf("a little ahead", {}, withClockAhead(0, 50));
+  const begunUs = nowUs();
+  cluster.run(REPEATED_MS);
+  assert.ok(write("n1", put("two")).ok);
+  assert.ok(write("n3", put("one"), { begunUs, repeatedMs: REPEATED_MS }).ok);
+  assert.equal(read(), "two");
+});
+
+test("while clocks are doubted, a second attempt succeeds after the first was applied and its node has hung", () => {
+  const { cluster, write, read, nowUs } = clusterOf("hung", {}, withClockAhead(1, 150));
+  const begunUs = nowUs();
+  assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
+  cluster.network.pause("n1");
+  cluster.run(REPEATED_MS);
+  assert.ok(write("n3", put("one"), { begunUs, repeatedMs: REPEATED_MS }).ok);
+  assert.equal(read("n3"), "one");
+});
+
+test("a write of a popular key that is repeated at once, as after a broken connection, is not refused", () => {
+  const { cluster, write, nowUs } = clusterOf("popular");
+  const begunUs = nowUs();
+  cluster.run(30);
+  assert.ok(write("n1", put("another")).ok);
+  assert.ok(write("n3", put("one"), { begunUs, repeatedMs: 20 }).ok);
+});

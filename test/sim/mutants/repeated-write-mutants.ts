@@ -15,9 +15,13 @@ export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
     name: "repeated-write-is-skipped",
     defect: "a repeated write is acknowledged and not made, although the present value may be older",
     killedBy: [TESTS, "which only the owners have noticed"],
-    edits: [
-      { file: REPEATED, find: 'return isLate(clocks, request) ? "unknown" : "older";', replace: 'return "newer";' },
-    ],
+    edits: [{ file: REPEATED, find: '? "unknown" : "older";', replace: '? "newer" : "newer";' }],
+  },
+  {
+    name: "overtaken-write-is-made",
+    defect: "a second attempt replaces what was written after the first attempt had ended the call",
+    killedBy: [TESTS, "a second attempt that the first has overtaken"],
+    edits: [{ file: REPEATED, find: "return timeUs > sentUs;", replace: "return false;" }],
   },
   {
     name: "skipped-by-the-clients-clock",
