@@ -266,6 +266,17 @@ test("a second attempt that is a little late does not replace what its client wr
   assert.equal(read(), "two");
 });
 
+test("a second attempt that is a little late does not replace what another client wrote before it was sent", () => {
+  const { cluster, write, read, nowUs } = clusterOf("between");
+  const begunUs = nowUs();
+  assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
+  cluster.run(400);
+  assert.ok(write("n2", put("two")).ok);
+  cluster.run(430);
+  write("n3", put("one"), { begunUs, repeatedMs: 500 });
+  assert.equal(read(), "two");
+});
+
 /** A client sends its write to a second node after a quarter of its time, and still waits for the first. */
 const REPEATED_MS = 700;
 

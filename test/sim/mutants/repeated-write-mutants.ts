@@ -50,7 +50,7 @@ export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "made-between-two-clocks",
     defect: "a write is not refused although the clocks of client and node disagree about its order",
-    killedBy: [TESTS, "a second attempt that is a little late"],
+    killedBy: [TESTS, "what another client wrote before it was sent"],
     edits: [{ file: REPEATED, find: "timeUs > begunUs + TOLERANCE_US", replace: "false" }],
   },
   {
