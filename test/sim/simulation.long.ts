@@ -12,6 +12,8 @@ import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
 const SEEDS = 100;
+const FIRST_SEEDS = [1, LAYOUT_SEEDS_FROM];
+const SEEDS_IN_A_ROW = SEEDS / FIRST_SEEDS.length;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
@@ -46,6 +48,10 @@ function laterRunsWith(isWanted: (script: Script) => boolean): RunResult[] {
   return runs;
 }
 
+function seedsFrom(first: number): number[] {
+  return Array.from({ length: SEEDS_IN_A_ROW }, (_, index) => first + index);
+}
+
 async function runsOf(first: number, seeds: number): Promise<RunResult[]> {
   const words = ["simulate", "--seed", String(first), "--seeds", String(seeds), "--once", "--json"];
   const { code, stdout, stderr } = await murmur(words);
@@ -57,12 +63,20 @@ async function runsOf(first: number, seeds: number): Promise<RunResult[]> {
 }
 
 test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth repeats in another thread`, async () => {
-  const runs = [...(await runsOf(1, SEEDS / 2)), ...(await runsOf(LAYOUT_SEEDS_FROM, SEEDS / 2))];
-  runs.push(...SELDOM_DRAWN.flatMap(laterRunsWith));
+  // The work of this one thread comes first, because the other long tests leave both cores idle only towards their end.
+  const runs = SELDOM_DRAWN.flatMap(laterRunsWith);
+  const seeds = [...runs.map(({ seed }) => seed), ...FIRST_SEEDS.flatMap(seedsFrom)];
+  const repeats = seeds.filter((seed) => seed % REPEATED_EVERY === 0).map((seed) => simulate(drawScript(seed)));
+  for (const first of FIRST_SEEDS) runs.push(...(await runsOf(first, SEEDS_IN_A_ROW)));
+
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);
   const hit = new Set(runs.flatMap(({ probes }) => probes));
   const neverHit = PROBES.filter((probe) => !hit.has(probe) && !RARE.includes(probe));
   assert.deepEqual({ neverMade: checks.neverMade, neverHit }, { neverMade: [], neverHit: [] });
-  for (const run of runs) if (run.seed % REPEATED_EVERY === 0) assert.deepEqual(simulate(drawScript(run.seed)), run);
+  for (const repeat of repeats)
+    assert.deepEqual(
+      repeat,
+      runs.find(({ seed }) => seed === repeat.seed),
+    );
 });
