@@ -61,11 +61,13 @@ const DETERMINISTIC_PRIORITY = 5;
 const IN_IDLE_TIME = "sim/simulation.long.ts";
 const IDLE_TIME_FACTOR = 8;
 /**
- * The binary of another Node.js, if one is named, for that test and for the short tests whose names begin so. They only
- * compute, and Node.js 24 needs two thirds of the time of 20 for that. For tests with real nodes it needs more.
+ * The binary of another Node.js, if one is named, for the tests that only compute: the deterministic long ones, and the
+ * short ones whose names begin so. Node.js 24 needs two thirds of the time of 20 for that. For real nodes it needs more.
  */
 const SIMULATION_NODE = process.env.MURMUR_SIMULATION_NODE;
 const COMPUTING = ["core/", "sim/"];
+/** This one starts other tests, and some of those need the SQLite that was compiled for our own Node.js. */
+const ON_OWN_NODE = "sim/mutants/mutants-directed.long.ts";
 /** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
 const LONGEST = ["bench/", "web/"];
 /** So many of the other long tests run at a time. */
@@ -258,7 +260,8 @@ function stagesOf(names: readonly string[]): { title: string; names: string[]; a
 
 /** Shows the output only at the end, so that it is not mixed with that of another run. */
 async function runAndShow(name: string, minutesMax: number): Promise<{ code: number; output: string }> {
-  const otherNode = name === IN_IDLE_TIME ? SIMULATION_NODE : undefined;
+  const isDeterministic = DETERMINISTIC.some((start) => name.startsWith(start));
+  const otherNode = isDeterministic && name !== ON_OWN_NODE ? SIMULATION_NODE : undefined;
   const ran = await withOutput((output) => run([compiled(name)], minutesMax, () => [name], output, otherNode));
   process.stdout.write(ran.output);
   return ran;
