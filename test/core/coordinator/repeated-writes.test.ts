@@ -303,6 +303,19 @@ test("a second attempt that the first has overtaken leaves a later write, while 
   }
 });
 
+test("a second attempt that the first has overtaken leaves a later write, although its client's clock is ahead", () => {
+  const { cluster, write, read, nowUs } = clusterOf("overtaken and ahead", {}, withClockAhead(1, 150));
+  const begunUs = nowUs() + 300_000;
+  cluster.run(REPEATED_MS);
+  cluster.network.slow("n3", 100);
+  const attempt = { begunUs, repeatedMs: REPEATED_MS };
+  cluster.member("n3").write({ ...TIMED, op: put("one"), context: EMPTY_CONTEXT, attempt }, () => {});
+  assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
+  assert.ok(write("n1", put("two")).ok);
+  cluster.run(TIMED.timeoutMs);
+  assert.equal(read(), "two");
+});
+
 test("a repeated write succeeds and leaves a newer value from a clock that is a little ahead", () => {
   const { cluster, write, read, nowUs } = clusterOf("a little ahead", {}, withClockAhead(0, 50));
   const begunUs = nowUs();
@@ -315,6 +328,8 @@ test("a repeated write succeeds and leaves a newer value from a clock that is a 
 test("while clocks are doubted, a second attempt succeeds after the first was applied and its node has hung", () => {
   const { cluster, write, read, nowUs } = clusterOf("hung", {}, withClockAhead(1, 150));
   const begunUs = nowUs();
+  // The first attempt takes a moment to arrive, so its stamp is later than the beginning of the call.
+  cluster.run(10);
   assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
   cluster.network.pause("n1");
   cluster.run(REPEATED_MS);
