@@ -8,13 +8,10 @@ import type { EarlierRelease } from "../member.js";
 export const LAST_RELEASE = RELEASES.at(-1) as Release;
 
 /**
- * The faults of 0.8.0, each with what an episode leaves out while such a node runs (`Site.excuses`). The
+ * The faults of 0.9.0, each with what an episode leaves out while such a node runs (`Site.excuses`). The
  * notes for the upgrade must tell operators the same. Empty this table when another release becomes the last.
  */
-export const KNOWN_FAULTS = {
-  "deletes of siblings": "Its delete leaves the values that one replica has missed, so no workload deletes siblings.",
-  "fields after a restart": "Its field can beat a later one at a stale replica, so workloads write maps at ALL.",
-} as const;
+export const KNOWN_FAULTS = {} as const;
 export type KnownFault = keyof typeof KNOWN_FAULTS;
 
 export async function lastRelease(): Promise<EarlierRelease> {

@@ -295,16 +295,9 @@ export class Workloads {
     if (mayRead && happens(random, SHARES.read)) return this.read(turn, shape, place);
 
     const kind = kindOf(bucket.settings);
-    const isRemoval =
-      happens(random, SHARES.remove) && !(kind === "siblings" && this.site.excuses("deletes of siblings"));
+    const isRemoval = happens(random, SHARES.remove);
     const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kind));
-    const needsAll = kind === "map" && this.site.excuses("fields after a restart");
-    await this.write(
-      turn,
-      shape,
-      { ...place, consistency: needsAll ? "ALL" : writeLevelOf(turn, mayBeWeak) },
-      isRemoval,
-    );
+    await this.write(turn, shape, { ...place, consistency: writeLevelOf(turn, mayBeWeak) }, isRemoval);
     if (farDoors !== undefined) await this.read({ ...turn, doors: farDoors }, shape, place);
   }
 
