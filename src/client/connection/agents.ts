@@ -10,7 +10,7 @@ import { withFields } from "../../util/with-fields.js";
 import type { ClientLimits } from "../limits.js";
 import { openForDirectReads } from "./direct-reads.js";
 import { isStale } from "./messages.js";
-import { NAME_LOOKUPS } from "./name-lookups.js";
+import { connectionStateOf, NAME_LOOKUPS } from "./name-lookups.js";
 import { isFromBeforePause, watchForPauses } from "./pauses.js";
 import { IS_NODE_JS } from "./runtime.js";
 
@@ -74,7 +74,7 @@ function watchful(Base: typeof Agent): new (deps: AgentDeps) => WatchfulAgent {
 
     override createConnection(...[given, onCreated]: Parameters<Agent["createConnection"]>): Duplex {
       let socket: Socket | undefined;
-      const lookup = NAME_LOOKUPS.lookupFor(this.deps.isLearned, () => !socket?.destroyed);
+      const lookup = NAME_LOOKUPS.lookupFor(this.deps.isLearned, () => connectionStateOf(socket));
       const options = IS_NODE_JS ? withFields(given, { lookup }) : given;
       const open = (all: typeof options) => super.createConnection(all, onCreated) as Socket;
       // Some versions of Deno throw at the option `onread`.
