@@ -103,10 +103,7 @@ export class Access {
     }
     const token = this.find(authorization);
     if (token === undefined) return this.refuseUnknown(authorization);
-    if (this.hasExpired(token)) {
-      const detail = `the token ${token.id} has expired; \`murmur token create\` makes a new one`;
-      return this.refuse("expired", new Problem("unauthorized", detail, CHALLENGE));
-    }
+    if (this.hasExpired(token)) return this.refuseExpired(token);
     if (needed === undefined) return NO_SUCH_PATH;
     return this.allows(token, needed) ? undefined : this.refuseRole(token, needed);
   }
@@ -118,12 +115,16 @@ export class Access {
     return this.rolesRefusal(credentials, [...reads.map(needs("read")), ...writes.map(needs("write"))]);
   }
 
-  /** Why a request that was let in is not served: its token lacks one of these roles. */
+  /**
+   * Why a request that was let in is not served: its token lacks one of these roles, or is no longer valid. Whatever
+   * outlives its request, such as a subscription, asks this before each delivery.
+   */
   rolesRefusal(credentials: Credentials, needed: readonly Permission[]): Problem | undefined {
     const authorization = this.authorizationOf(credentials);
     if (authorization === undefined) return undefined;
     const token = this.find(authorization);
     if (token === undefined) return this.refuseUnknown(authorization);
+    if (this.hasExpired(token)) return this.refuseExpired(token);
     const missing = needed.find((each) => !this.allows(token, each));
     return missing === undefined ? undefined : this.refuseRole(token, missing);
   }
@@ -183,6 +184,11 @@ export class Access {
     if (this.options.shared.isBehind()) return this.refuse("not-known-yet", NOT_KNOWN_YET);
     const detail = "there is no such token: it was revoked, or mistyped; `murmur token list` shows the valid ones";
     return this.refuse("unknown", new Problem("unauthorized", detail, [...CHALLENGE.slice(0, 1), INVALID]));
+  }
+
+  private refuseExpired({ id }: TokenRecord): Problem {
+    const detail = `the token ${id} has expired; \`murmur token create\` makes a new one`;
+    return this.refuse("expired", new Problem("unauthorized", detail, CHALLENGE));
   }
 
   private refuseRole({ id }: TokenRecord, { role, bucket }: Permission): Problem {

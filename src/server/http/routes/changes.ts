@@ -64,7 +64,7 @@ function queryOf(edge: Edge, bucket: string, queryText: string): KeyQuery | Prob
 async function respond(call: ChangesCall): Promise<void> {
   const { edge, request, response, bucket } = call;
   const page = (await missingFeed(call)) ?? (await pageOf(call));
-  // The token may have been revoked while the request waited.
+  // The token may have been revoked, or has expired, while the request waited.
   const result = edge.access?.rolesRefusal(request.headers, [{ role: "read", bucket }]) ?? page;
   if (result instanceof Problem) sendProblem(edge, response, result);
   else sendText(edge, response, 200, JSON_TYPE, responseText(result, call.query.values));

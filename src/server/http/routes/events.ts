@@ -192,11 +192,7 @@ export class Events {
 
   private startHeartbeat(): Stop {
     const sendAll = () => {
-      for (const listener of this.listeners) {
-        // The listener's token may have been revoked, or has expired.
-        if (this.edge.access?.refusal(listener.request.headers, LISTENER) === undefined) this.send(listener, HEARTBEAT);
-        else listener.response.end();
-      }
+      for (const listener of this.listeners) this.send(listener, HEARTBEAT);
     };
     const timer = setInterval(sendAll, this.edge.limits.eventHeartbeatMs);
     return () => {
@@ -244,9 +240,11 @@ export class Events {
     return `id: ${this.lastId}\nevent: ${name}\ndata: ${JSON.stringify(data)}\n\n`;
   }
 
-  private send({ response }: Listener, text: string): void {
+  private send({ request, response }: Listener, text: string): void {
     if (response.writableEnded) return;
-    if (response.writableLength > this.edge.limits.eventBytesPendingMax) {
+    // The listener's token may have been revoked, or has expired.
+    if (this.edge.access?.refusal(request.headers, LISTENER) !== undefined) response.end();
+    else if (response.writableLength > this.edge.limits.eventBytesPendingMax) {
       this.edge.meter.count("murmur_event_listeners_dropped_total");
       response.destroy();
     } else response.write(text);

@@ -145,7 +145,7 @@ class Stream {
   }
 
   beat(cutOff: boolean): void {
-    // The token may have been revoked, has expired, or has lost a role.
+    // The token may have been revoked, has expired, or has lost a role. That also ends a stream without messages.
     const { access } = this.edge;
     const needs = () => [...new Set(this.scopes.values())].map((bucket) => ({ role: "read" as const, bucket }));
     const { headers } = this.request;
@@ -167,8 +167,11 @@ class Stream {
 
   private subscribe(topic: Topic): Cancel | undefined {
     const head = `event: message\ndata: {${topic.kind === "pattern" ? `"pattern":${JSON.stringify(topic.name)},` : ""}`;
+    const needs = [{ role: "read" as const, bucket: scopeOf(topic.name) }];
     const onMessage = (message: PublishedMessage) => {
       if (!this.hasRoom()) return;
+      const refusal = this.edge.access?.rolesRefusal(this.request.headers, needs);
+      if (refusal !== undefined) return this.end(refusal);
       this.response.write(head);
       this.response.write(fieldsOf(message));
     };

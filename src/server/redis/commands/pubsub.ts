@@ -37,7 +37,7 @@ function publish(session: Session, [name, message]: Args): Promise<Reply> {
 function listen(session: Session, kind: TopicKind, name: string, text: string): (() => void) | undefined {
   const scope = scopeOf(text);
   const onMessage = ({ channel, bytes }: PublishedMessage) => {
-    // The token may have been revoked since.
+    // The token may have been revoked, or has expired.
     if (session.roleRefusal("read", scope) !== undefined) return session.client.leave();
     const head = kind === "channel" ? ["message", name] : ["pmessage", name, entryNameOf(channel)];
     session.client.push(push([...head, bytesToMapKey(bytes)]));
