@@ -136,6 +136,8 @@ export interface CommandCall {
   readonly bytes: number;
   /** The keys of the command, once they are found. The log of slow requests shows them. */
   targets?: readonly Target[] | undefined;
+  /** Whether a command on keys may write any. It is set when the command has begun. */
+  writesKeys?: boolean;
 }
 
 /** The commands that list keys. */

@@ -49,6 +49,11 @@ export class Parser {
     return this.text.length - this.at;
   }
 
+  /** Whether all that has arrived was returned as whole requests. */
+  get isEmpty(): boolean {
+    return this.unreadBytes === 0 && this.wordsLeft === 0;
+  }
+
   /**
    * Returns the next request once all of it has arrived. Throws a refusal for bytes that are not a request, and the
    * connection must then end.

@@ -9,6 +9,7 @@
 import type { Socket } from "node:net";
 import type { Edge } from "../edge/edge.js";
 import type { Account, PipelinedClient } from "../edge/read-budget.js";
+import { causesResending, markedAsPipelined } from "./resending.js";
 import type { Statistics } from "./statistics.js";
 
 /** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */
@@ -28,12 +29,15 @@ export interface PendingReply {
   data: string | Buffer | undefined;
   /** The memory that it takes. For a shared reply that is less than its length. */
   bytes: number;
+  causesResending: boolean;
 }
 
 export class ReplyQueue implements PipelinedClient {
   waitingRequests = 0;
   private readonly pending: PendingReply[] = [];
   private bytes = 0;
+  /** So many of the first pending replies are followed by a write. */
+  private beforeWrite = 0;
 
   constructor(
     readonly socket: Socket,
@@ -74,9 +78,14 @@ export class ReplyQueue implements PipelinedClient {
     this.fill(this.reserve(undefined), text);
   }
 
+  /** Notes that a command has begun which may write. Call it before that command's reply takes its place. */
+  noteWrite(): void {
+    this.beforeWrite = this.pending.length;
+  }
+
   /** Takes the place for a reply that is not known yet. */
   reserve(account: Account | undefined): PendingReply {
-    const reply: PendingReply = { account, data: undefined, bytes: 0 };
+    const reply: PendingReply = { account, data: undefined, bytes: 0, causesResending: false };
     this.pending.push(reply);
     return reply;
   }
@@ -88,19 +97,25 @@ export class ReplyQueue implements PipelinedClient {
     const isShared = !isShort && 2 * ownBytes <= text.length;
     reply.data = socket.destroyed ? "" : isShort || isShared ? text : Buffer.from(text, "latin1");
     reply.bytes = isShared ? ownBytes : text.length;
+    reply.causesResending = causesResending(text);
     this.bytes += reply.bytes;
     const bytesMax = Math.max(BACKLOG_BYTES_MAX, edge.limits.answerBytesPendingMax);
     if (!isShort && this.writableLength > bytesMax) edge.backPressure.cut(this);
     else if (!isShort) edge.backPressure.add(this);
   }
 
-  /** Writes the first replies, as far as they are known. Returns whether there was any. */
-  send(): boolean {
+  /**
+   * Writes the first replies, as far as they are known. Returns whether there was any. `hasUnbegun` says that further
+   * commands have arrived, which may be writes.
+   */
+  send(hasUnbegun: boolean): boolean {
     const { pending } = this;
     let short = "";
     let count = 0;
-    for (const { data, bytes } of pending) {
-      if (data === undefined || (bytes < data.length && !this.mayCopy())) break;
+    for (const { data: known, bytes, causesResending } of pending) {
+      if (known === undefined || (bytes < known.length && !this.mayCopy())) break;
+      const mayPrecedeWrite = hasUnbegun || count < this.beforeWrite;
+      const data = causesResending && mayPrecedeWrite ? markedAsPipelined(known) : known;
       this.bytes -= bytes;
       count++;
       if (data.length <= SHORT_BYTES_MAX) short += data;
@@ -111,6 +126,7 @@ export class ReplyQueue implements PipelinedClient {
       }
     }
     pending.splice(0, count);
+    this.beforeWrite = Math.max(0, this.beforeWrite - count);
     this.write(short);
     this.socket.uncork();
     this.edge.backPressure.add(this);

@@ -32,7 +32,7 @@ export function isCutOff({ reports }: Edge): boolean {
  * when they connect. Other connections stay: their levels may need no other node.
  */
 export function leaveIfCutOff({ node, client }: Session, { text }: Refusal): void {
-  if (LACKS_REPLICAS.test(text) && isCutOff(node.edge)) client.leave();
+  if (LACKS_REPLICAS.test(text) && isCutOff(node.edge)) client.leaveAfterPipeline();
 }
 
 /**
