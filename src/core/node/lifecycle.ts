@@ -26,6 +26,7 @@ function servicesOf(deps: NodeDeps, clusterLog: ClusterLog | undefined, definiti
     { stop: () => network.rpc.close() },
     coordinators.batched.copies,
     incarnation,
+    local.restoredRecords,
     background.jobs,
     definitions,
     agreement.agreedCells,

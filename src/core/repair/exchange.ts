@@ -180,6 +180,7 @@ export class SyncSession {
       this.peerReadyPartitions = reply.readyPartitions;
       this.isPeerEmpty = reply.disk?.isEmpty === true;
       diskNews.hear(this.order.peer, reply.disk, reply.horizonUs);
+      this.deps.restoredRecords.onNews(this.order.peer, reply.readyPartitions);
       if (reply.same) return this.complete();
       const granted = this.host.beginExchange(this.partitions, reply.readyPartitions);
       if (granted === undefined) return this.end("busy");

@@ -86,6 +86,16 @@ export class LostData {
     );
   }
 
+  /** Whether a majority of a partition's replicas was empty, so that even its ready replicas may lack writes. */
+  mayLackWrites(placement: number, partition: number): boolean {
+    return [...this.losses.values()].some(({ majority }) => hasBit(majority[placement] ?? NO_BYTES, partition));
+  }
+
+  /** Whether a loss was accepted at this time or later, so that a write of this time may have been part of it. */
+  isAcceptedSince(timeUs: number): boolean {
+    return this.acceptedUs > 0 && timeUs <= this.acceptedUs;
+  }
+
   describe(): LossSummary {
     return this.summary;
   }

@@ -339,7 +339,7 @@ const TOMBSTONES: Metrics = {
   murmur_clears_total: counter("Ranges of cells that this node has cleared for clients."),
   murmur_purged_cells_total: counter("Cells of cleared ranges that this node has removed from its store."),
   murmur_dropped_rows_total: counter(
-    "Old records of a restored disk that were deleted, because no other replica has them any more.",
+    "Old records of a restored disk that were deleted or shelved, because no other replica has them.",
   ),
   murmur_stale_entries_total: renamed(
     counter("Records from other nodes that were refused, because they had been on their way for too long."),
