@@ -10,14 +10,14 @@
  *
  * Counters, sets and maps do not expire, and an agreed state changes only by agreement.
  */
-import { equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { mayHaveIds } from "./idempotency/idempotency.js";
 import { redis, withoutExpired } from "./redis/redis.js";
-import { isExpiringRegister, type Register, register } from "./register.js";
+import { isExpiringRegister, type Register, register, tombstoneOf } from "./register.js";
 import type { AnyLattice } from "./registry.js";
 import { ClearMark } from "./rows/clear-mark.js";
 import { type Siblings, siblings } from "./siblings.js";
-import { CLIENT, type Stamp } from "./stamp.js";
+import { CLIENT } from "./stamp.js";
 
 const BEFORE_ALL_EXPIRIES = Number.NEGATIVE_INFINITY;
 const AFTER_ALL_EXPIRIES = Number.MAX_SAFE_INTEGER;
@@ -55,8 +55,10 @@ export function strippedIfExpired(lattice: AnyLattice, encoded: Uint8Array, nowM
 export function isStrippedRegister(lattice: AnyLattice, state: unknown): boolean {
   if (lattice.name !== register.name || state instanceof ClearMark) return false;
   const stamp = lattice.isAbsent(state, BEFORE_ALL_EXPIRIES) ? lattice.lastStamp(state) : undefined;
+  // A value with a client's stamp is never stripped, but a delete with one has the same form.
+  if (stamp === undefined || stamp.actor === CLIENT) return false;
   // Of the states with this stamp, only a stripped one is not below the stripped one with the earliest expiry.
-  return stamp !== undefined && lattice.merge(state, strippedRegister(stamp, 0)) === state;
+  return lattice.merge(state, tombstoneOf(stamp, 0)) === state;
 }
 
 /** The write of an encoded state. `before` may cost a read of the disk. */
@@ -97,11 +99,7 @@ const REMOVALS = new Map<string, RemovalOf>([
 function removalOfRegister(lattice: AnyLattice, state: unknown): Register {
   const stamp = lattice.lastStamp(state);
   const expiresAtMs = lattice.view(state, BEFORE_ALL_EXPIRIES).contents[0]?.expiresAtMs;
-  return stamp && strippedRegister(stamp, expiresAtMs);
-}
-
-function strippedRegister(stamp: Stamp, expiresAtMs: number | undefined): Register {
-  return { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs };
+  return stamp && tombstoneOf(stamp, expiresAtMs);
 }
 
 function removalOfSiblings(lattice: AnyLattice, state: unknown): Siblings {

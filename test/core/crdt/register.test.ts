@@ -4,7 +4,10 @@ import fc from "fast-check";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { type Register, register } from "../../../src/core/crdt/register.js";
-import { CELL_TYPES, latticeNamed } from "../../../src/core/crdt/registry.js";
+import { type AnyLattice, CELL_TYPES, latticeNamed } from "../../../src/core/crdt/registry.js";
+import { CLIENT } from "../../../src/core/crdt/stamp.js";
+import { isStrippedRegister } from "../../../src/core/crdt/stripped.js";
+import { dueOf } from "../../../src/core/repair/collection/due-time.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { at, changeOf, context, stamp } from "./arbitraries.js";
 import { latticeLaws } from "./laws.js";
@@ -68,4 +71,26 @@ test("of two stamps with the same time the higher actor wins, in any order of ar
   const low = register.mutate(undefined, changeOf(put("low"), at(1, 1n)));
   const high = register.mutate(undefined, changeOf(put("high"), at(1, 2n)));
   assert.deepEqual([register.merge(low, high), register.merge(high, low)], [high, high]);
+});
+
+test("a delete wins over each put with the same stamp of a client, and is collected like any other", () => {
+  const stamped = (change: Op) => register.mutate(undefined, changeOf(change, at(5000, CLIENT)));
+  const deleted = stamped({ kind: "delete" });
+  for (const expires of [undefined, 0, 77, Number.MAX_SAFE_INTEGER]) {
+    const written = stamped(put("x", expires));
+    assert.deepEqual([register.merge(written, deleted), register.merge(deleted, written)], [deleted, deleted]);
+  }
+
+  const lattice = latticeNamed("register") as AnyLattice;
+  const due = dueOf(lattice, register.encode(deleted), { idKeptMs: 0, floorLagMs: 0 });
+  assert.deepEqual(due, { work: "vote", atMs: 5, writtenMs: 5 });
+  assert.ok(!isStrippedRegister(lattice, deleted), "a feed must see a delete, and not an expiry");
+});
+
+test("of two puts with one stamp the later expiry wins, and only then the larger bytes", () => {
+  const ascending = [put("y"), put("z"), put("c", 1), put("a", 2), put("b", 2)];
+  const states = ascending.map((change) => register.mutate(undefined, changeOf(change, at(1, CLIENT))));
+  for (const [index, higher] of states.entries()) {
+    for (const lower of states.slice(0, index)) assert.equal(register.merge(lower, higher), higher);
+  }
 });

@@ -11,8 +11,8 @@
  */
 import { compareBytes, equalBytes, MalformedBytes, Reader, Writer } from "../../../util/bytes.js";
 import { countBefore } from "../../../util/sorted.js";
-import { EMPTY_CONTEXT } from "../causal-context.js";
 import { mayHaveIds } from "../idempotency/idempotency.js";
+import { tombstoneOf } from "../register.js";
 import type { AnyLattice } from "../registry.js";
 import { CLIENT, compareStamps, readStamp, type Stamp, writeStamp } from "../stamp.js";
 
@@ -169,7 +169,7 @@ export function clearCell(lattice: AnyLattice, stored: Uint8Array | undefined, s
   if (stored !== undefined && changed !== undefined && compareStamps(changed, stamp) > 0) {
     return { state: stored, isImplied: false };
   }
-  const tombstone = tombstoneAt(lattice, stamp);
+  const tombstone = tombstoneOf(stamp);
   const after = lattice.merge(before, tombstone);
   if (lattice.isDead(after, 0)) return { state: lattice.encode(tombstone), isImplied: true };
   return { state: after === before && stored !== undefined ? stored : lattice.encode(after), isImplied: false };
@@ -189,7 +189,7 @@ export function purgedCell(lattice: AnyLattice, stored: Uint8Array, stamp: Stamp
   if (changed === undefined || !mayHaveIds(stored) || lattice.isDead(before, 0)) return undefined;
   if (lattice.isAbsent(before, 0)) return stored;
   const deleted = changed.timeUs + 1 < stamp.timeUs ? { timeUs: changed.timeUs + 1, actor: CLIENT } : stamp;
-  const after = lattice.merge(before, tombstoneAt(lattice, deleted));
+  const after = lattice.merge(before, tombstoneOf(deleted));
   return lattice.isDead(after, 0) ? undefined : lattice.encode(after);
 }
 
@@ -198,8 +198,4 @@ export function isTombstoneWithIds(lattice: AnyLattice, encoded: Uint8Array | un
   if (encoded === undefined || !mayHaveIds(encoded)) return false;
   const state = lattice.decode(encoded);
   return lattice.isAbsent(state, 0) && !lattice.isDead(state, 0);
-}
-
-function tombstoneAt(lattice: AnyLattice, stamp: Stamp): unknown {
-  return lattice.mutate(lattice.bottom, { op: { kind: "delete" }, stamp, context: EMPTY_CONTEXT });
 }
