@@ -7,7 +7,7 @@
  */
 
 /** The index behind the string that begins at `start`. A pattern would overflow the stack on millions of escapes. */
-function endOfString(json: string, start: number): number {
+export function endOfString(json: string, start: number): number {
   for (let quote = json.indexOf('"', start + 1); quote >= 0; quote = json.indexOf('"', quote + 1)) {
     let backslashes = 0;
     while (json[quote - backslashes - 1] === "\\") backslashes++;

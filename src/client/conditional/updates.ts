@@ -12,7 +12,8 @@ import { withRetries } from "../time/waiting.js";
 import { spoiledRead } from "../transactions/slips.js";
 import { stayQueued } from "../transactions/stay-queued.js";
 import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
-import { encodeSuccessor, encodeValue } from "../values/values.js";
+import { FunctionReads } from "../values/function-reads.js";
+import type { Decode } from "../values/values.js";
 import { type CallTicket, withTicket } from "./call-queue.js";
 import { WindowedCall } from "./call-window.js";
 import { conditionOf, ifMet, isUnmet, readingOf } from "./conditional-writes.js";
@@ -21,7 +22,7 @@ import { coveringKeys, FunctionScope } from "./function-scope.js";
 /** What an update needs of its bucket. */
 export interface UpdatedKey<Value> {
   readonly address: { readonly bucket: string; readonly key: string; readonly sort: string | undefined };
-  read(options: GetOptions): Promise<GetResult<Value>>;
+  read(options: GetOptions, decode: Decode): Promise<GetResult<Value>>;
   write(bytes: Uint8Array, options: PutOptions & CallBounds): Promise<unknown>;
 }
 
@@ -70,8 +71,10 @@ export class Update<Value> {
     const { address } = key;
     const windowed = new WindowedCall(deps.callWindow, options, ticket);
     for (let tries = 1; ; tries++) {
+      const reads = new FunctionReads("update");
+      const decode: Decode = (bytes, contentType) => reads.decode(bytes, contentType);
       const read = await windowed.send("get", 1, () =>
-        withRetries(deps.world, options.signal, () => key.read(readingOf(options, deps.levels))),
+        withRetries(deps.world, options.signal, () => key.read(readingOf(options, deps.levels), decode)),
       );
       const scope = new FunctionScope(deps);
       try {
@@ -82,7 +85,7 @@ export class Update<Value> {
           if (mutableContentOf(read.value) !== contentBefore) warnOfLostChange(address.bucket);
           return undefined;
         }
-        const written = await this.write(next, read, ticket, windowed);
+        const written = await this.write(next, read, reads, ticket, windowed);
         if (written !== undefined) {
           ticket.onCommitted();
           return written.value;
@@ -101,12 +104,12 @@ export class Update<Value> {
   private async write(
     value: Value,
     read: GetResult<Value>,
+    reads: FunctionReads,
     ticket: CallTicket,
     windowed: WindowedCall,
   ): Promise<{ value: Value } | undefined> {
     const { deps, key, options, undecided } = this;
-    const { bytes, contentType } =
-      options.contentType === undefined ? encodeSuccessor(value, read) : encodeValue(value, options.contentType);
+    const { bytes, contentType } = reads.encodeSuccessor(value, read, key.address.bucket, options.contentType);
     // All tries of this write have the same idempotency key.
     const idempotencyKey =
       undecided?.idempotencyKey ?? idempotencyKeyOf(options.idempotencyKey ?? true, deps.world.random);

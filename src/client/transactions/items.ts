@@ -12,7 +12,7 @@ import { badRequest, MurmurError } from "../errors.js";
 import { withSubject } from "../explanations/call-errors.js";
 import type { KeyOrCell } from "../types/options.js";
 import { type Expiry, expiryIn } from "../values/expiry.js";
-import { described } from "../values/json.js";
+import { described, type jsonOf } from "../values/json.js";
 import { encodeInPlace } from "../values/values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
 
@@ -75,15 +75,19 @@ function encodeCheck(check: TransactionCheck, place: string, names: readonly str
   } satisfies EveryField<SentCheck, keyof TransactionKey>);
 }
 
-export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
+export function encodeWrite(
+  write: TransactionPut | TransactionDelete,
+  place: string,
+  toJson?: typeof jsonOf,
+): SentWrite {
   try {
-    return encodedWrite(write, place);
+    return encodedWrite(write, place, toJson);
   } catch (error) {
     throw withSubject(error, write?.bucket);
   }
 }
 
-function encodedWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
+function encodedWrite(write: TransactionPut | TransactionDelete, place: string, toJson?: typeof jsonOf): SentWrite {
   const item = encodeCheck(write, place, WRITE_FIELDS);
   const {
     value,
@@ -101,7 +105,7 @@ function encodedWrite(write: TransactionPut | TransactionDelete, place: string):
     throw badRequest(`${place}: a delete has no value, contentType or expiry`);
   }
   if (value === undefined) throw badRequest(`${place} has no value; give it one, or delete the key`);
-  const encoded = encodeInPlace(value, contentType, `${place}.value`);
+  const encoded = encodeInPlace(value, contentType, `${place}.value`, toJson);
   return withFields(item, {
     value: asBuffer(encoded.bytes).toString("base64"),
     contentType: encoded.contentType,

@@ -16,9 +16,10 @@ import { atMost } from "../time/waiting.js";
 import { traceTransaction } from "../tracing/channels.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
+import { FunctionReads } from "../values/function-reads.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
-import { expiryOf, siblingOf } from "../values/values.js";
+import { expiryOf } from "../values/values.js";
 import { checkedKey, checkedKeys, encodeWrite, nameOf, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
@@ -98,6 +99,7 @@ class Run implements Transaction {
   private readonly seen = new Map<string, Fetched>();
   /** A write is a promise if an asynchronous schema validates it. */
   private readonly writes = new Map<string, SentWrite | Promise<SentWrite>>();
+  private readonly values = new FunctionReads("tx.put");
   private moments = 0;
   private readsUnderWay = 0;
   private isOver = false;
@@ -183,7 +185,9 @@ class Run implements Transaction {
       "tx.put",
     );
     const item = { ...options, ...address };
-    const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put");
+    this.values.checkNoSpread(value);
+    const toJson = (valid: unknown, place = "") => this.values.jsonOf(valid, place, address.bucket, nameOf(address));
+    const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put", toJson);
     this.write(address, bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value));
   }
 
@@ -278,7 +282,7 @@ class Run implements Transaction {
     this.readsUnderWay++;
     try {
       const [written] = await Promise.all([Promise.all(ownWrites), this.fetch(unwritten)]);
-      return addresses.map((address, index) => decoded(written[index] ?? this.see(nameOf(address))));
+      return addresses.map(nameOf).map((name, index) => decoded(written[index] ?? this.see(name), this.values, name));
     } finally {
       this.readsUnderWay--;
     }
@@ -337,11 +341,15 @@ function checkOf({ address, stored: { version } }: Fetched): SentCheck {
 }
 
 /** Each read decodes again, so the function may change the object that it gets. */
-function decoded<Value>({ value, contentType, version, expiresAt }: Stored): TransactionRead<Value> {
+function decoded<Value>(
+  { value, contentType, version, expiresAt }: Stored,
+  values: FunctionReads,
+  name: string,
+): TransactionRead<Value> {
   const found = value !== undefined && contentType !== undefined;
   return {
     found,
-    value: found ? (siblingOf({ value, contentType }).value as Value) : undefined,
+    value: found ? (values.decode(Buffer.from(value, "base64"), contentType, name) as Value) : undefined,
     contentType,
     version,
     ...expiryOf({ expiresAt }),

@@ -1,6 +1,7 @@
 /**
  * Buckets that validate each value with a Standard Schema before they send it.
  */
+import { isSpreadOf } from "../../util/spread.js";
 import { ClientBucket } from "../buckets/bucket.js";
 import { warnOnce } from "../checks/option-checks.js";
 import { FunctionScope } from "../conditional/function-scope.js";
@@ -88,7 +89,9 @@ export class SchemaBucket extends ClientBucket {
     if (typeof change !== "function") return super.update(key, change, options);
     const validChange = async (value: Value | undefined) => {
       const next = await change(value);
-      return next === undefined ? undefined : await this.withValid(key, next, (valid) => valid as Value);
+      // The update refuses a spread. The schema might strip its fields, and so hide that the value is lost.
+      if (next === undefined || isSpreadOf(next, value)) return next;
+      return await this.withValid(key, next, (valid) => valid as Value);
     };
     return super.update(key, validChange, options);
   }

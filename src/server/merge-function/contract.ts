@@ -6,8 +6,10 @@
  */
 
 import type { Content } from "../../core/crdt/lattice.js";
-import { utf8 } from "../../util/bytes.js";
+import { asBuffer, utf8 } from "../../util/bytes.js";
 import { BYTES_TYPE, decodeValue, essenceOf, JSON_TYPE, jsonOfValue, TEXT_TYPE } from "../../util/json-value.js";
+import { KeptDigits, type LostDigits } from "../../util/kept-digits/kept-digits.js";
+import { spreadRefusal } from "../../util/spread.js";
 
 /** One of several values of a key that were written concurrently. */
 export interface Sibling {
@@ -35,12 +37,52 @@ export function siblingsOf(contents: readonly Content[]): Sibling[] {
   return contents.map(({ contentType, value }) => ({ contentType, value: decodeValue(value, contentType) }));
 }
 
+export interface Merged {
+  readonly content: Content;
+  /** Set if a number of the content may have lost digits. */
+  readonly lost: LostDigits | undefined;
+}
+
+/** Calls a merge function. Its numbers keep the digits that they have in the siblings. A text says why it has failed. */
+export async function mergeWith(
+  merge: MergeFunction,
+  contents: readonly Content[],
+  key: MergedKey,
+): Promise<Merged | string> {
+  const siblings = siblingsOf(contents);
+  const digits = new KeptDigits();
+  for (const [index, { contentType, value }] of siblings.entries()) {
+    const isParsed = essenceOf(contentType) === JSON_TYPE && !(value instanceof Uint8Array);
+    if (isParsed) digits.onRead(asBuffer((contents[index] as Content).value).toString("utf8"), value);
+  }
+
+  // The function may take siblings out of its list.
+  const returned = await merge([...siblings], key);
+  const refusal = spreadRefusal(isTyped(returned) ? returned.value : returned, siblings);
+  if (refusal !== undefined) return refusal;
+
+  let lost: LostDigits | undefined;
+  const content = contentOf(returned, contents, (value, json) => {
+    const restored = digits.restore(value, json);
+    lost = restored.lost;
+    return restored.json;
+  });
+  return typeof content === "string" ? content : { content, lost };
+}
+
+/** Corrects the JSON of a value. */
+type Restore = (value: unknown, json: string) => string;
+
 /** The returned value as bytes with a content type, or a sentence that says why it is not valid. */
-export function contentOf(returned: unknown, siblings: readonly Pick<Sibling, "contentType">[]): Content | string {
-  if (isTyped(returned)) return encoded(returned.value, returned.contentType);
+export function contentOf(
+  returned: unknown,
+  siblings: readonly Pick<Sibling, "contentType">[],
+  restore: Restore = (_value, json) => json,
+): Content | string {
+  if (isTyped(returned)) return encoded(returned.value, returned.contentType, restore);
   const types = new Set(siblings.map(({ contentType }) => contentType));
   const [shared] = types.size === 1 ? types : [];
-  return encoded(returned, shared !== undefined && canExpress(shared, returned) ? shared : typeFor(returned));
+  return encoded(returned, shared !== undefined && canExpress(shared, returned) ? shared : typeFor(returned), restore);
 }
 
 function isTyped(returned: unknown): returned is Sibling {
@@ -62,7 +104,7 @@ function canExpress(contentType: string, value: unknown): boolean {
   return essence === JSON_TYPE || (typeof value === "string" && essence.startsWith("text/"));
 }
 
-function encoded(value: unknown, contentType: string): Content | string {
+function encoded(value: unknown, contentType: string, restore: Restore): Content | string {
   if (!/^[\x20-\x7e]*$/.test(contentType)) {
     return `it returned the contentType ${JSON.stringify(contentType)}, which is not printable ASCII`;
   }
@@ -70,7 +112,8 @@ function encoded(value: unknown, contentType: string): Content | string {
   if (typeof value === "string" && essenceOf(contentType) !== JSON_TYPE) return { contentType, value: utf8(value) };
   try {
     const json = jsonOfValue(value);
-    return json === undefined ? `it returned ${typeof value}, which is no value` : { contentType, value: utf8(json) };
+    if (json === undefined) return `it returned ${typeof value}, which is no value`;
+    return { contentType, value: utf8(restore(value, json)) };
   } catch (error) {
     return `it returned what JSON cannot say: ${(error as Error).message}`;
   }

@@ -11,6 +11,7 @@ import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
 import { backoffBoundMs } from "../../util/backoff.js";
+import { type LostDigits, lostDigitsText } from "../../util/kept-digits/kept-digits.js";
 import { hasTag } from "../system/own-messages.js";
 import { ThreadFile } from "../system/threads.js";
 import { UserCodeThread } from "../system/user-code-thread.js";
@@ -59,6 +60,7 @@ class Merger {
   private startTimer: NodeJS.Timeout | undefined;
   private restarts = 0;
   private warnedMs = Number.NEGATIVE_INFINITY;
+  private hasWarnedOfDigits = false;
   private onOpened: ((refusal?: string) => void) | undefined;
 
   constructor(
@@ -116,6 +118,7 @@ class Merger {
     }
     this.restarts = 0;
     if (message.kind === "failed") this.warn(message.sentence);
+    if (message.kind === "merged" && message.lost !== undefined) this.warnOfDigits(call.order.bucket, message.lost);
     const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
     this.endCall(call, content === undefined ? "failed" : "merged", content);
     this.next();
@@ -183,6 +186,14 @@ class Merger {
   private end(onMerged: OnMerged, result: Result, content?: Content): void {
     this.host.meter.count("murmur_user_merges_total", { result });
     onMerged(content);
+  }
+
+  private warnOfDigits(bucket: string, lost: LostDigits): void {
+    if (this.hasWarnedOfDigits) return;
+    this.hasWarnedOfDigits = true;
+    this.host.log.warn(
+      `the merge function ${this.file} has rounded a number in the bucket ${bucket}: ${lostDigitsText(lost)}`,
+    );
   }
 
   /** Logs at most one warning in `WARNING_INTERVAL_MS`. The metric `murmur_user_merges_total` counts all failures. */

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { parentPort, workerData } from "node:worker_threads";
 import type { Content } from "../../core/crdt/lattice.js";
 import { assert } from "../../util/assert.js";
-import { contentOf, type MergedKey, type MergeFunction, siblingsOf } from "./contract.js";
+import { type Merged, type MergedKey, type MergeFunction, mergeWith } from "./contract.js";
 
 /** A request to the thread: merge these siblings. */
 export interface MergeRequest extends MergedKey {
@@ -19,7 +19,7 @@ export interface MergeRequest extends MergedKey {
 /** The messages of the thread: one after the start, then one for each request. `sentence` begins with file and line. */
 export type MergeReply =
   | { readonly kind: "ready" }
-  | { readonly kind: "merged"; readonly content: Content }
+  | ({ readonly kind: "merged" } & Merged)
   | { readonly kind: "failed"; readonly sentence: string };
 
 const url = workerData as string;
@@ -74,9 +74,9 @@ function describeThrown(error: unknown): string {
 
 async function run(merge: MergeFunction, { contents, bucket, key }: MergeRequest): Promise<void> {
   try {
-    const content = contentOf(await merge(siblingsOf(contents), { bucket, key }), contents);
-    if (typeof content === "string") fail(`${file}: ${content}`);
-    else send({ kind: "merged", content });
+    const merged = await mergeWith(merge, contents, { bucket, key });
+    if (typeof merged === "string") fail(`${file}: ${merged}`);
+    else send({ kind: "merged", ...merged });
   } catch (error) {
     fail(`${placeOf(error)}: ${describeThrown(error)}`);
   }

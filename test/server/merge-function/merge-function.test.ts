@@ -66,6 +66,34 @@ test("a merge function gets parsed values and the name of the key, and may be as
   opened.close();
 });
 
+test("a merge keeps the digits of numbers, warns once if it cannot, and fails if it spreads bytes", async () => {
+  const opened = await open(
+    "digits.js",
+    `export default (siblings) => {
+      const [a, b] = siblings.map(({ value }) => value);
+      return Array.isArray(a) ? [...new Set([...a, ...b])] : { ...a, ...b };
+    }`,
+  );
+  const merged = async (contentType: string, ...texts: string[]) =>
+    textOf(await opened.merge(texts.map((text) => ({ contentType, value: utf8(text) }))));
+  assert.equal(
+    await merged("application/json", '{"id":1726275868403174267,"far":1e400}', '{"next":1726275868403174268}'),
+    '{"id":1726275868403174267,"far":1e400,"next":1726275868403174268}',
+  );
+  assert.equal(opened.warnings.length, 0);
+
+  for (let round = 0; round < 2; round++) {
+    const union = await merged("application/json", "[1726275868403174267]", "[1726275868403174268]");
+    assert.equal(union, "[1726275868403174100]");
+  }
+  assert.equal(opened.warnings.length, 1);
+  assert.match(opened.warnings[0] as string, /digits\.js has rounded a number in the bucket b: /);
+
+  assert.equal(await merged("application/ld+json", '{"a":1}', '{"bb":2}'), undefined);
+  assert.match(opened.warnings[1] as string, /the content type application\/ld\+json was read as bytes/);
+  opened.close();
+});
+
 test("values are parsed by their content types, and the returned value is encoded by the same rules", () => {
   const bytes = Uint8Array.of(1, 2);
   const contents = [

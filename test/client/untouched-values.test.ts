@@ -1,0 +1,131 @@
+/** A write keeps what it has not touched, at a real node: the digits of numbers, documents, and deletes. */
+import assert from "node:assert/strict";
+import { after, before, beforeEach, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { z } from "zod";
+import { forgetWarnings } from "../../src/client/checks/option-checks.js";
+import { type OneNode, startOneNode } from "../one-node.js";
+
+let node: OneNode;
+const warnings: string[] = [];
+process.on("warning", ({ name, message }) => name === "MurmurWarning" && warnings.push(message));
+
+before(async () => {
+  node = await startOneNode(`buckets:
+  posts: { writes: agreed }
+  threads: { type: row, writes: agreed }
+  parcels: { clientStamps: true, ttl: 90d }`);
+});
+beforeEach(async () => {
+  await takeWarnings();
+  forgetWarnings();
+});
+after(() => node.stop());
+
+async function takeWarnings(): Promise<string[]> {
+  await nextTurn();
+  return warnings.splice(0);
+}
+
+interface Post {
+  readonly id: number;
+  readonly likes: number;
+}
+
+const AS_JSON = { contentType: "application/json" };
+const ID = 1726275868403174267n;
+const postOf = (id: bigint, likes: number) => `{"id":${id},"likes":${likes}}`;
+const liked = (post: Post | undefined) => post && { ...post, likes: post.likes + 1 };
+
+async function stored(key: string, bucket = "posts", query = ""): Promise<string> {
+  return await (await fetch(`${node.url}/v1/buckets/${bucket}/keys/${key}?timeout=30s${query}`)).text();
+}
+
+test("update keeps the digits of an id: in a key, in a cell, with a content type, and with a schema", async () => {
+  const posts = node.db.bucket<Post>("posts");
+  await posts.put("a", postOf(ID, 0) as never, AS_JSON);
+  assert.deepEqual(await posts.update("a", liked), { id: Number(ID), likes: 1 });
+  await posts.update("a", liked, AS_JSON);
+  await node.db.bucket("posts", { schema: z.object({ id: z.number(), likes: z.number() }) }).update("a", liked);
+  assert.equal(await stored("a"), postOf(ID, 3));
+
+  await node.db.bucket("threads").put("t", postOf(ID, 0), { ...AS_JSON, sort: "1" });
+  await node.db.bucket<Post>("threads").update("t", liked, { sort: "1" });
+  assert.equal(await stored("t", "threads", "&sort=1"), postOf(ID, 1));
+  assert.deepEqual(await takeWarnings(), []);
+});
+
+test("a transaction keeps ids with one double apart, also in its own writes and in other keys", async () => {
+  await node.db.bucket("posts").put("b", postOf(ID, 0), AS_JSON);
+  await node.db.bucket("posts").put("c", postOf(ID + 1n, 1), AS_JSON);
+  await node.db.transaction(async (tx) => {
+    const [b, c] = await tx.getMany<Post>("posts", ["b", "c"]);
+    tx.put("posts", "b", liked(b?.value));
+    tx.put("posts", "c", liked(c?.value));
+    tx.put("posts", "archive", { post: c?.value });
+    tx.put("posts", "b", liked((await tx.get<Post>("posts", "b")).value));
+  });
+  assert.deepEqual(
+    [await stored("b"), await stored("c"), await stored("archive")],
+    [postOf(ID, 2), postOf(ID + 1n, 2), `{"post":${postOf(ID + 1n, 1)}}`],
+  );
+  assert.deepEqual(await takeWarnings(), []);
+});
+
+test("digits that cannot be kept get one warning, from an update and from a plain read", async () => {
+  const posts = node.db.bucket("posts");
+  for (const key of ["d", "e"]) {
+    await posts.put(key, `{"ids":[${ID},${ID + 1n}]}`, AS_JSON);
+    await posts.update<{ ids: number[] }>(key, (old) => old && { ids: old.ids.slice(1) });
+  }
+  assert.match((await takeWarnings()).join("\n"), /^update in the bucket posts has rounded a number: .*"ids".*$/);
+
+  await posts.put("f", postOf(ID, 0), AS_JSON);
+  for (let round = 0; round < 2; round++) assert.deepEqual((await posts.get("f")).value, { id: Number(ID), likes: 0 });
+  assert.match((await takeWarnings()).join("\n"), /^a value that was read has a number with more digits .*$/);
+});
+
+for (const contentType of ["application/ld+json", "application/x-www-form-urlencoded", "text/plain;charset=UTF-8"]) {
+  test(`a spread of ${contentType} is refused, and another object replaces it`, async () => {
+    const posts = node.db.bucket("posts");
+    const refusal = (error: Error) =>
+      error.name === "BadRequestError" && error.message.includes(contentType) && error.message.includes("JSON.parse");
+    const seen = (old: unknown) => ({ ...(old as object), seen: true });
+    const stripping = node.db.bucket("posts", { schema: z.object({ seen: z.boolean() }) });
+
+    await posts.put("g", '{"name":"Ada 😀"}', { contentType });
+    await assert.rejects(posts.update("g", seen), refusal);
+    await assert.rejects(posts.update("g", seen, AS_JSON), refusal);
+    await assert.rejects(stripping.update("g", seen), refusal);
+    const copying = node.db.transaction(async (tx) => tx.put(stripping, "h", seen((await tx.get(posts, "g")).value)));
+    await assert.rejects(copying, refusal);
+    assert.equal(await stored("g"), '{"name":"Ada 😀"}');
+
+    await posts.update("g", () => ({ 0: "zero" }));
+    assert.equal(await stored("g"), '{"0":"zero"}');
+
+    await posts.put("g", '["😀"]', { contentType });
+    const append = (old: unknown) => [...(old as string), "b"];
+    await assert.rejects(posts.update("g", append), refusal);
+    await posts.update("g", (old) => [...(old as string)]);
+  });
+}
+
+test("a delete wins over an expiring put with its stamp, in both orders and in a batch", async () => {
+  const parcels = node.db.bucket("parcels");
+  const stamp = (Date.now() - 60_000) * 1000;
+  const deletes = [
+    (key: string) => parcels.delete(key, { stamp }),
+    (key: string) => node.db.batch({ writes: [{ bucket: "parcels", key, delete: true, stamp }] }),
+  ];
+  for (const [index, remove] of deletes.entries()) {
+    const key = `p${index}`;
+    await parcels.put(key, "sent", { stamp });
+    await remove(key);
+    assert.equal((await parcels.get(key)).found, false);
+    await parcels.put(key, "sent", { stamp });
+    assert.equal((await parcels.get(key)).found, false);
+    await parcels.put(key, "sent again", { stamp: stamp + 1 });
+    assert.equal((await parcels.get(key)).value, "sent again");
+  }
+});
