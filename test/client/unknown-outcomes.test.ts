@@ -71,7 +71,7 @@ test("a put or delete of a register is repeated, and each attempt says when the 
   for (const call of [() => users.put("k", 1), () => users.delete("k")]) {
     written = [];
     deeds = [breaks, breaks, () => false];
-    await call();
+    await whenRepeatable(call());
     const [first, ...repeated] = written;
     const began = first?.headers["murmur-began"];
     const aheadMs = Number(began) / 1000 - Date.now();
@@ -85,8 +85,14 @@ test("a put or delete of a register is repeated, and each attempt says when the 
   }
   // A node of release 0.1.0 refuses the second attempt. The error of the first is what its caller needs.
   deeds = [breaks, (_asked, response) => problem(response, 400, "bad-request")];
-  await assert.rejects(users.put("k", 1), { name: "ConnectionError", mayHaveApplied: true });
+  await assert.rejects(whenRepeatable(users.put("k", 1)), { name: "ConnectionError", mayHaveApplied: true });
 });
+
+/** Lets the time pass for which a register's write waits after its connection has broken. */
+async function whenRepeatable<Result>(call: Promise<Result>): Promise<Result> {
+  await eventually(() => world.timers.filter((dueMs) => dueMs > 0).length === 2);
+  return world.passing(Math.min(...world.timers), call);
+}
 
 test(
   "a put that a slow node and a second one both refuse as bad rejects with that refusal",
@@ -194,7 +200,7 @@ test("a batch of puts and deletes of registers is repeated, and says how long af
   const done: (typeof deeds)[number] = (_asked, response) =>
     reply(response, 200, { results: Array(3).fill({ status: 204, context: CONTEXT }) });
   deeds = [breaks, done];
-  const results = await db.batch({ writes });
+  const results = await whenRepeatable(db.batch({ writes }));
   assert.ok(results.writes.every(({ ok }) => ok));
   const [first, second] = written.map(({ body }) => JSON.parse(String(body)));
   assert.equal(first.repeated, undefined);

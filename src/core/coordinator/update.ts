@@ -30,14 +30,12 @@ import { planFor, quorumOf, type ReplicaNode, ranked, readLevelBefore } from "./
 import { readState } from "./read.js";
 import type { ReplicaCalls } from "./replica-calls.js";
 import { withLast } from "./replica-lag.js";
-import { type FailureKind, type MergedState, ownStampOf, type WriteRequest } from "./requests.js";
+import type { FailureKind, MergedState, WriteRequest } from "./requests.js";
 
 interface UpdateHost {
   /** Called when a replica has made the change, and stored it. */
   onUpdated(replica: NodeId, updated: Updated): void;
-  /**
-   * Called with the state that a quorum has, for a change with its own stamp, which the coordinator can make itself.
-   */
+  /** Called with the state that a quorum has, for the write of a register, which the coordinator can make itself. */
   onRead(found: MergedState): void;
   /** Called when a replica has just responded, and was of no help. */
   onUncounted(replica: NodeId): void;
@@ -140,7 +138,7 @@ export class UpdatePath {
    * removed here already: only this state shows how many they were, because the replica may have newer ones.
    */
   private askWith(lattice: AnyLattice, change: KeyChange, found: MergedState): void {
-    if (lattice.blind && ownStampOf(this.request) !== undefined) return this.host.onRead(found);
+    if (lattice.blind) return this.host.onRead(found);
     const { state, createdAtUs } = found;
     let remaining = state;
     if (lattice.removeObserved !== undefined && !isEmptyContext(change.context)) {

@@ -153,8 +153,21 @@ test("a write with an id at ALL comes after a write that only one owner has ackn
   }
 });
 
+test("a register's write with an id needs no silent owner, which cannot make it again later", () => {
+  const cluster = clusterOf("register", "late register");
+  const owners = ownersOf(cluster);
+  const [silent, other] = owners as [string, string];
+  const stranger = cluster.ids.find((id) => !owners.includes(id)) as string;
+  cluster.network.pause(silent);
+  assert.ok(cluster.write(stranger, withId(put("first"), "a")).ok);
+  assert.ok(cluster.write(other, { ...withId(put("second"), "after"), id: undefined }).ok);
+  cluster.network.resume(silent);
+  cluster.run(3000);
+  for (const id of cluster.ids) assert.ok(cluster.write(id, withId(put("first"), "a")).ok);
+  assert.equal(textAt(cluster, other), "second");
+});
+
 for (const [type, first, between, left] of [
-  ["register", put("first"), put("second"), "second"],
   [
     "set",
     { kind: "edit-set", add: [], remove: ["x"] },

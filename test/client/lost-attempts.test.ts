@@ -1,0 +1,83 @@
+/**
+ * A write whose connection breaks may still reach its node. The client repeats it only when nodes take that attempt for
+ * late, so that it cannot undo what is written after the call.
+ */
+import assert from "node:assert/strict";
+import { after, afterEach, before, beforeEach, test } from "node:test";
+import type { MurmurClient } from "../../src/client/client.js";
+import { eventually } from "../eventually.js";
+import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { OVER_HTTP } from "./frame-gateway.js";
+import { SimWorld } from "./sim-world.js";
+
+const TIMEOUT_MS = 2000;
+const QUARTER_MS = TIMEOUT_MS / 4;
+
+let cluster: FakeCluster;
+let world: SimWorld;
+let db: MurmurClient;
+/** What happens to the first write. All others succeed. */
+let fault: FakeNode["instead"];
+/** When each write has reached a node. */
+let arrivalsMs: number[];
+
+before(async () => {
+  cluster = await FakeCluster.start(2);
+  cluster.clockMs = Date.now();
+  cluster.buckets = [{ bucket: "rows", type: "row", cells: "register", replication: 3 }];
+  for (const node of cluster.nodes) {
+    node.instead = (asked, response) => {
+      if (asked.method === "GET") return false;
+      if (arrivalsMs.push(world.nowMs()) === 1) return fault(asked, response);
+      return asked.path === "/v1/batch" && reply(response, 200, { results: [{ status: 204, context: CONTEXT }] });
+    };
+  }
+});
+beforeEach(async () => {
+  arrivalsMs = [];
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, timeoutMs: TIMEOUT_MS });
+  await db.ready();
+});
+afterEach(() => db.close());
+after(() => cluster.stop());
+
+const CALLS: Record<string, () => Promise<unknown>> = {
+  put: () => db.bucket("users").put("ada", 1),
+  delete: () => db.bucket("users").delete("ada"),
+  "put of a cell": () => db.bucket("rows").put("ada", 1, { sort: "a" }),
+  batch: () => db.batch({ writes: [{ bucket: "users", key: "ada", value: 1 }] }),
+};
+
+const UNKNOWN_OUTCOMES: Record<string, typeof fault> = {
+  "a broken connection": (_asked, response) => response.destroy() !== undefined,
+  "a proxy's 502": (_asked, response) => response.writeHead(502).end() !== undefined,
+  "a failure that may have been applied": (_asked, response) =>
+    problem(response, 503, "failed", { mayHaveApplied: true }),
+};
+
+for (const [callName, call] of Object.entries(CALLS)) {
+  for (const [outcomeName, outcome] of Object.entries(UNKNOWN_OUTCOMES)) {
+    test(`after ${outcomeName}, a ${callName} is repeated when a quarter of its time has passed`, OVER_HTTP, async () => {
+      fault = outcome;
+      const written = call();
+      // The deadline gets its timer when the first attempt has failed.
+      const isWaiting = () => world.timers.includes(TIMEOUT_MS) && world.timers.includes(QUARTER_MS);
+      await eventually(() => isWaiting() || arrivalsMs.length > 1);
+      await world.passing(QUARTER_MS, written);
+      assert.deepEqual(arrivalsMs, [0, QUARTER_MS]);
+    });
+  }
+
+  test(`a ${callName} that a node has refused is sent again at once`, OVER_HTTP, async () => {
+    fault = (_asked, response) => problem(response, 503, "unavailable");
+    await call();
+    assert.deepEqual(arrivalsMs, [0, 0]);
+  });
+}
+
+test("a write with its own stamp is repeated at once, because all its attempts are equal", OVER_HTTP, async () => {
+  fault = (_asked, response) => response.destroy() !== undefined;
+  await db.bucket("users").put("ada", 1, { stamp: 1_700_000_000_000_000 });
+  assert.deepEqual(arrivalsMs, [0, 0]);
+});
