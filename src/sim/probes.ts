@@ -17,7 +17,7 @@ import { SIBLING_EXPIRED } from "./checkers/siblings-model.js";
 import { CLEAR_DELIVERED, CURSOR_EXPIRED } from "./feed-reader.js";
 import { FAULT_KINDS } from "./script/draw-faults.js";
 import type { SimCluster } from "./sim-cluster.js";
-import { MINTER_SILENT, READ_FIRST } from "./workload.js";
+import { MINTER_SILENT, READ_FIRST, STRANDED } from "./workload.js";
 
 const FINISHED_BY_OTHERS = "murmur_transactions_finished_by_others_total";
 
@@ -104,6 +104,7 @@ const NOTED: readonly string[] = [
   MINTER_SILENT,
   BESIDE_DELETE,
   READ_FIRST,
+  STRANDED,
   FIELD_HIDDEN,
   ADD_WON,
   RANGE_CUT,

@@ -13,6 +13,7 @@ import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
 import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
+import { repeatableAfterMs } from "../util/late-attempts.js";
 import { addressOf } from "./cells.js";
 import type { ClearChecker } from "./checkers/clears.js";
 import type { ClientOperation, Model } from "./checkers/model.js";
@@ -55,6 +56,7 @@ interface Pending {
 
 /** Probe: a replica never said whether it had made an update. */
 export const MINTER_SILENT = "a minter was silent";
+export const STRANDED = "a write reached its node after its connection had broken";
 export const READ_FIRST = "a change read first what it acted on";
 
 const RETRY_AFTER_MS = 50;
@@ -162,6 +164,8 @@ export class Workload {
       ? undefined
       : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen, expiryOf(op));
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, timeoutMs };
+    if (operation.strandedMs !== undefined && tryNumber === 0) return this.strand(operation, name, node, request);
+
     const done = this.expect(operation, opStart.name, node, tryNumber);
     const member = cluster.member(node);
     member.write(
@@ -177,9 +181,35 @@ export class Workload {
           if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request, first.begunMs);
         } else if (!outcome.failure.mayHaveApplied) checker.onRefused(operation.key, value, vanishing);
         done(outcome);
+        if (outcome.ok && operation.strandedMs !== undefined) this.overwrite(operation);
       },
       backgroundOf(operation),
     );
+  }
+
+  /**
+   * The client loses its connection, as when a proxy reloads, but its request lives on. It repeats the write at the next
+   * node, by the rule of the real client.
+   */
+  private strand(operation: Operation, name: string, node: NodeId, request: WriteRequest): void {
+    const { cluster, noted } = this.host;
+    this.tally.unknown++;
+    this.host.say(`${name} at ${node}: its connection broke`);
+    this.later(operation.strandedMs ?? 0, () => {
+      if (!this.host.serves(node)) return;
+      noted.add(STRANDED);
+      // Nobody gets the response, but the write is under way until then.
+      const pending: Pending = { node, name, isWrite: true, onGone: () => this.pending.delete(pending) };
+      this.pending.add(pending);
+      cluster.member(node).write(request, pending.onGone, backgroundOf(operation));
+    });
+    this.later(repeatableAfterMs(request.timeoutMs), () => this.attempt(operation, name, 1));
+  }
+
+  /** Writes the key as soon as a call has ended, and reads it when no attempt of that call can be under way any more. */
+  private overwrite({ strandedMs: _, ...operation }: Operation): void {
+    this.later(0, () => this.run({ ...operation, kind: "put", node: operation.node + 1, ttlMs: undefined }));
+    this.later(operation.deadlineMs, () => this.run({ ...operation, kind: "read", level: "QUORUM" }));
   }
 
   /**
@@ -191,9 +221,7 @@ export class Workload {
     const begunUs = request.attempt?.begunUs ?? 0;
     const repeatedAtMs = begunMs + Math.max(LATE_MS_MIN, LATE_SHARE * request.timeoutMs);
     const delayMs = Math.max(0, repeatedAtMs - cluster.clock.wallMs()) + LATE_AFTER_MS * 2 ** operation.client;
-    this.retrying++;
-    cluster.clock.after(delayMs, () => {
-      this.retrying--;
+    this.later(delayMs, () => {
       const node = this.nodeFor(operation.node);
       const attempt = { begunUs, repeatedMs: undefined };
       // It may write the value once more, which then expires under the new stamp.
@@ -372,10 +400,15 @@ export class Workload {
   }
 
   private retry(operation: AnyRequest, name: string, tryNumber: number): void {
+    this.later(RETRY_AFTER_MS, () => this.attempt(operation, name, tryNumber));
+  }
+
+  /** Sends a request after a delay. The run does not end before that. */
+  private later(delayMs: number, send: () => void): void {
     this.retrying++;
-    this.host.cluster.clock.after(RETRY_AFTER_MS, () => {
+    this.host.cluster.clock.after(delayMs, () => {
       this.retrying--;
-      this.attempt(operation, name, tryNumber);
+      send();
     });
   }
 

@@ -85,7 +85,8 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const hasChanges = updates.steps.length > 0;
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
   const inOrder = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
-  const steps = withClears(random.fork("clears"), withReverseRanges(random.fork("directions"), inOrder));
+  const cleared = withClears(random.fork("clears"), withReverseRanges(random.fork("directions"), inOrder));
+  const steps = withBrokenConnections(random.fork("broken connections"), cleared);
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
   const last = random.fork(changesLayout ? "layouts" : "night");
   const hedge = pick(random.fork("hedge"), HEDGES);
@@ -406,6 +407,21 @@ function withClears(random: Random, steps: ScriptStep[]): ScriptStep[] {
     if (!happens(random, share)) return step;
     const { ttlMs: _, ...request } = operation;
     return { ...step, deed: { clear: { ...request, kind: "clear", from: bound(), to: bound() } } };
+  });
+}
+
+const BROKEN_CONNECTIONS_CHANCE = 0.3;
+
+/** In some runs, clients lose their connections while their writes of registers live on. */
+function withBrokenConnections(random: Random, steps: ScriptStep[]): ScriptStep[] {
+  if (!happens(random, BROKEN_CONNECTIONS_CHANCE)) return steps;
+  const share = pick(random, [0.05, 0.2]);
+  return steps.map((step) => {
+    const operation = "operation" in step.deed ? step.deed.operation : undefined;
+    if (operation === undefined || operation.kind === "read" || !happens(random, share)) return step;
+    // The request comes at once, before it is late, or around the time of its repetition.
+    const strandedMs = operation.deadlineMs * pick(random, [0, 0.2, 0.4]) * fraction(random);
+    return { ...step, deed: { operation: { ...operation, strandedMs } } };
   });
 }
 

@@ -151,6 +151,11 @@ export interface Operation extends Request {
   readonly kind: "read" | "put" | "delete";
   /** The time after which the value of a put expires. */
   readonly ttlMs: number | undefined;
+  /**
+   * The connection breaks as soon as a write is sent, and the request reaches its node after this time. The client
+   * repeats the write, and then writes the key once more.
+   */
+  readonly strandedMs?: number;
 }
 
 /** Clears a range of a row whose cells are registers. `key` is the number of any cell of the row. */

@@ -1,15 +1,36 @@
-/** Defects of repeated writes. Each needs a late attempt or a wrong clock at one certain moment, so each names a test. */
-import type { DirectedMutant } from "./mutant.js";
+/** Defects of repeated writes. Most need a late attempt or a wrong clock at one certain moment, and so name a test. */
+import type { Mutant } from "./mutant.js";
 
 const REPEATED = "core/coordinator/repeated-write.js";
+const FINISHED_CALLS = "core/coordinator/finished-calls.test";
 const TESTS = "core/coordinator/repeated-writes.test";
 
-export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
+export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "lost-write-is-repeated-at-once",
+    defect: "a client repeats a write before its lost attempt is late, so that attempt can undo a later write",
+    needs: ({ steps }) => steps.some(({ deed }) => "operation" in deed && deed.operation.strandedMs !== undefined),
+    edits: [{ file: "util/late-attempts.js", find: "return REPEAT_SHARE * timeoutMs;", replace: "return 0;" }],
+  },
+  {
+    name: "late-stamp-is-used",
+    defect: "an attempt that has come in time is stamped above a write that follows its call",
+    killedBy: [FINISHED_CALLS, "a batch whose stamp waits for the disk"],
+    edits: [
+      { file: "core/coordinator/write.js", find: "this.repeated?.isStampLate(stamp) === true", replace: "false" },
+    ],
+  },
+  {
+    name: "write-with-id-is-stamped-ahead",
+    defect: "a register's write with an idempotency key gets a stamp from the future after a restart",
+    killedBy: [FINISHED_CALLS, "a put with an idempotency key at a node whose stamps are ahead"],
+    edits: [{ file: "core/replica/hybrid-clock.js", find: "onStamp(isUsable ?", replace: "onStamp(stamp ?" }],
+  },
   {
     name: "late-write-is-new",
     defect: "a write that comes late is stamped as a new one, above what its client has written since",
     killedBy: [TESTS, "a first attempt that comes late"],
-    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > LATE_SHARE * timeoutMs", replace: "false" }],
+    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > lateAfterMs(timeoutMs)", replace: "false" }],
   },
   {
     name: "repeated-write-is-skipped",
