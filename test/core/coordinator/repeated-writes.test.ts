@@ -337,6 +337,36 @@ test("while clocks are doubted, a second attempt succeeds after the first was ap
   assert.equal(read("n3"), "one");
 });
 
+test("a second attempt succeeds beside a clock that is ahead, while others keep writing its key", () => {
+  for (const gapMs of [2, 30, 100, 300]) {
+    for (const op of [put("mine"), DELETE]) {
+      const { cluster, write, read, nowUs } = clusterOf("busy and ahead", {}, withClockAhead(1, 300));
+      let isOver = false;
+      const rival = () => {
+        cluster.member("n2").write({ ...TIMED, op: put("rival"), context: EMPTY_CONTEXT }, () => {});
+        if (!isOver) cluster.clock.after(gapMs, rival);
+      };
+      rival();
+      const begunUs = nowUs();
+      cluster.network.pause("n1");
+      cluster.run(REPEATED_MS);
+      assert.ok(write("n3", op, { begunUs, repeatedMs: REPEATED_MS }).ok, `${op.kind}, beside writes every ${gapMs} ms`);
+      isOver = true;
+      cluster.run(gapMs + 100);
+      assert.equal(read("n3"), "rival");
+    }
+  }
+});
+
+test("a second attempt is not left out for a value from a clock that is ahead, unless that changes", () => {
+  const { cluster, write, read, nowUs } = clusterOf("quiet and ahead", {}, withClockAhead(1, 1000));
+  assert.ok(write("n2", put("old")).ok);
+  const begunUs = nowUs();
+  cluster.run(REPEATED_MS);
+  const outcome = write("n3", put("new"), { begunUs, repeatedMs: REPEATED_MS });
+  assert.equal(read(), outcome.ok ? "new" : "old");
+});
+
 test("a write of a popular key that is repeated at once, as after a broken connection, is not refused", () => {
   const { cluster, write, nowUs } = clusterOf("popular");
   const begunUs = nowUs();

@@ -27,6 +27,12 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: "core/replica/hybrid-clock.js", find: "onStamp(isUsable ?", replace: "onStamp(stamp ?" }],
   },
   {
+    name: "unchanged-value-counts-as-newer",
+    defect: "a repeated write is left out for a value from before its call, whose stamp is ahead",
+    killedBy: [TESTS, "unless that changes"],
+    edits: [{ file: REPEATED, find: "next.timeUs > last.timeUs + 1", replace: "true" }],
+  },
+  {
     name: "late-write-is-new",
     defect: "a write that comes late is stamped as a new one, above what its client has written since",
     killedBy: [TESTS, "a first attempt that comes late"],
