@@ -58,15 +58,19 @@ const UNKNOWN_OUTCOMES: Record<string, typeof fault> = {
 
 for (const [callName, call] of Object.entries(CALLS)) {
   for (const [outcomeName, outcome] of Object.entries(UNKNOWN_OUTCOMES)) {
-    test(`after ${outcomeName}, a ${callName} is repeated when a quarter of its time has passed`, OVER_HTTP, async () => {
-      fault = outcome;
-      const written = call();
-      // The deadline gets its timer when the first attempt has failed.
-      const isWaiting = () => world.timers.includes(TIMEOUT_MS) && world.timers.includes(QUARTER_MS);
-      await eventually(() => isWaiting() || arrivalsMs.length > 1);
-      await world.passing(QUARTER_MS, written);
-      assert.deepEqual(arrivalsMs, [0, QUARTER_MS]);
-    });
+    test(
+      `after ${outcomeName}, a ${callName} is repeated when a quarter of its time has passed`,
+      OVER_HTTP,
+      async () => {
+        fault = outcome;
+        const written = call();
+        // The deadline gets its timer when the first attempt has failed.
+        const isWaiting = () => world.timers.includes(TIMEOUT_MS) && world.timers.includes(QUARTER_MS);
+        await eventually(() => isWaiting() || arrivalsMs.length > 1);
+        await world.passing(QUARTER_MS, written);
+        assert.deepEqual(arrivalsMs, [0, QUARTER_MS]);
+      },
+    );
   }
 
   test(`a ${callName} that a node has refused is sent again at once`, OVER_HTTP, async () => {

@@ -123,7 +123,7 @@ class Scene {
       const replicas = [...nodes.nodes.slice(first), ...nodes.nodes.slice(0, first)];
       const request = () => ({ method: "GET", path: "/", headers: [], body: undefined }) as const;
       const take = () => latenciesMs.push(clock.nowMs() - askedMs) > 0;
-      const what = { kind: "key", isWrite: false, mayHedge: true, isIdempotent: true, clock: undefined } as const;
+      const what = { kind: "key", isWrite: false } as const;
       const call = { ...what, replicas, request, take, onFailed: assert.ifError };
       nodes.replicasOf = () => replicas;
       const shared = { ...this.deps, contexts: { onSeen: take } as never };

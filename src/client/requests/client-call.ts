@@ -2,31 +2,15 @@
  * What a call of the client tells the operation that carries it out (operation.ts).
  */
 
-import type { ClusterClock } from "../cluster/cluster-clock.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
 import type { Subject } from "../tracing/subject.js";
 import type { AttemptFailure } from "./attempt-failure.js";
-import type { PageKind } from "./page-times.js";
+import type { CallTraits } from "./call-policy.js";
 
-export interface ClientCall {
-  /** A `key` call goes to a replica of its one key. A `bulk` call is a batch or a page, which any node can serve. */
-  readonly kind: "key" | "bulk";
-  readonly isWrite: boolean;
+export interface ClientCall extends CallTraits {
   /** The replicas of the call's key, or of one of its keys. The list is empty until the ring is learned. */
   readonly replicas: readonly Endpoint[];
-  /** Whether a `bulk` request goes to the first of these replicas, as one about a single key does. */
-  readonly beginsAtReplica?: boolean;
-  /** Whether a `bulk` request is so little work that its time tells whether the node lags, as that of a `key` call does. */
-  readonly isBrief?: boolean | undefined;
-  /** The kind of a brief `bulk` read, whose usual time says when it is late. */
-  readonly page?: PageKind | undefined;
-  /** Whether the request is sent to a second node as soon as the first is slower than usual. */
-  readonly mayHedge: boolean;
-  /** Whether each write has an idempotency key or a stamp, so that the call may be retried after an unknown outcome. */
-  readonly isIdempotent: boolean;
-  /** The cluster's clock. With it, each attempt of a register's write says when the first attempt was sent. */
-  readonly clock: ClusterClock | undefined;
   /** Until this time the node may hold back the response to a long poll or a commit, so silence is no bad sign. */
   readonly waitsUntilMs?: number | undefined;
   /** Whether a read waits for the vote of the given addresses, as every write does: see cluster-vote.ts. */
@@ -44,11 +28,5 @@ export interface ClientCall {
   onFailed(reason: unknown): void;
 }
 
-/** The defaults of a call that any node can serve: it is neither hedged nor repeated after an unknown outcome. */
-export const BULK_CALL = {
-  kind: "bulk",
-  replicas: [],
-  mayHedge: false,
-  isIdempotent: false,
-  clock: undefined,
-} as const;
+/** The defaults of a call that any node can serve. */
+export const BULK_CALL = { kind: "bulk", replicas: [] } as const;

@@ -73,8 +73,7 @@ export class SessionRequest implements InSession {
       this.sendWith(asBegun(shared), found === ALL_REPLICAS_TEXT ? undefined : found, request, rest(), isReset);
     };
     const read = { method: "GET", level: "QUORUM", query: "", headers: IF_ABSENT, body: undefined } as const;
-    const attempts = { mayHedge: shared.mayHedge, isIdempotent: false, clock: undefined };
-    sendKeyRequest(shared, { ...read, ...attempts, address, onResponse, onFailed }, bounds, "");
+    sendKeyRequest(shared, { ...read, address, onResponse, onFailed }, bounds, "");
   }
 
   /** Without `seen`, the request itself goes to a quorum. */

@@ -54,7 +54,7 @@ function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, ticket: Ca
       single === undefined
         ? shared.knownNodes.keepersOf([...wait.writes, ...wait.checks])
         : shared.knownNodes.replicasOf(single.bucket, single.key);
-    const what = { ...BULK_CALL, replicas, beginsAtReplica: replicas.length > 0, isWrite: false, isIdempotent: true };
+    const what = { ...BULK_CALL, replicas, beginsAtReplica: replicas.length > 0, isWrite: false };
     const waitsUntilMs = shared.world.nowMs() + HELD_MS;
     begin(shared, ticket.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
   });

@@ -350,7 +350,10 @@ test("a second attempt succeeds beside a clock that is ahead, while others keep 
       const begunUs = nowUs();
       cluster.network.pause("n1");
       cluster.run(REPEATED_MS);
-      assert.ok(write("n3", op, { begunUs, repeatedMs: REPEATED_MS }).ok, `${op.kind}, beside writes every ${gapMs} ms`);
+      assert.ok(
+        write("n3", op, { begunUs, repeatedMs: REPEATED_MS }).ok,
+        `${op.kind}, beside writes every ${gapMs} ms`,
+      );
       isOver = true;
       cluster.run(gapMs + 100);
       assert.equal(read("n3"), "rival");

@@ -1,0 +1,104 @@
+/**
+ * The policy of a call: where it goes first, when it is hedged, when it is sent again, which budget pays for that, and
+ * whether its time tells that a node lags.
+ *
+ * A call only says what it is, in its `CallTraits`. Its policy follows here, and operation.ts carries that out. So a new
+ * protection reaches every kind of call from this file. A test compares it with the table in docs/guarantees.md.
+ */
+
+import type { Work } from "../connection/node-lag.js";
+import type { RequestDeps } from "./deps.js";
+import type { PageKind } from "./page-times.js";
+
+/**
+ * What makes a write count once, however often it arrives. `idempotent`: each of its writes has an idempotency key or a
+ * stamp. `dated`: it puts or deletes registers, and each attempt says when the first one was sent.
+ */
+export type Safeguard = "idempotent" | "dated";
+
+export interface CallTraits {
+  /** A `key` call is about one key or cell. A `bulk` call is any other, such as a batch, a page or a transaction. */
+  readonly kind: "key" | "bulk";
+  readonly isWrite: boolean;
+  readonly safeguard?: Safeguard | undefined;
+  /** The caller's option of that name. */
+  readonly hedge?: string | undefined;
+  /** Whether a `bulk` request is so little work that it takes a usual time, as a `key` request does. */
+  readonly isBrief?: boolean | undefined;
+  /** The kind of page that a `bulk` request reads. */
+  readonly page?: PageKind | undefined;
+  /** Whether a `bulk` request joins a queue that its first replica keeps. */
+  readonly beginsAtReplica?: boolean | undefined;
+  /** Whether a reader of a feed or a watch sends it. */
+  readonly isForFeed?: boolean | undefined;
+}
+
+export interface CallPolicy {
+  /** Bulk requests have connections of their own, and their times are not among the latencies of a node. */
+  readonly lane: "key" | "bulk";
+  readonly firstNode: "replica" | "any";
+  /**
+   * When a read goes to a further node, for a token of the budget of hedges. `as-get`: whenever its nodes are slower than
+   * usual, or have stalled. `as-page`: once, when it takes much longer than the pages of its kind.
+   */
+  readonly hedge: "as-get" | "as-page" | "never";
+  /**
+   * When a request that is not hedged goes to a further node, because it seems lost. `as-write`: after
+   * `repeatWriteAfterMs`. `as-bulk`: after a share of the time that is left. It moves only as far as `resend` allows.
+   */
+  readonly repeat: "as-write" | "as-bulk" | "never";
+  /**
+   * Whether a request is sent again although it may have reached a node. `if-dated`: only if the client knows the
+   * cluster's clock. A write that was certainly not applied is sent again in any case (retry.ts).
+   */
+  readonly resend: "always" | "if-dated" | "never";
+  /** Whose budget pays for repeats and retries. Feeds wait and retry without end, so they have their own. */
+  readonly budget: "calls" | "feeds";
+  /** As which work the time of a request counts toward the lag of its node. */
+  readonly work: Work;
+  /** The kind of pages among whose usual times that of this request is recorded. */
+  readonly page: PageKind | undefined;
+}
+
+type Client = Pick<RequestDeps, "priority" | "mayHedge">;
+
+export function policyOf(traits: CallTraits, client: Client): CallPolicy {
+  const { kind, isWrite } = traits;
+  const resend = isWrite ? resendOf(traits.safeguard) : "always";
+  // The time of a background request includes its wait at the node.
+  const isTimed = (kind === "key" || traits.isBrief === true) && client.priority !== "background";
+  const page = isTimed && !isWrite ? traits.page : undefined;
+
+  return {
+    lane: kind,
+    firstNode: kind === "key" || traits.beginsAtReplica === true ? "replica" : "any",
+    hedge: hedgeOf(traits, page, client),
+    repeat: repeatOf(traits),
+    resend,
+    budget: traits.isForFeed === true ? "feeds" : "calls",
+    work: isTimed ? workOf(isWrite, resend) : "untimed",
+    page,
+  };
+}
+
+function resendOf(safeguard: Safeguard | undefined): CallPolicy["resend"] {
+  if (safeguard === undefined) return "never";
+  return safeguard === "idempotent" ? "always" : "if-dated";
+}
+
+/** Only reads with a usual time are hedged: a second write or large page costs more than it gains. */
+function hedgeOf(traits: CallTraits, page: PageKind | undefined, client: Client): CallPolicy["hedge"] {
+  if (traits.isWrite || traits.hedge === "never" || !client.mayHedge) return "never";
+  if (traits.kind === "key") return "as-get";
+  return page === undefined ? "never" : "as-page";
+}
+
+function repeatOf({ kind, isWrite }: CallTraits): CallPolicy["repeat"] {
+  if (kind === "bulk") return "as-bulk";
+  return isWrite ? "as-write" : "never";
+}
+
+function workOf(isWrite: boolean, resend: CallPolicy["resend"]): Work {
+  if (!isWrite) return "read";
+  return resend === "never" ? "unsafe-write" : "write";
+}
