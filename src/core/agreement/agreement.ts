@@ -170,8 +170,18 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     const { current, isDecided } = latestOf(this.responses, acceptorsOf(this.deps.ring, this.place.storageKey));
     if (isDue(current, this.deps.hybridClock.nowMs())) return this.askProposer();
     if (isDecided) return this.respondWith(current);
+    if (this.plan.groups.some((group) => this.canReplaceLimping(group))) return this.readWithoutLimping();
     this.deps.meter.count("murmur_agreement_reads_settled_total");
     this.askProposer();
+  }
+
+  /** A replica with a slow disk lacks new values, which the others can show to be decided sooner than a proposer. */
+  private readWithoutLimping(): void {
+    const { deps, request, place } = this;
+    const replicas = place.replicas.map((each) => (each.limps ? { ...each, limps: false, avoided: true } : each));
+    const plan = planFor(this.plan.required, replicas, hereOf(deps));
+    this.dropReplies();
+    readAgreed(deps, { ...request, timeoutMs: this.calls.remainingMs }, place, plan, this.done);
   }
 
   private askProposer(): void {

@@ -36,7 +36,7 @@ export class Hedges {
   private wasPostponed = false;
 
   constructor(
-    private readonly deps: Pick<CoordinatorDeps, "self" | "clock" | "meter" | "latencies" | "budget">,
+    private readonly deps: Pick<CoordinatorDeps, "self" | "clock" | "meter" | "latencies" | "replicaLag" | "budget">,
     private readonly calls: ReplicaCalls,
     private readonly hedge: Hedge,
     private readonly host: HedgesHost,
@@ -49,8 +49,9 @@ export class Hedges {
    * replica that is about to be asked anyway.
    */
   watch(node: NodeId): void {
-    if (node === this.deps.self) return;
-    const { clock, latencies } = this.deps;
+    const { self, clock, latencies, replicaLag } = this.deps;
+    // A disk that is slow to write may be slow to read too.
+    if (node === self && !replicaLag.limps(self, clock.nowMs())) return;
     latencies.onChosen(node, clock.nowMs());
     const delayMs = hedgeAfterMs(this.hedge.after, (share) => latencies.usualMs(node, share, clock.nowMs()));
 

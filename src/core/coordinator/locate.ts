@@ -39,19 +39,20 @@ export function storageKeyOf({ ring }: CoordinatorDeps, { bucket, key, sort = NO
 
 /** The replicas of a record, or of a position. For `lateNode`, see `ReadRequest`. */
 export function locateRecord(deps: CoordinatorDeps, storageKey: Uint8Array, lateNode?: NodeId): RecordLocation {
-  const { ring } = deps;
+  const { ring, replicaLag } = deps;
   const nowMs = deps.clock.nowMs();
   const canHedge = deps.budget.canSpend;
   const replicaOf = (node: NodeId): ReplicaNode => {
     const alive = deps.isAlive(node);
     const isLate = node !== deps.self && (node === lateNode || deps.latencies.isAvoided(node, nowMs, canHedge));
+    const limps = replicaLag.limps(node, nowMs);
     return {
       node,
       datacenter: ring.datacenterOf(node),
       alive,
       skipped: !alive && deps.isSkipped?.(node) === true,
-      // A replica with a slow disk responds quickly, but is stale, and the read would have to wait for its repair.
-      avoided: isLate || deps.replicaLag.limps(node, nowMs),
+      avoided: isLate || (limps && (replicaLag.isLate(node) || replicaLag.hangs(node))),
+      limps,
     };
   };
 

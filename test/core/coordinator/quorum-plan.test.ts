@@ -3,15 +3,16 @@ import { test } from "node:test";
 import type { Level } from "../../../src/core/config/limits.js";
 import { planFor, quorumOf, type ReplicaNode, readLevelBefore } from "../../../src/core/coordinator/quorum.js";
 
-/** `a1 ~a2 !b1`: owners in preference order. The letter is the datacenter; `~` is avoided, `!` is down. */
+/** `a1 ~a2 !b1`: owners in order. The letter is the datacenter; `^` limps, `~` is avoided, `!` is down. */
 function owners(text: string): ReplicaNode[] {
   return text.split(" ").map((word) => {
-    const node = word.replace(/^[!~]/, "");
+    const node = word.replace(/^[!~^]/, "");
     return {
       node,
       datacenter: node[0] as string,
       alive: !word.startsWith("!"),
       avoided: word.startsWith("~"),
+      limps: word.startsWith("^"),
     };
   });
 }
@@ -60,6 +61,8 @@ const TABLE: readonly (readonly [level: Level, owners: string, self: string, exp
   ["QUORUM", "~a1 !a2 a3", "a3", "2 of a3,a1,a2"],
   ["QUORUM", "~a1 a2 a3", "a1", "2 of a2,a3,a1"],
   ["QUORUM", "b1 ~a1 b2 a2", "a9", "3 of a2,b1,b2,a1"],
+  ["QUORUM", "b1 ^a1 a2", "a1", "2 of a2,a1,b1"],
+  ["QUORUM", "~a2 ^b1 b2 ^a1 a3", "a9", "3 of a3,a1,b2,b1,a2"],
   ["ANY", "a1 a2 a3", "a1", "1 of a1,a2,a3 or a hint"],
   ["ANY", "!a1 !a2 !a3", "a9", "1 of a1,a2,a3 or a hint"],
   ["ANY", "!b1", "a9", "1 of b1 or a hint"],
