@@ -136,9 +136,9 @@ test("when no node takes connections, the waiting calls fail as not applied", as
   await cluster.stop();
   await assert.rejects(db.bucket(bucket).get("k"), { code: "connection" });
 
-  const calls = newKeys(BURST).map((key) => db.bucket(bucket).update(key, () => 1));
+  const calls = newKeys(BURST).map((key) => db.bucket(bucket).update(key, () => 1, { timeoutMs: 200 }));
   void Promise.allSettled(calls);
-  world.pass(1100);
+  world.pass(1300);
   for (const call of calls.slice(BEGUN))
     await assert.rejects(call, { code: "unavailable", mayHaveApplied: false, message: /update: no node/ });
 });

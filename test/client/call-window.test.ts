@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CallWindow, WAITING_CALLS_MAX, WindowedCall } from "../../src/client/conditional/call-window.js";
-import { sizeAfter, USUAL_SIZE, WindowSize } from "../../src/client/conditional/window-size.js";
+import { needsTrial, sizeAfter, USUAL_SIZE, WindowSize } from "../../src/client/conditional/window-size.js";
 import { errorOf } from "../../src/client/errors.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import type { CallBounds } from "../../src/client/requests/operation.js";
@@ -54,8 +54,24 @@ class Scene {
   }
 
   /** Makes a call whose first request gets no response. */
-  hang(): void {
-    void new WindowedCall(this.window, {}).send("read", 1, () => new Promise(() => {}));
+  hang(bounds: CallBounds = {}): void {
+    void new WindowedCall(this.window, bounds).send("read", 1, () => new Promise(() => {}));
+  }
+
+  /** Begins calls at a steady rate, whose commits travel so long. Returns how long each one has waited to begin. */
+  async steady(perSecond: number, seconds: number, travelMs: (call: number) => number): Promise<number[]> {
+    const waits = times(perSecond * seconds, async (call) => {
+      await this.pause((1000 * call) / perSecond);
+      const beganMs = this.clock.nowMs();
+      return await new WindowedCall(this.window, {}).send("commit", 2, async () => {
+        const waitedMs = this.clock.nowMs() - beganMs;
+        await this.request();
+        await this.pause(travelMs(call));
+        return waitedMs;
+      });
+    });
+    await this.finish(waits);
+    return await waits;
   }
 
   /** Lets time pass until the work has ended, and returns the time by then. */
@@ -84,11 +100,26 @@ test("the size follows the time that requests spend in queues", () => {
     [400, 10, 70, false, 300],
     [400, 10, 400, true, 200],
     [100, 10, 400, true, USUAL_SIZE],
-    [64, 10, 900, true, 32],
-    [16, 10, 0, true, 20],
+    [100, 1000, 60, true, 150],
+    [100, 1000, 125, true, 100],
+    [16, 10, 0, true, 32],
+    [16, 10, 100, true, 20],
     [62, 10, 400, false, USUAL_SIZE],
   ] as const)
     assert.equal(sizeAfter(size, { leastMs, queuedMs, wasFull }), expected, `${size} with ${queuedMs} ms`);
+});
+
+test("a full window is halved on trial for a long delay, and now and then for one that keeps it from growing", () => {
+  for (const [size, queuedMs, wasFull, sinceTrialMs, expected] of [
+    [32, 900, true, 0, true],
+    [200, 900, true, 0, true],
+    [64, 900, false, 60_000, false],
+    [64, 200, true, 60_000, true],
+    [64, 200, true, 1000, false],
+    [64, 40, true, 60_000, false],
+    [100, 200, true, 60_000, false],
+  ] as const)
+    assert.equal(needsTrial(size, { leastMs: 10, queuedMs, wasFull }, sinceTrialMs), expected, `${size}, ${queuedMs}`);
 });
 
 test("each wave of refusals halves the size, down to a least one", () => {
@@ -98,6 +129,17 @@ test("each wave of refusals halves the size, down to a least one", () => {
     return size.places;
   });
   assert.deepEqual(sizes, [32, 32, 16, 8, 8]);
+});
+
+test("soon after a refusal, the window grows only to its usual size", () => {
+  const size = new WindowSize();
+  const placesAfterRound = (nowMs: number) => {
+    size.onFull();
+    for (let left = size.places; left > 0; left--) size.onResponse("get", nowMs - 1, nowMs);
+    return size.places;
+  };
+  size.onRefused(0);
+  assert.deepEqual([100, 200, 4000].map(placesAfterRound), [64, 64, 128]);
 });
 
 for (const keys of [2, 80]) {
@@ -121,6 +163,42 @@ for (const workMs of [0.05, 0.5]) {
     const withoutMs = await timeOf((scene) => scene.request().then(() => scene.request()));
     const withMs = await timeOf((scene) => scene.transaction());
     assert.ok(withoutMs / withMs > 0.9, `${withMs} ms against ${withoutMs}`);
+  });
+}
+
+/** The commits of a bucket across regions differ by the regions of their keys' proposers. */
+const globalMs = (call: number) => 1200 + 240 * ((call % 3) + (call % 7 < 2 ? 1 : 0));
+const REGIONAL_MS = 30;
+const regionalIf = (isRegional: (call: number) => boolean) => (call: number) =>
+  isRegional(call) ? REGIONAL_MS : globalMs(call);
+
+for (const [name, perSecond, travelMs] of [
+  ["every fifth is regional", 25, regionalIf((call) => call % 5 === 0)],
+  ["every fifth is regional", 120, regionalIf((call) => call % 5 === 0)],
+  ["every second is regional", 150, regionalIf((call) => call % 2 === 0)],
+  ["every tenth is global", 300, regionalIf((call) => call % 10 !== 0)],
+  ["few are regional", 80, regionalIf((call) => call % 90 === 0)],
+  ["all are global", 80, globalMs],
+  ["the first ones are regional", 25, regionalIf((call) => call < 100)],
+  ["the first ones are regional", 60, regionalIf((call) => call < 200)],
+  ["the way becomes somewhat longer", 250, (call) => (call < 500 ? REGIONAL_MS : 400)],
+] satisfies [string, number, (call: number) => number][]) {
+  test(`distance builds no queue at ${perSecond} calls a second, if ${name}`, async () => {
+    const waitsMs = await new Scene(0.5).steady(perSecond, 24, travelMs);
+    const longestMs = Math.max(...waitsMs.slice(-2 * perSecond));
+    assert.ok(longestMs < 100, `${longestMs} ms`);
+  });
+}
+
+for (const workMs of [5, 10]) {
+  test(`calls across regions beyond what the cluster can do wait in the client, with ${workMs} ms of work`, async () => {
+    const scene = new Scene(workMs);
+    await scene.steady(
+      8000 / workMs,
+      3,
+      regionalIf((call) => call % 5 === 0),
+    );
+    assert.ok(scene.longestMs < 1500, `${scene.longestMs} ms`);
   });
 }
 
@@ -152,23 +230,56 @@ test("calls for an unavailable partition fail no other call, and hold it up only
   await scene.finish(failing);
 });
 
-test("without any node, a waiting call fails after a second, or after a timeout of its own", async () => {
+test("without any node, a waiting call lasts for the tries of a begun one", async () => {
   const scene = new Scene();
   scene.isUp = false;
-  for (let calls = 0; calls < USUAL_SIZE; calls++) scene.hang();
+  for (let calls = 0; calls < USUAL_SIZE; calls++) scene.hang({ timeoutMs: 30_000 });
   const failure = (bounds: CallBounds) =>
     assert.rejects(scene.transaction(2, bounds), { code: "unavailable", mayHaveApplied: false });
-  const [patient, later, prompt] = [
+  const [patient, later, usual, prompt] = [
     scene.transaction(2, { timeoutMs: 30_000 }),
     failure({ timeoutMs: 3000 }),
     failure({}),
+    failure({ timeoutMs: 200 }),
   ];
 
   assert.equal(Math.floor((await scene.finish(prompt)) / 1000), 1);
-  assert.equal(Math.floor((await scene.finish(later)) / 1000), 3);
+  assert.equal(Math.floor((await scene.finish(usual)) / 1000), 4);
+  assert.equal(Math.floor((await scene.finish(later)) / 1000), 9);
   scene.isUp = true;
   await scene.finish(patient);
 });
+
+for (const [outageMs, begunMs] of [
+  [1300, 2000],
+  [3500, 4000],
+  [7000, 8000],
+] as const) {
+  /** Makes a burst in an outage. A begun call tries for `begunMs`. */
+  const burstIn = (scene: Scene, untilMs: number) => {
+    scene.isUp = false;
+    scene.clock.after(untilMs, () => {
+      scene.isUp = true;
+    });
+    const request = async () => {
+      await scene.pause(Math.min(begunMs, Math.max(0, untilMs - scene.clock.nowMs())));
+      if (!scene.isUp) throw errorOf({ code: "connection", detail: "refused" });
+      await scene.request();
+    };
+    return Array.from({ length: 1000 }, () => new WindowedCall(scene.window, {}).send("get", 1, request));
+  };
+
+  test(`waiting calls outlast an outage of ${outageMs} ms, as the begun ones do`, async () => {
+    const scene = new Scene();
+    await scene.finish(Promise.all(burstIn(scene, outageMs)));
+  });
+
+  test(`in a long outage the waiting calls fail together, if begun ones try for ${begunMs} ms`, async () => {
+    const scene = new Scene();
+    const tookMs = await scene.finish(Promise.all(burstIn(scene, 50_000).map((call) => assert.rejects(call))));
+    assert.ok(tookMs < Math.max(4000, begunMs) + begunMs + 500, `${tookMs} ms`);
+  });
+}
 
 test("a call beyond the bound of waiting calls is refused", async () => {
   const scene = new Scene();

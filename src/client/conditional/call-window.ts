@@ -13,6 +13,7 @@ import { UnavailableError } from "../errors.js";
 import type { RequestDeps } from "../requests/deps.js";
 import { type CallBounds, closedDuringCall } from "../requests/operation.js";
 import { OverloadErrors } from "../requests/overload-errors.js";
+import { retryingMsMax } from "../time/waiting.js";
 import type { Abort } from "../types/options.js";
 import type { CallTicket } from "./call-queue.js";
 import { FunctionScope } from "./function-scope.js";
@@ -26,8 +27,8 @@ const REVIEW_MS = 50;
 /** A request is stuck after this many times the recent latency. So none is if the whole cluster is slow. */
 const STUCK_FACTOR = 4;
 const STUCK_MS_MIN = 250;
-/** A waiting call without a `timeoutMs` fails when no node was up for this time. A begun one retries about as long. */
-const OUTAGE_MS = 1000;
+/** A request without a `timeoutMs` uses up its attempts within this time, if no node takes connections. */
+const ATTEMPTS_MS = 1150;
 /** No call begins while the window's requests are this share of `requestsPendingMax`, so that other calls have room. */
 const PENDING_SHARE = 1 / 2;
 
@@ -36,6 +37,7 @@ type WindowDeps = Pick<RequestDeps, "world" | "limits"> & {
 };
 
 interface Holder {
+  readonly call: WindowedCall;
   readonly places: number;
   readonly startedMs: number;
 }
@@ -50,8 +52,7 @@ interface Waiter {
 /** The part that one transaction or update has in the window. */
 export class WindowedCall {
   readonly signal: Abort | undefined;
-  /** For how long the call waits for a cluster that is away. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number | undefined;
   /** The places for its first requests, of which a function may make several at once. */
   placesWanted = 0;
   /**
@@ -68,7 +69,7 @@ export class WindowedCall {
     private readonly ticket?: CallTicket,
   ) {
     this.signal = signal ?? undefined;
-    this.patienceMs = timeoutMs ?? OUTAGE_MS;
+    this.timeoutMs = timeoutMs;
   }
 
   /** Returns a promise if the call has to wait before a request about so many keys. */
@@ -141,7 +142,7 @@ export class CallWindow {
   }
 
   hold(call: WindowedCall, places: number): Holder {
-    const holder = { places, startedMs: this.deps.world.nowMs() };
+    const holder = { call, places, startedMs: this.deps.world.nowMs() };
     this.endReservation(call);
     this.holders.add(holder);
     this.taken += places;
@@ -180,6 +181,7 @@ export class CallWindow {
   private reserve(call: WindowedCall): void {
     this.reserved.set(call, call.placesWanted);
     this.taken += call.placesWanted;
+    this.size.onAdmitted(this.deps.world.nowMs());
   }
 
   private endReservation(call: WindowedCall): void {
@@ -254,10 +256,16 @@ export class CallWindow {
     }
   }
 
+  /** A waiting call lasts in an outage for as long as it could have lasted if it had begun. */
   private failImpatient(outageSinceMs: number, nowMs: number): void {
     const detail = "no node of the cluster responds, so this call was not begun";
+    // Attempts that fail slowly, as through a proxy, keep a request going for longer than its backoffs.
+    const oldest = [...this.holders].find(({ call }) => call.timeoutMs === undefined);
+    const usualMs = Math.max(retryingMsMax(ATTEMPTS_MS), nowMs - (oldest?.startedMs ?? nowMs));
     for (const waiter of this.waiters) {
-      const isOver = nowMs - Math.max(outageSinceMs, waiter.sinceMs) >= waiter.call.patienceMs;
+      const { timeoutMs } = waiter.call;
+      const patienceMs = timeoutMs === undefined ? usualMs : retryingMsMax(timeoutMs);
+      const isOver = nowMs - Math.max(outageSinceMs, waiter.sinceMs) > patienceMs;
       if (isOver) this.waiters.fail(waiter, new UnavailableError({ code: "unavailable", detail }));
     }
   }

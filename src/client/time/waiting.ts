@@ -1,6 +1,7 @@
 /**
  * Waiting, for calls that consist of many requests: `update` and locks.
  */
+import { backoffBoundMs } from "../../util/backoff.js";
 import { listenForAbort } from "../checks/arguments.js";
 import { errorOf, MurmurError } from "../errors.js";
 import { backoffMs, isTransient } from "../requests/retry.js";
@@ -57,6 +58,14 @@ export function outageMs(failures: number, { random }: ClientWorld): number {
 const TRIES_MAX = 3;
 /** A busy key of an agreed bucket remembers idempotency keys for 30 s. No try begins later than this after the first. */
 const TRYING_MS_MAX = 10_000;
+
+/** The longest time for which `withRetries` goes on, if each try fails after `tryMs`. */
+export function retryingMsMax(tryMs: number): number {
+  let totalMs = tryMs;
+  for (let tries = 1; tries < TRIES_MAX && totalMs < TRYING_MS_MAX; tries++)
+    totalMs += backoffBoundMs(tries, OUTAGE_BACKOFF) + tryMs;
+  return totalMs;
+}
 
 /** Makes a request again if it fails for a transient reason. It must be a read, or a write that counts once. */
 export async function withRetries<Result>(
