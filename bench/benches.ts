@@ -89,5 +89,9 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
         "slow and failed calls of all kinds beside a slow disk, a hung disk or a late node, also in the last release",
       load: () => import("./limping/limping.js"),
     },
+    networks: {
+      purpose: "calls that newly fail or take twice as long as in the last release, on far, narrow and faulty networks",
+      load: () => import("./networks/networks.js"),
+    },
   }),
 );

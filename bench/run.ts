@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { machineTime } from "../src/testing/load/machine-time.js";
 import { BENCHES } from "./benches.js";
+import { NETWORKS_FLAGS, NETWORKS_HELP } from "./networks/options.js";
 import { Missing } from "./other-stores/store.js";
 import { profiled } from "./profile/profile.js";
 import { BadChoice, CHOICE_FLAGS, CHOICE_HELP, COMPARISONS, choiceOf } from "./shared/choice.js";
@@ -65,17 +66,21 @@ function callOf(args: readonly string[]) {
     ...CHOICE_FLAGS,
     ...SIZE_FLAGS,
     ...SOAK_FLAGS,
+    ...NETWORKS_FLAGS,
   } as const;
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
   const { quick = false, profile = false, help } = values;
   const asked = positionals.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word));
   const { keys, bytes, nodes, ...onlyOfSize } = SIZE_FLAGS;
+  const { rows, ...onlyOfComparisons } = CHOICE_FLAGS;
   const owners: [readonly string[], object][] = [
-    [COMPARISONS, CHOICE_FLAGS],
+    [[...COMPARISONS, "networks"], { rows }],
+    [COMPARISONS, onlyOfComparisons],
     [["size", "rewind", "chores"], { keys }],
     [["size", "rewind"], { bytes, nodes }],
     [["size"], onlyOfSize],
     [["soak"], SOAK_FLAGS],
+    [["networks"], NETWORKS_FLAGS],
   ];
   for (const [names, flags] of owners) {
     const flag = Object.keys(values).find((given) => given in flags);
@@ -90,6 +95,7 @@ function callOf(args: readonly string[]) {
     choice: choiceOf(values),
     size: sizeOptionsOf(values),
     soak: soakOptionsOf(values),
+    builds: values.builds?.split(","),
   };
 }
 
@@ -107,6 +113,7 @@ function listText(): string {
     CHOICE_HELP,
     SIZE_HELP,
     SOAK_HELP,
+    NETWORKS_HELP,
   ].join("\n");
 }
 

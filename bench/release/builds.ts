@@ -1,5 +1,6 @@
-/** The two builds that benches compare: this one, and the last release as compiled from git's history. */
+/** The builds that benches compare: this one, and the last release or another commit as compiled from git's history. */
 
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -20,8 +21,25 @@ export function builds(): readonly [Build, Build] {
   return [THIS_BUILD, lastRelease()];
 }
 
+const LAST_RELEASE = RELEASES.at(-1) as Release;
+
 export function lastRelease(): Build {
-  const release = RELEASES.at(-1) as Release;
+  return compiled(LAST_RELEASE);
+}
+
+/** The build of a commit, a branch or a tag. A release is named by its version, and any other by its commit. */
+export function buildAt(revision: string): Build {
+  const words = ["rev-parse", "--verify", "--quiet", "--end-of-options", `${revision}^{commit}`];
+  const hash = spawnSync("git", words, { cwd: THIS_BUILD.folder, encoding: "utf8" }).stdout?.trim();
+  if (!hash) throw new Missing(`git's history here lacks ${JSON.stringify(revision)}; name a commit of \`git log\``);
+
+  const release = RELEASES.find(({ commit }) => hash.startsWith(commit));
+  if (release !== undefined) return compiled(release);
+  const commit = hash.slice(0, LAST_RELEASE.commit.length);
+  return { ...compiled({ ...LAST_RELEASE, commit }), name: commit };
+}
+
+function compiled(release: Release): Build {
   const reason = reasonToSkip(release);
   if (reason !== undefined) throw new Missing(reason);
   const folder = packageOf(release);

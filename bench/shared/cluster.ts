@@ -16,15 +16,15 @@ export async function benchCluster(
   build: Build = THIS_BUILD,
 ): Promise<TestCluster> {
   const { startCluster } = await moduleIn<typeof testing>(build, "testing/start-cluster.js");
-  const { DEFAULT_LIMITS } = await moduleIn<typeof limits>(build, "core/config/limits.js");
-  const cluster = await startCluster({
-    durability: "group",
-    ...options,
-    limits: { ...DEFAULT_LIMITS, ...limitsFromTest(), ...options.limits },
-  });
+  const cluster = await startCluster(await withProductionSettings(options, build));
   keep({ close: () => cluster.stop() });
   await profileCluster(keep, cluster);
   return cluster;
+}
+
+export async function withProductionSettings(options: ClusterOptions, build: Build): Promise<ClusterOptions> {
+  const { DEFAULT_LIMITS } = await moduleIn<typeof limits>(build, "core/config/limits.js");
+  return { durability: "group", ...options, limits: { ...DEFAULT_LIMITS, ...limitsFromTest(), ...options.limits } };
 }
 
 export function pidsOf({ nodes }: TestCluster): (number | undefined)[] {

@@ -25,6 +25,8 @@ export interface BenchOptions {
   readonly choice?: Choice;
   readonly size?: SizeOptions;
   readonly soak?: SoakOptions;
+  /** The words of `--builds`. */
+  readonly builds?: readonly string[] | undefined;
   /** Called with the present step. */
   readonly onProgress?: (text: string) => void;
   /** A long bench calls this with the figures of each step when the step is done, so that an interruption loses little. */

@@ -19,6 +19,15 @@ export interface Weather {
   bytesPerSecond: number | undefined;
   /** With this, all connections share that rate. Otherwise each has all of it. */
   readonly line?: { freeAtMs: number };
+  /** With this, the connections take turns at the line, a packet each. Otherwise a busy one may keep it to itself. */
+  readonly packetBytes?: number;
+}
+
+interface Chunk {
+  readonly bytes: Buffer;
+  readonly dueMs: number;
+  /** When the line has carried this packet, once it has its place there. */
+  carriedMs?: number;
 }
 
 export const FAIR: Readonly<Weather> = { isCut: false, delayMs: 0, bytesPerSecond: undefined };
@@ -29,7 +38,7 @@ const HOST = "127.0.0.1";
 
 /** One direction of one connection. */
 class Flow {
-  private readonly chunks: { readonly bytes: Buffer; readonly dueMs: number }[] = [];
+  private readonly chunks: Chunk[] = [];
   private waitingBytes = 0;
   private readonly line: { freeAtMs: number };
   private timer: NodeJS.Timeout | undefined;
@@ -42,7 +51,10 @@ class Flow {
   ) {
     this.line = weather.line ?? { freeAtMs: 0 };
     source.on("data", (bytes: Buffer) => {
-      this.chunks.push({ bytes, dueMs: performance.now() + this.weather.delayMs + (this.weather.lagMs ?? 0) });
+      const { delayMs, lagMs = 0, packetBytes = bytes.length } = this.weather;
+      const dueMs = performance.now() + delayMs + lagMs;
+      for (let at = 0; at < bytes.length; at += packetBytes)
+        this.chunks.push({ bytes: bytes.subarray(at, at + packetBytes), dueMs });
       this.waitingBytes += bytes.length;
       if (this.waitingBytes > WINDOW_BYTES) source.pause();
       this.pump();
@@ -60,7 +72,7 @@ class Flow {
     if (this.weather.isCut || this.sink.destroyed) return;
     const nowMs = performance.now();
     for (let next = this.chunks[0]; next !== undefined; next = this.chunks[0]) {
-      const waitMs = Math.max(next.dueMs, this.line.freeAtMs) - nowMs;
+      const waitMs = this.leavesAtMs(next) - nowMs;
       if (waitMs > 0) {
         this.timer = setTimeout(() => this.pump(), waitMs);
         return;
@@ -72,9 +84,22 @@ class Flow {
     if (this.hasEnded) this.sink.destroy();
   }
 
+  private leavesAtMs(chunk: Chunk): number {
+    const { bytesPerSecond, packetBytes } = this.weather;
+    const beginsMs = Math.max(chunk.dueMs, this.line.freeAtMs);
+    if (bytesPerSecond === undefined || packetBytes === undefined) return beginsMs;
+
+    // The place does not depend on the present time, so a late timer does not lower the rate.
+    if (chunk.carriedMs === undefined) {
+      chunk.carriedMs = beginsMs + (1000 * chunk.bytes.length) / bytesPerSecond;
+      this.line.freeAtMs = chunk.carriedMs;
+    }
+    return chunk.carriedMs;
+  }
+
   private pass(bytes: Buffer, nowMs: number): void {
-    const { bytesPerSecond } = this.weather;
-    if (bytesPerSecond !== undefined) {
+    const { bytesPerSecond, packetBytes } = this.weather;
+    if (bytesPerSecond !== undefined && packetBytes === undefined) {
       this.line.freeAtMs = Math.max(nowMs, this.line.freeAtMs) + (1000 * bytes.length) / bytesPerSecond;
     }
     this.waitingBytes -= bytes.length;
@@ -103,9 +128,9 @@ export class Wire {
     this.server = createServer({ noDelay: true }, (near) => this.onConnection(near));
   }
 
-  /** Returns the port to use in place of the node's own. */
-  async listen(): Promise<number> {
-    await once(this.server.listen(0, HOST), "listening");
+  /** Returns the port to use in place of the node's own. A wire that was closed can listen again. */
+  async listen(port = 0): Promise<number> {
+    await once(this.server.listen(port, HOST), "listening");
     return (this.server.address() as AddressInfo).port;
   }
 
