@@ -6,10 +6,12 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { pipeline } from "node:stream";
 import { after, before, type Mock, type TestContext, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
 import { ClusterVote } from "../../src/client/cluster/cluster-vote.js";
 import { KnownNodes } from "../../src/client/cluster/nodes.js";
 import type { ClusterFacts } from "../../src/client/cluster/ring-view.js";
+import type { Endpoint } from "../../src/client/connection/endpoint.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/time/world.js";
 import { clusterFile, murmur, temporaryFolder } from "../cli/harness.js";
@@ -370,4 +372,29 @@ test("a command is refused by another cluster behind a proxy that removes Expect
   const { stderr } = await murmur(["put", "users", "ada", "x", "--config", file]);
   assert.match(stderr, /belongs to the cluster other, not to demo/);
   assert.equal(await other.db.bucket("users").exists("ada"), false);
+});
+
+test("a client stays in its cluster if an address recovers while the check of another is slow", async (context) => {
+  const gateways = await Promise.all([Gateway.start(context, ours.url), Gateway.start(context, ours.url)]);
+  const { db, warnings } = clientOf(context, { nodes: gateways.map(({ url }) => url), onlyGivenNodes: true });
+  await db.ready();
+  const { given, ownCluster } = (db as unknown as { shared: { knownNodes: KnownNodes } }).shared.knownNodes;
+  await ownCluster.review();
+  await ownCluster.reviewNextAddress();
+  await ownCluster.reviewNextAddress();
+
+  const [recovering, slow] = given as [Endpoint, Endpoint];
+  const silence = { kind: "broken", wasSent: false, reason: "silence" } as const;
+  let giveUp = () => {};
+  const pending = new Promise((resolve) => {
+    giveUp = () => resolve(silence);
+  });
+  context.mock.method(slow, "askOnNewConnection", () => pending, { times: 1 });
+  context.mock.method(recovering, "askOnNewConnection", async () => silence, { times: 1 });
+  const review = ownCluster.review();
+  await nextTurn();
+  await ownCluster.reviewNextAddress();
+  giveUp();
+  await review;
+  assert.equal(warnings(), "");
 });

@@ -304,7 +304,8 @@ export class OwnCluster {
     const deciding = formerMembers.length > 0 ? formerMembers : given;
     const destinations = deciding.flatMap((endpoint) => this.findingsOf(endpoint).identity ?? []);
     const next = destinations.find(({ id }) => id) ?? destinations[0];
-    if (next === undefined) return;
+    // A later check of one address may have found the client's own cluster while that of another was still slow.
+    if (next === undefined || isSameCluster(this.identity as ClusterIdentity, next)) return;
 
     // In doubt, the client stays for as long as a learned address still leads to its cluster.
     const isCertain = 2 * destinations.length > deciding.length && !this.mayBeWiped(next);
