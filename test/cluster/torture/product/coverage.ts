@@ -95,12 +95,12 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
-      ...["getMany", "session", "has", "field", "entries"],
+      ...["getMany", "session", "has", "field", "entries", "ready"],
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `
       bucket, describeBucket, listBuckets, listIndexes, stats, close, name, exists, count, elements, fields,
-      size, keys, range, countCells, watch, ready`,
+      size, keys, range, countCells, watch`,
     excused: {
       "it sends the same request as a method that is drawn": "addMany, addTo, removeFrom, deleteCells",
       [LOCKS]: "lock, lead",

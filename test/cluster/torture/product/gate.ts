@@ -64,6 +64,11 @@ export class Gate {
     this.held?.near.destroy();
   }
 
+  /** The caller loses its connection, as when a proxy reloads, and may open another. Its request stays on the way. */
+  breakConnection(): void {
+    this.held?.near.destroy();
+  }
+
   /** Lets the request go on. Resolves when the node has answered it, or has ended the connection. */
   release(): Promise<void> {
     this.released ??= this.held === undefined ? Promise.resolve() : this.deliver(this.held);

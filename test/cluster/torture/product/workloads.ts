@@ -24,6 +24,7 @@ import {
   slotOf,
   storedNameOf,
 } from "./entries.js";
+import type { Gate } from "./gate.js";
 import { drawLevel, type Level, type Strength, strengthOf } from "./levels.js";
 import { Mirror } from "./mirror.js";
 import { type Effect, nowMs, type Terms, WHOLE_BUCKET } from "./model.js";
@@ -65,6 +66,8 @@ const WEAK_KEYS = 3;
  * The model has one value for each slot, and cannot express that.
  */
 const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
+/** The kinds whose puts and deletes the client repeats without an idempotency key. */
+const REPEATED: readonly BucketKind[] = ["register", "row"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
 const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, element: 0.6, ownTtl: 0.3, brief: 0.05 };
@@ -98,6 +101,8 @@ interface Turn {
   readonly ownKey?: string;
   /** The doors through which a write is read back. */
   readonly farDoors?: Doors | undefined;
+  /** The gate before `doors` that breaks the connection of the turn's first write. */
+  readonly breakingGate?: Gate;
 }
 
 export class Workloads {
@@ -174,6 +179,7 @@ export class Workloads {
   /** Sends a write of each workload that can use this bucket, and holds it until `released`. */
   async hold(bucket: Bucket, random: Random, released: Promise<unknown>): Promise<void> {
     const { site } = this;
+    await this.breakConnection(bucket, new SeededRandom(random.u32()));
     for (const workload of site.script.workloads) {
       if (!(workload in WAYS) || !canUse(workload, bucket)) continue;
       const { point, givesUp } = drawHold(random);
@@ -186,6 +192,42 @@ export class Workloads {
       if (givesUp) gate.giveUp();
       void released.then(() => gate.release());
     }
+  }
+
+  /** Lets a client lose its connection during the write of a register or a cell, in this bucket if it has them. */
+  private async breakConnection(wanted: Bucket, random: Random): Promise<void> {
+    const { site } = this;
+    // "A client's copy of the clock is ahead … It then replaces the later value" (docs/known-problems.md).
+    if (!site.script.workloads.includes("client") || site.script.steps.some(({ kind }) => kind === "clock")) return;
+    const isRepeated = (each: Bucket) => this.mayUse("client", each) && REPEATED.includes(kindOf(each.settings));
+    const bucket = [wanted, ...site.buckets.values()].find(isRepeated);
+    if (bucket === undefined) return;
+
+    const id = pick(random, site.cluster.ids);
+    const breakingGate = await site.gateBefore(id, pick(random, ["head", "answer"] as const));
+    const doors = site.doors(`cut client at ${id}`, { url: breakingGate.url, timeoutMs: TIMEOUT_MS });
+    await this.take({ workload: "client", bucket, doors, random, breakingGate });
+  }
+
+  /** The client repeats the write whose connection breaks, and writes once more. Only then the first attempt goes on. */
+  private async writeAcrossBreak(turn: Turn, gate: Gate): Promise<void> {
+    const { bucket, doors, random } = turn;
+    const shape = traitsOf(kindOf(bucket.settings)).shape as Shape;
+    const place = { ...this.placeOf(turn, shape, "cut"), consistency: "QUORUM" } as const;
+    const removed = pick(random, ["neither", "first", "second"] as const);
+    try {
+      // The client repeats a write only if it knows the bucket's type and the cluster's clock.
+      await doors.client("ready", (db) => db.ready());
+      void gate.caught.then(() => gate.breakConnection());
+      await this.write(turn, shape, place, removed === "first");
+      await this.write(turn, shape, place, removed === "second");
+    } finally {
+      await gate.release();
+    }
+    await this.site.read("read after a broken connection", bucket, slotOf(place.key, place.sort), () =>
+      pick(random, waysOf("client").read)(doors, place),
+    );
+    this.site.tally.count("client writes across a broken connection");
   }
 
   /** Writes a key that no workload deletes, so that the bucket is known to hold one. */
@@ -276,6 +318,7 @@ export class Workloads {
 
   private async send(turn: Turn): Promise<void> {
     const { workload, bucket, doors, farDoors, random, visitor } = turn;
+    if (turn.breakingGate !== undefined) return this.writeAcrossBreak(turn, turn.breakingGate);
     if (workload === "feed") return this.mirrors.get(bucket.name)?.catchUp(doors);
     if (workload === "index") {
       const { tag } = documentOf(below(random, 2));
