@@ -93,6 +93,14 @@ export class FrameParser {
   /** `payloadBytesMax` is small during the handshake, and raised after it. */
   constructor(public payloadBytesMax: number) {}
 
+  /** The frame of which only a part has come: the first word of its payload, and how many bytes it lacks. */
+  get incomplete(): { readonly firstWord: number; readonly missingBytes: number } | undefined {
+    const { partial, partialBytes } = this;
+    if (partialBytes < FRAME_HEADER_BYTES + 4) return undefined;
+    const missingBytes = FRAME_HEADER_BYTES + wordAt(partial, 4) - partialBytes;
+    return { firstWord: wordAt(partial, FRAME_HEADER_BYTES), missingBytes };
+  }
+
   /** Takes the next bytes of the stream. The payloads are views of `chunk` where they can be. */
   push(chunk: Buffer): ParsedFrames {
     const payloads: Uint8Array[] = [];

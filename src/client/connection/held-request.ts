@@ -2,7 +2,7 @@
  * A request that waits for a connection with frames, and is sent later in a frame or over HTTP.
  */
 
-import type { HttpOutcome, Sent } from "./messages.js";
+import type { Download, HttpOutcome, Sent } from "./messages.js";
 
 export class HeldRequest implements Sent {
   private sent: Sent | undefined;
@@ -16,6 +16,10 @@ export class HeldRequest implements Sent {
 
   get wasSent(): boolean {
     return this.sent?.wasSent ?? false;
+  }
+
+  get download(): Download | undefined {
+    return this.sent?.download;
   }
 
   release(): void {

@@ -67,12 +67,22 @@ export interface Broken {
 
 export type HttpOutcome = ReceivedResponse | Broken;
 
+/** The progress of a response that has begun to arrive. */
+export interface Download {
+  /** `behind-frame`: the connection is busy with the response to another request, and the numbers are of that one. */
+  readonly way: "http" | "frame" | "behind-frame";
+  /** A count that rises with each byte that arrives. */
+  readonly receivedBytes: number;
+  readonly missingBytes: number;
+}
+
 /** A request under way. */
 export interface Sent {
   /** Whether any of the request may have reached the node. */
   readonly wasSent: boolean;
   /** Whether the request goes in a frame. Giving up a request over HTTP costs a connection. */
   readonly isFramed?: true;
+  readonly download?: Download | undefined;
   /** Gives the request up; no outcome follows. Returns whether any of it may have reached the node. */
   destroy(): boolean;
   /** From now on the request does not keep the process alive, because no caller waits for it. */
