@@ -81,7 +81,7 @@ const REQUESTS: Metrics = {
   ),
   murmur_redis_commands_total: counter("Commands of Redis clients.", { command: "its name" }),
   murmur_redis_errors_total: counter("Error replies to Redis clients, also those among the replies of an EXEC.", {
-    code: "the first word, such as TRYAGAIN; timeout: a write that may have been applied; other: a script's own code",
+    code: "the first word other than PIPELINED, such as TRYAGAIN; timeout: a write that may have been applied; other: a script's own code",
   }),
   murmur_pages_total: counter("Pages of listings and of queries of indexes that this node coordinated.", {
     operation: "list, find",
@@ -205,7 +205,7 @@ const READS_AND_WRITES: Metrics = {
     "murmur_mints_repeated_total",
   ),
   murmur_writes_repeated_total: counter(
-    "Writes of registers that came late, or that their client had repeated because no answer came: these read before they write.",
+    "Writes of registers that came late, got a late timestamp, or were repeated by their client: these read before they write.",
   ),
   murmur_requests_restarted_total: counter(
     "Reads and writes that began again within their deadline, because the layout changed while they ran.",
