@@ -392,9 +392,14 @@ const warned = new Set<string>();
 /** Option names may come from data: the set must not grow with it. */
 const WARNED_MAX = 100;
 
+/** Whether `warnOnce` would still emit this text. Ask before a check that is costly. */
+export function mayWarn(text: string): boolean {
+  return !warned.has(text) && warned.size < WARNED_MAX;
+}
+
 /** Emits a warning of the process, once for each text. `remedy` is added to it, and is a function because it is needed only the first time. */
 export function warnOnce(text: string, remedy: () => string): void {
-  if (warned.has(text) || warned.size >= WARNED_MAX) return;
+  if (!mayWarn(text)) return;
   warned.add(text);
   // Browsers have no `process`, and bundlers may add one without `emitWarning`.
   if (typeof process !== "undefined") process.emitWarning?.(text + remedy(), "MurmurWarning");
