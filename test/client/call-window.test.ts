@@ -2,7 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CallWindow, WAITING_CALLS_MAX, WindowedCall } from "../../src/client/conditional/call-window.js";
-import { needsTrial, sizeAfter, USUAL_SIZE, WindowSize } from "../../src/client/conditional/window-size.js";
+import {
+  needsTrial,
+  type RequestKind,
+  sizeAfter,
+  USUAL_SIZE,
+  WindowSize,
+} from "../../src/client/conditional/window-size.js";
 import { errorOf } from "../../src/client/errors.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import type { CallBounds } from "../../src/client/requests/operation.js";
@@ -12,6 +18,8 @@ import { SimClock } from "../../src/sim/clock.js";
 const STEP_MS = 2;
 const times = <Result>(count: number, call: (index: number) => Promise<Result>) =>
   Promise.all(Array.from({ length: count }, (_, index) => call(index)));
+
+type Travel = (call: number, kind: RequestKind) => number;
 
 /** The cluster serves one request after the other, and each takes `workMs` for two keys. */
 class Scene {
@@ -58,17 +66,22 @@ class Scene {
     void new WindowedCall(this.window, bounds).send("read", 1, () => new Promise(() => {}));
   }
 
-  /** Begins calls at a steady rate, whose commits travel so long. Returns how long each one has waited to begin. */
-  async steady(perSecond: number, seconds: number, travelMs: (call: number) => number): Promise<number[]> {
+  /** Begins calls at a steady rate, whose requests travel so long. Returns how long each one has waited to begin. */
+  async steady(
+    perSecond: number,
+    seconds: number,
+    travelMs: Travel,
+    kinds: RequestKind[] = ["commit"],
+  ): Promise<number[]> {
     const waits = times(perSecond * seconds, async (call) => {
       await this.pause((1000 * call) / perSecond);
       const beganMs = this.clock.nowMs();
-      return await new WindowedCall(this.window, {}).send("commit", 2, async () => {
-        const waitedMs = this.clock.nowMs() - beganMs;
-        await this.request();
-        await this.pause(travelMs(call));
-        return waitedMs;
-      });
+      const windowed = new WindowedCall(this.window, {});
+      await windowed.begin(2);
+      const waitedMs = this.clock.nowMs() - beganMs;
+      for (const kind of kinds)
+        await windowed.send(kind, 2, () => this.request().then(() => this.pause(travelMs(call, kind))));
+      return waitedMs;
     });
     await this.finish(waits);
     return await waits;
@@ -182,10 +195,25 @@ for (const [name, perSecond, travelMs] of [
   ["the first ones are regional", 25, regionalIf((call) => call < 100)],
   ["the first ones are regional", 60, regionalIf((call) => call < 200)],
   ["the way becomes somewhat longer", 250, (call) => (call < 500 ? REGIONAL_MS : 400)],
-] satisfies [string, number, (call: number) => number][]) {
+] satisfies [string, number, Travel][]) {
   test(`distance builds no queue at ${perSecond} calls a second, if ${name}`, async () => {
     const waitsMs = await new Scene(0.5).steady(perSecond, 24, travelMs);
     const longestMs = Math.max(...waitsMs.slice(-2 * perSecond));
+    assert.ok(longestMs < 100, `${longestMs} ms`);
+  });
+}
+
+for (const [perSecond, regionalEvery] of [
+  [100, 20],
+  [150, 3],
+] as const) {
+  test(`distance builds no queue at ${perSecond} updates a second, whose quick requests end a round`, async () => {
+    const travelMs: Travel = (call, kind) => {
+      if (call % regionalEvery === 0) return 4;
+      return kind === "get" ? 240 : globalMs(call) - 720;
+    };
+    const waitsMs = await new Scene(0.5).steady(perSecond, 16, travelMs, ["get", "put"]);
+    const longestMs = Math.max(...waitsMs.slice(-4 * perSecond));
     assert.ok(longestMs < 100, `${longestMs} ms`);
   });
 }

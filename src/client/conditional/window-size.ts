@@ -70,11 +70,13 @@ function halved(size: number): number {
 }
 
 /**
- * The latencies of one kind. A round's quickest request and its median are each compared with a somewhat higher quantile
- * of the best round, so that chance in the mix of near and far requests does not look like a queue.
+ * The latencies of one kind. A round's quickest request is compared with a low quantile of the best round, and its median
+ * with the slowest response of that round. So chance in the mix of near and far requests does not look like a queue.
  */
 class Latencies {
   ofRound: number[] = [];
+  /** Older requests count here too, because near ones may end a round before any far one has its response. */
+  slowestMs = 0;
   private leastLowMs = Number.POSITIVE_INFINITY;
   private leastHighMs = Number.POSITIVE_INFINITY;
 
@@ -82,16 +84,21 @@ class Latencies {
   judge(): Omit<Round, "wasFull"> {
     const sorted = this.ofRound.sort((a, b) => a - b);
     const quantile = (share: number) => sorted[Math.floor(share * sorted.length)] as number;
-    this.leastHighMs = Math.min(this.leastHighMs, quantile(3 / 4));
     if (this.leastLowMs === Number.POSITIVE_INFINITY) {
-      // There is no round to compare with. If the client begins with a burst, only its first request meets no queue.
+      // There is no round to compare with. In a burst, the first request meets no queue, and the last ones all of it.
       this.leastLowMs = quantile(0);
-      return { leastMs: quantile(0), queuedMs: quantile(1 / 2) - quantile(0) };
+      return { leastMs: quantile(0), queuedMs: quantile(7 / 8) - quantile(0) };
     }
 
     this.leastLowMs = Math.min(this.leastLowMs, quantile(1 / 8));
+    this.leastHighMs = Math.min(this.leastHighMs, this.slowestMs);
     const queuedMs = Math.max(0, quantile(0) - this.leastLowMs, quantile(1 / 2) - this.leastHighMs);
     return { leastMs: quantile(1 / 2) - queuedMs, queuedMs };
+  }
+
+  clearRound(): void {
+    this.ofRound = [];
+    this.slowestMs = 0;
   }
 
   forget(): void {
@@ -127,10 +134,12 @@ export class WindowSize {
     const latencyMs = nowMs - startedMs;
     this.recentMs += RECENT_WEIGHT * (latencyMs - this.recentMs);
 
-    // An older request tells of the size before the last change.
-    if (startedMs < this.roundBeganMs) return;
     const latencies = this.latencies.get(kind) ?? new Latencies();
     this.latencies.set(kind, latencies);
+    latencies.slowestMs = Math.max(latencies.slowestMs, latencyMs);
+
+    // An older request tells of the size before the last change.
+    if (startedMs < this.roundBeganMs) return;
     latencies.ofRound.push(latencyMs);
     this.responses++;
     if (this.responses >= this.places) this.endRound(nowMs);
@@ -190,6 +199,6 @@ export class WindowSize {
     this.responses = 0;
     this.wasFull = false;
     this.beforeTrial = undefined;
-    for (const latencies of this.latencies.values()) latencies.ofRound = [];
+    for (const latencies of this.latencies.values()) latencies.clearRound();
   }
 }
