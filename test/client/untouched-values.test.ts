@@ -1,14 +1,13 @@
 /** A write keeps what it has not touched, at a real node: the digits of numbers, documents, and deletes. */
 import assert from "node:assert/strict";
-import { after, before, beforeEach, test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { after, before, beforeEach, mock, test } from "node:test";
 import { z } from "zod";
 import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 
 let node: OneNode;
 const warnings: string[] = [];
-process.on("warning", ({ name, message }) => name === "MurmurWarning" && warnings.push(message));
+const emitWarning = mock.method(process, "emitWarning", (text: string) => warnings.push(text));
 
 before(async () => {
   node = await startOneNode(`buckets:
@@ -16,14 +15,16 @@ before(async () => {
   threads: { type: row, writes: agreed }
   parcels: { clientStamps: true, ttl: 90d }`);
 });
-beforeEach(async () => {
-  await takeWarnings();
+beforeEach(() => {
+  takeWarnings();
   forgetWarnings();
 });
-after(() => node.stop());
+after(() => {
+  emitWarning.mock.restore();
+  return node.stop();
+});
 
-async function takeWarnings(): Promise<string[]> {
-  await nextTurn();
+function takeWarnings(): string[] {
   return warnings.splice(0);
 }
 
@@ -52,7 +53,7 @@ test("update keeps the digits of an id: in a key, in a cell, with a content type
   await node.db.bucket("threads").put("t", postOf(ID, 0), { ...AS_JSON, sort: "1" });
   await node.db.bucket<Post>("threads").update("t", liked, { sort: "1" });
   assert.equal(await stored("t", "threads", "&sort=1"), postOf(ID, 1));
-  assert.deepEqual(await takeWarnings(), []);
+  assert.deepEqual(takeWarnings(), []);
 });
 
 test("a transaction keeps ids with one double apart, also in its own writes and in other keys", async () => {
@@ -69,7 +70,7 @@ test("a transaction keeps ids with one double apart, also in its own writes and 
     [await stored("b"), await stored("c"), await stored("archive")],
     [postOf(ID, 2), postOf(ID + 1n, 2), `{"post":${postOf(ID + 1n, 1)}}`],
   );
-  assert.deepEqual(await takeWarnings(), []);
+  assert.deepEqual(takeWarnings(), []);
 });
 
 test("digits that cannot be kept get one warning, from an update and from a plain read", async () => {
@@ -78,11 +79,11 @@ test("digits that cannot be kept get one warning, from an update and from a plai
     await posts.put(key, `{"ids":[${ID},${ID + 1n}]}`, AS_JSON);
     await posts.update<{ ids: number[] }>(key, (old) => old && { ids: old.ids.slice(1) });
   }
-  assert.match((await takeWarnings()).join("\n"), /^update in the bucket posts has rounded a number: .*"ids".*$/);
+  assert.match(takeWarnings().join("\n"), /^update in the bucket posts has rounded a number: .*"ids".*$/);
 
   await posts.put("f", postOf(ID, 0), AS_JSON);
   for (let round = 0; round < 2; round++) assert.deepEqual((await posts.get("f")).value, { id: Number(ID), likes: 0 });
-  assert.match((await takeWarnings()).join("\n"), /^a value that was read has a number with more digits .*$/);
+  assert.match(takeWarnings().join("\n"), /^a value that was read has a number with more digits .*$/);
 });
 
 for (const contentType of ["application/ld+json", "application/x-www-form-urlencoded", "text/plain;charset=UTF-8"]) {
