@@ -36,7 +36,7 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "late-write-is-new",
     defect: "a write that comes late is stamped as a new one, above what its client has written since",
     killedBy: [TESTS, "a first attempt that comes late"],
-    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > lateAfterMs(timeoutMs)", replace: "false" }],
+    edits: [{ file: "util/late-attempts.js", find: "return LATE_SHARE * timeoutMs;", replace: "return Infinity;" }],
   },
   {
     name: "repeated-write-is-skipped",
