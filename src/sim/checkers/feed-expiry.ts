@@ -65,6 +65,9 @@ function mayBeTrimmed(cluster: SimCluster, node: NodeId, cursor: Cursor, doubted
 function hasOtherStores(cluster: SimCluster, cursor: Cursor): boolean {
   const { old, phase } = cluster.topology;
   if (cursor.isChanged || cursor.layout !== old.version || phase !== "stable") return true;
+  // Nodes learn one by one that a member has left. Until the last one has, the change of the members goes on.
+  const leaving = cluster.ids.flatMap((node) => (cluster.runs(node) ? cluster.member(node).ring.topology.leaving : []));
+  if (leaving.some((node) => placeOf(cursor, node) === undefined)) return true;
   const { members } = cluster;
   return cursor.places.length !== members.length || members.some((node) => !knowsStore(cluster, cursor, node));
 }
