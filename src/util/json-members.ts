@@ -44,7 +44,7 @@ function endOfValue(bytes: Buffer, start: number): number {
 }
 
 /** The place of the quote that closes the string which begins at `start`. */
-function endOfString(bytes: Buffer, start: number): number {
+export function endOfString(bytes: Buffer, start: number): number {
   let at = start + 1;
   while (at < bytes.length) {
     for (const end = at + LOOPED_BYTES; at < end; at += bytes[at] === BACKSLASH ? 2 : 1) {

@@ -18,9 +18,9 @@
  * never change.
  */
 
-import { compareBytes, textOf, utf8, Writer } from "../../util/bytes.js";
-import { tryParseJson } from "../../util/exact-json.js";
+import { compareBytes, utf8, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
+import { parseUpperLevels } from "../../util/json-levels.js";
 import { parseMembers } from "../../util/json-members.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { counted } from "../../util/words.js";
@@ -47,6 +47,10 @@ export interface TermBounds {
   readonly to: Uint8Array;
 }
 
+interface Indexed {
+  readonly parsedFields: readonly IndexField[];
+}
+
 const TAGS = { null: 0x10, false: 0x20, true: 0x21, number: 0x30, text: 0x40 } as const;
 const NUMBER_BYTES = 8;
 const TEXT_BYTES_MAX = 256;
@@ -61,23 +65,36 @@ const INVERTED = 0xff;
 /** The longest term of an index without typed fields. */
 export const TERM_BYTES_MAX = INDEX_FIELDS_MAX * (1 + TEXT_BYTES_MAX + 1 + HASH_BYTES);
 
-/** Parses a stored value. Returns undefined unless its content type says JSON and it is JSON. */
-export function jsonOfContent({ contentType, value }: Pick<Content, "contentType" | "value">): unknown {
-  const text = contentType === JSON_TYPE || essenceOf(contentType) === JSON_TYPE ? textOf(value) : undefined;
-  return text === undefined ? undefined : tryParseJson(text);
+/** Parses a stored value, at least down to `levels`. Returns undefined unless its type says JSON and it is JSON. */
+export function jsonOfContent(
+  { contentType, value }: Pick<Content, "contentType" | "value">,
+  levels: number = Number.POSITIVE_INFINITY,
+): unknown {
+  const isJson = contentType === JSON_TYPE || essenceOf(contentType) === JSON_TYPE;
+  return isJson ? parseUpperLevels(value, levels) : undefined;
 }
 
 /**
  * Parses as much of a stored value as these indexes of its bucket need. Only tables have typed fields, and nodes write the
  * JSON of their items, so those fields can be found without parsing the rest.
  */
-export function jsonFor(
-  indexes: readonly { readonly parsedFields: readonly IndexField[] }[],
-  content: Content,
-): unknown {
-  if (indexes.some(({ parsedFields }) => parsedFields[0]?.type === undefined)) return jsonOfContent(content);
+export function jsonFor(indexes: readonly Indexed[], content: Content): unknown {
+  if (indexes.some(({ parsedFields }) => parsedFields[0]?.type === undefined)) {
+    return jsonOfContent(content, levelsFor(indexes));
+  }
   const names = indexes.flatMap(({ parsedFields }) => parsedFields.map(({ path }) => path[0] as string));
   return parseMembers(content.value, names);
+}
+
+/** The levels of objects and arrays into which these indexes look. */
+function levelsFor(indexes: readonly Indexed[]): number {
+  let levels = 0;
+  for (const { parsedFields } of indexes) {
+    for (const { path, inElement } of parsedFields) {
+      levels = Math.max(levels, path.length + (inElement === undefined ? 0 : 1 + inElement.length));
+    }
+  }
+  return levels;
 }
 
 /** The term of a tuple (tuples.ts) in an index with these fields. */

@@ -4,13 +4,16 @@
 
 import { asBuffer, textOf } from "../../util/bytes.js";
 import { isObject } from "../../util/json-value.js";
+import { DYNAMODB_ITEMS, DYNAMODB_TABLES, jsonExcess } from "../edge/json-limits.js";
+import type { Role } from "../edge/tokens.js";
 import type { HttpEdge } from "../http/server/http-edge.js";
 import type { HttpExchange } from "../http/server/http-exchange.js";
 import { waitedHeader } from "../http/server/priority-headers.js";
 import { sendTogether } from "../http/server/responses.js";
 import type { Survey } from "../survey/survey.js";
 import { RequestCall } from "./call.js";
-import { DynamoError, malformed } from "./errors.js";
+import { DynamoError, invalid, malformed } from "./errors.js";
+import { errorOfProblem } from "./failures.js";
 import { itemOperations } from "./items/operations.js";
 import type { Input, Output } from "./operation.js";
 import { callKey, Retries } from "./retries.js";
@@ -66,14 +69,17 @@ export class Service {
 
   private run(
     exchange: HttpExchange,
-    { name, changes }: Target,
+    target: Target,
     body: Uint8Array,
     caller: Caller | undefined,
   ): Output | Promise<Output> {
     const { edge, request, response } = exchange;
+    const { name, changes } = target;
     const operation = this.operations.get(name);
     if (operation === undefined) throw unsupportedOperation(name);
-    const input = inputOf(body);
+    const denied = edge.access?.bodyRefusal(request.headers, body, rolesFor(target));
+    if (denied !== undefined) throw errorOfProblem(denied);
+    const input = inputOf(body, target);
     edge.slowHttp.describe(response, () => ({
       protocol: "dynamodb",
       operation: name,
@@ -92,7 +98,17 @@ export class Service {
   }
 }
 
-function inputOf(body: Uint8Array): Input {
+/** The roles of which an operation needs at least one, whatever its input. Some about tables need none. */
+function rolesFor({ name, kind, changes }: Target): readonly Role[] {
+  // A transaction may consist of checks alone.
+  if (name === "TransactWriteItems") return ["read", "write"];
+  if (changes !== undefined) return [changes === "tables" ? "admin" : "write"];
+  return kind === undefined ? [] : ["read"];
+}
+
+function inputOf(body: Uint8Array, { kind }: Target): Input {
+  const excess = jsonExcess(body, kind === undefined ? DYNAMODB_TABLES : DYNAMODB_ITEMS);
+  if (excess !== undefined) throw invalid(`The request ${excess}`);
   let json: unknown;
   try {
     json = JSON.parse(textOf(body) ?? "");

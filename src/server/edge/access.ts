@@ -9,6 +9,7 @@
 import { NO_SUCH_PATH, Problem } from "../../api/problem.js";
 import type { SharedTokens } from "../../core/node/node-api.js";
 import type { Meter } from "../../core/ports.js";
+import { SMALL_JSON_BYTES } from "../../util/json-bounds.js";
 import { hashOfToken, type Permission, parseToken, type Role, type TokenRecord } from "./tokens.js";
 
 const REMEMBERED_MAX = 1000;
@@ -106,6 +107,20 @@ export class Access {
     if (this.hasExpired(token)) return this.refuseExpired(token);
     if (needed === undefined) return NO_SUCH_PATH;
     return this.allows(token, needed) ? undefined : this.refuseRole(token, needed);
+  }
+
+  /**
+   * Why the body of a request that was let in is not parsed: its token has none of these roles for any bucket. A small
+   * body costs little, and is parsed so that its refusal can name the bucket.
+   */
+  bodyRefusal(credentials: Credentials, body: Uint8Array, roles: readonly Role[]): Problem | undefined {
+    if (body.length <= SMALL_JSON_BYTES || roles.length === 0) return undefined;
+    const token = this.tokenOf(credentials);
+    if (token === undefined) return this.rolesRefusal(credentials, []);
+    if (token.grants.some(({ role }) => role === "admin" || roles.includes(role))) return undefined;
+    const needed = `${roles.join(" or ")} for any bucket`;
+    const detail = `the token ${token.id} lacks the role ${needed}; \`murmur token create\` makes one with it`;
+    return this.refuse("role", new Problem("forbidden", detail));
   }
 
   /** Why a request that was let in is not served: its token is not for the bucket of one of its items. */

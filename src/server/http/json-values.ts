@@ -4,7 +4,7 @@
  * A value travels as text in both directions, because JavaScript would round a number such as another language's 64-bit id.
  */
 import { textOf, utf8 } from "../../util/bytes.js";
-import { tryParseJson } from "../../util/exact-json.js";
+import { isJsonWithin } from "../../util/json-levels.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { sentText } from "../../util/sent-json.js";
 import { type Fields, refusal } from "./operations.js";
@@ -58,13 +58,12 @@ export function responseText(response: unknown, form: ValueForm): string {
 }
 
 /**
- * The text of a value that can stand in a response. It is parsed first, because a PUT stores any bytes under any type.
+ * The text of a value that can stand in a response. It is checked first, because a PUT stores any bytes under any type.
  */
 function embeddedJson({ contentType, value }: Fields): string | undefined {
   if (typeof contentType !== "string" || typeof value !== "string" || !isJsonType(contentType)) return undefined;
   const text = textOf(Buffer.from(value, "base64"));
-  const parsed = text === undefined ? undefined : tryParseJson(text);
-  return parsed === undefined || isDeeperThan(LEVELS_MAX, parsed) ? undefined : text;
+  return text !== undefined && isJsonWithin(text, LEVELS_MAX) ? text : undefined;
 }
 
 function isDeeperThan(levels: number, json: unknown): boolean {

@@ -24,7 +24,7 @@ import {
   valueIn,
 } from "../../core/crdt/redis/redis-value.js";
 import { asBuffer, type NativeBuffer, utf8, Writer } from "../../util/bytes.js";
-import { tryParseJson } from "../../util/exact-json.js";
+import { parseUpperLevels } from "../../util/json-levels.js";
 
 const HEAD = /^\{"type":"(hash|set|zset)","entries":\[/;
 const TAIL = /\](?:,"expiresAtMs":(0|[1-9][0-9]{0,14}))?\}$/;
@@ -176,7 +176,7 @@ class JsonEntries implements StoredEntries {
   /** Returns `to` if the bytes up to it are a token that `jsonOf` would write the same again, and otherwise -1. */
   private ifCanonical(from: number, to: number): number {
     const json = this.bytes.toString("utf8", from, to);
-    const text = fromJson(tryParseJson(json));
+    const text = fromJson(parseUpperLevels(this.bytes.subarray(from, to), 1));
     return text !== undefined && JSON.stringify(toJson(text)) === json ? to : -1;
   }
 

@@ -6,7 +6,7 @@
 
 import { unreachable } from "../../../util/assert.js";
 import { bytesToMapKey, type NativeBuffer, textOf, utf8 } from "../../../util/bytes.js";
-import { tryParseJson } from "../../../util/exact-json.js";
+import { parseUpperLevels } from "../../../util/json-levels.js";
 import { entryNameOf } from "../encoding.js";
 import type { Content } from "../lattice.js";
 
@@ -225,6 +225,8 @@ export function bytesOfText(text: string): Uint8Array {
  *     {"type":"hash","entries":[["name","Ada"]],"expiresAtMs":1800000000000}
  */
 export const VALUE_JSON = "application/vnd.murmur.redis+json";
+/** The levels of that form: the value, its entries, an entry, and bytes in base64. */
+const VALUE_JSON_LEVELS = 4;
 
 /**
  * The content that HTTP shows for a value: a string as its bytes, and any other value as JSON. The expiry stands beside
@@ -256,7 +258,7 @@ export function toJson(text: string): string | { base64: string } {
 /** The value in a content of any type; undefined if it has the type `VALUE_JSON`, and is no such JSON. */
 export function valueIn({ contentType, value, expiresAtMs }: Content): Value | undefined {
   if (contentType !== VALUE_JSON) return stringValue(bytesToMapKey(value), expiresAtMs);
-  const fields = (tryParseJson(textOf(value) ?? "") ?? {}) as Readonly<Record<string, unknown>>;
+  const fields = (parseUpperLevels(value, VALUE_JSON_LEVELS) ?? {}) as Readonly<Record<string, unknown>>;
   const { type, entries: pairs, expiresAtMs: ownMs = expiresAtMs } = fields;
   const isType = type === "string" || COLLECTIONS.includes(type as Collection);
   const isTime =

@@ -50,7 +50,7 @@ export function parseTransaction(
   ttlFrom?: TtlFrom,
 ): ParsedTransaction | Problem {
   return catchRefusal(() => {
-    const fields = fieldsOf(parsedJson(body), "");
+    const fields = fieldsOf(parsedJson(body, edge.limits), "");
     checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values", "onlyWait"]);
     checkLists(edge, fields);
     const { timeoutMs, firstAttempt: isFirst = false } = fields;

@@ -48,7 +48,7 @@ export function withItems<Parsed>(
 ): Problem | undefined {
   const { edge, request } = exchange;
   const parseAndCheck: BodyParser<Parsed> = (body) => {
-    const parsed = parse(body);
+    const parsed = edge.access?.bodyRefusal(request.headers, body, ["read", "write"]) ?? parse(body);
     if (parsed instanceof Problem) return parsed;
     const { reads = [], writes = [] } = itemsOf(parsed);
     const denied = lostHeadersRefusal(request, writes) ?? edge.access?.itemsRefusal(request.headers, { reads, writes });
