@@ -22,6 +22,9 @@ test("the fixed episodes have every action of an operator, the fault hold, and s
   );
 });
 
+test("a fixed episode has a heavy caller", () =>
+  assert.ok(SCRIPTS.some(({ workloads }) => workloads.includes("heavy"))));
+
 describe("the guarantees hold for every door while an operator works", { concurrency: true }, () => {
   for (const script of SCRIPTS) {
     test(`seed ${script.seed}`, { skip: (script.isMixed && reasonToSkip(LAST_RELEASE)) || false }, async () => {

@@ -55,8 +55,9 @@ export function storedNameOf(part: string): string {
   return LONG_PARTS.includes(part) ? part.repeat(DEFAULT_LIMITS.elementBytesMax) : part;
 }
 
+/** The heavy caller fills the names of its elements with dots. */
 function partNamed(name: string): string {
-  return LONG_PARTS.find((part) => storedNameOf(part) === name) ?? name;
+  return LONG_PARTS.find((part) => storedNameOf(part) === name) ?? (name.split(".", 1)[0] as string);
 }
 
 export function letterOf(keyOrSlot: string): string {

@@ -10,7 +10,8 @@ import { type Kind as Fault, OTHER_FAULTS, SYNC_FAULTS } from "../schedule.js";
 import { type Declaration, drawDeclaration } from "./buckets.js";
 import { POINTS, type Point } from "./gate.js";
 
-export const WORKLOADS = ["client", "session", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
+const USUAL_WORKLOADS = ["client", "session", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
+export const WORKLOADS = [...USUAL_WORKLOADS, "heavy"] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
 /** The actions of an operator, each with the number of its cards. Upgrades and rewinds are put in afterwards. */
@@ -92,6 +93,7 @@ const MIXED_SHARE = 0.2;
 const ARCHIVE_SHARE = 0.6;
 const LAGGING_SHARE = 0.85;
 const SHORT_LISTS_SHARE = 0.5;
+const HEAVY_SHARE = 0.5;
 const HELD_SHARE = 0.5;
 const HELD_STEPS_MAX = 3;
 /** An action that waits for the end of a fault meets none, so faults overlap more often. */
@@ -140,7 +142,8 @@ export function drawScript(seed: number, length = STEPS): Script {
   const limping = { kind: pick(disks, SYNC_FAULTS), bucket, seed: `${seed}/syncs`, overlaps: true, heldSteps: 0 };
   steps.splice(between(disks, 0, length), 0, limping);
   const setup = { isMixed, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
-  return { seed, ...setup, declared, created, focus, workloads: WORKLOADS, steps };
+  const workloads = happens(new SeededRandom(`${seed}/heavy caller`), HEAVY_SHARE) ? WORKLOADS : USUAL_WORKLOADS;
+  return { seed, ...setup, declared, created, focus, workloads, steps };
 }
 
 function drawListBounds(random: Random): Script["listBounds"] {

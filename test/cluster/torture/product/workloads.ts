@@ -1,6 +1,6 @@
 /**
  * The programs that use the cluster throughout an episode: one for each door, a reader of feeds, and one of indexes. Each
- * sends one request at a time, and the model checks every answer.
+ * sends one request at a time, but for the heavy caller (heavy.ts). The model checks every answer.
  *
  * They are slow, so that many episodes fit on a machine. While an action is under way they hurry, because faults lie where
  * a request meets an action.
@@ -25,6 +25,7 @@ import {
   storedNameOf,
 } from "./entries.js";
 import type { Gate } from "./gate.js";
+import { bearsHeavyCaller, sendHeavyBurst } from "./heavy.js";
 import { drawLevel, type Level, type Strength, strengthOf } from "./levels.js";
 import { Mirror } from "./mirror.js";
 import { type Effect, nowMs, type Terms, WHOLE_BUCKET } from "./model.js";
@@ -53,6 +54,7 @@ const PAUSE_MS: Readonly<Record<Workload, number>> = {
   command: 500,
   feed: 600,
   index: 600,
+  heavy: 2000,
 };
 /** In a hurry, pauses are this much shorter. */
 const HURRY_FACTOR = 30;
@@ -320,6 +322,8 @@ export class Workloads {
     const { workload, bucket, doors, farDoors, random, visitor } = turn;
     if (turn.breakingGate !== undefined) return this.writeAcrossBreak(turn, turn.breakingGate);
     if (workload === "feed") return this.mirrors.get(bucket.name)?.catchUp(doors);
+    if (workload === "heavy")
+      return sendHeavyBurst({ ...turn, site: this.site, hasRedis: this.mayUse("redis", bucket) });
     if (workload === "index") {
       const { tag } = documentOf(below(random, 2));
       // Without a majority, one replica answers a query of a table, and may show old items.
@@ -517,6 +521,7 @@ function canUse(workload: Workload, { name, settings }: Bucket): boolean {
   if (workload === "feed") return settings.hasFeed === true;
   if (workload === "index") return settings.hasIndex === true && hasValues(kind);
   if (workload === "dynamodb" || name === TABLE) return workload === "dynamodb" && name === TABLE;
+  if (workload === "heavy") return bearsHeavyCaller(kind);
   if (workload === "session" && traitsOf(kind).settings.writes !== undefined) return false;
   return traitsOf(kind)[workload === "redis" ? "redisShapes" : "shape"] !== undefined;
 }
