@@ -17,7 +17,7 @@ import { SIBLING_EXPIRED } from "./checkers/siblings-model.js";
 import { CLEAR_DELIVERED, CURSOR_EXPIRED } from "./feed-reader.js";
 import { FAULT_KINDS } from "./script/draw-faults.js";
 import type { SimCluster } from "./sim-cluster.js";
-import { MINTER_SILENT, READ_FIRST, STRANDED } from "./workload.js";
+import { BATCH_SENT, LARGE_VALUE, MINTER_SILENT, READ_FIRST, STRANDED } from "./workload.js";
 
 const FINISHED_BY_OTHERS = "murmur_transactions_finished_by_others_total";
 
@@ -105,6 +105,8 @@ const NOTED: readonly string[] = [
   BESIDE_DELETE,
   READ_FIRST,
   STRANDED,
+  BATCH_SENT,
+  LARGE_VALUE,
   FIELD_HIDDEN,
   ADD_WON,
   RANGE_CUT,

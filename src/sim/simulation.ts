@@ -43,7 +43,7 @@ import { SimRandom } from "./random.js";
 import { ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
-import { type Fault, faultText, type Script, type ScriptStep, UPDATED_TYPES } from "./script/script.js";
+import { type Fault, faultText, operationsOf, type Script, type ScriptStep, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
 import { SESSION_BUCKETS, SessionClients } from "./session-clients.js";
 import { datacentersOf, SimCluster, type SimClusterOptions } from "./sim-cluster.js";
@@ -124,7 +124,7 @@ class Simulation {
     say: ((line: string) => void) | undefined,
   ) {
     const { shape } = script;
-    this.keys = new Set(script.steps.flatMap(({ deed }) => ("operation" in deed ? deed.operation.key : [])));
+    this.keys = new Set(script.steps.flatMap(({ deed }) => operationsOf(deed).map(({ key }) => key)));
     this.trace = new Trace(say);
     this.cluster = clusterOf(script, {
       onLog: (node, sentence) => this.onLogLine(node, sentence),
@@ -287,6 +287,7 @@ class Simulation {
     const { deed } = step;
     this.faults.losses.look();
     if ("operation" in deed) this.workload.run(deed.operation);
+    else if ("batch" in deed) this.workload.runBatch(deed.batch);
     else if ("range" in deed) this.workload.run(deed.range);
     else if ("clear" in deed) this.workload.run(deed.clear);
     else if ("change" in deed) this.workload.run(deed.change);
@@ -511,9 +512,7 @@ function clusterOf(
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),
-      ...(steps.some(({ deed }) => "clear" in deed || ("operation" in deed && isCell(deed.operation.key)))
-        ? [ROW_BUCKET]
-        : []),
+      ...(steps.some(usesRowOfRegisters) ? [ROW_BUCKET] : []),
       ...new Set(
         steps.flatMap(({ deed }) => ("change" in deed && isCell(deed.change.key) ? rowBucketOf(deed.change.key) : [])),
       ),
@@ -521,6 +520,11 @@ function clusterOf(
     place: (index) => ({ datacenter: `dc${1 + (index % datacenters)}`, rack: `r${index + 1}` }),
     clock: (index) => clocks[index] ?? {},
   });
+}
+
+function usesRowOfRegisters({ deed }: ScriptStep): boolean {
+  if ("range" in deed) return rowBucketOf(deed.range.key) === ROW_BUCKET;
+  return "clear" in deed || operationsOf(deed).some(({ key }) => isCell(key));
 }
 
 /** Runs a script twice. If the traces differ, the run depends on more than its seed, which is a failure. */

@@ -45,7 +45,7 @@ export function okText(outcome: Extract<Outcome, { ok: true }>): string {
   const stamp = lastStampOf("view" in outcome ? outcome.view.context : outcome.context);
   if (stamp === undefined) return "ok, nothing";
   const content = "view" in outcome ? outcome.view.contents[0] : undefined;
-  const value = content === undefined ? "" : `, ${Buffer.from(content.value).toString()}`;
+  const value = content === undefined ? "" : `, ${Buffer.from(content.value).toString().trimEnd()}`;
   return `ok, stamp ${stamp.timeUs / 1000 - SIM_EPOCH_MS} by ${stamp.actor.toString(16)}${value}`;
 }
 

@@ -14,6 +14,7 @@ import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { repeatableAfterMs } from "../util/late-attempts.js";
+import { BatchSender } from "./batch-sender.js";
 import { addressOf } from "./cells.js";
 import type { ClearChecker } from "./checkers/clears.js";
 import type { ClientOperation, Model } from "./checkers/model.js";
@@ -58,6 +59,8 @@ interface Pending {
 export const MINTER_SILENT = "a minter was silent";
 export const STRANDED = "a write reached its node after its connection had broken";
 export const READ_FIRST = "a change read first what it acted on";
+export const BATCH_SENT = "a batch was sent";
+export const LARGE_VALUE = "a large value was written";
 
 const RETRY_AFTER_MS = 50;
 /** A client repeats a silent write after this time, and after this share of its timeout. */
@@ -103,7 +106,28 @@ export class Workload {
   }
 
   run(operation: AnyRequest): void {
-    this.attempt(operation, `${operation.kind} ${++this.operations} key ${operation.key} ${operation.level}`, 0);
+    this.attempt(operation, this.nameOf(operation), 0);
+  }
+
+  runBatch(items: readonly Operation[]): void {
+    const first = items[0] as Operation;
+    const node = this.nodeFor(first.node);
+    if (node === undefined) {
+      this.tally.refused += items.length;
+      return;
+    }
+
+    const batch = new BatchSender();
+    for (const item of items) {
+      if (item.kind === "read") this.read(item, this.nameOf(item), node, 0, batch);
+      else this.write(item, this.nameOf(item), node, 0, batch);
+    }
+    this.host.noted.add(BATCH_SENT);
+    batch.sendTo(this.host.cluster.member(node), backgroundOf(first));
+  }
+
+  private nameOf({ kind, key, level }: AnyRequest): string {
+    return `${kind} ${++this.operations} key ${key} ${level}`;
   }
 
   /** A process died, with all requests that it had. */
@@ -124,13 +148,13 @@ export class Workload {
     else this.write(operation, name, node, tryNumber);
   }
 
-  private read(operation: Operation, name: string, node: NodeId, tryNumber: number): void {
+  private read(operation: Operation, name: string, node: NodeId, tryNumber: number, batch?: BatchSender): void {
     const { cluster, checker, hedge } = this.host;
     const opStart = this.begin(operation, name, node);
     const { level, deadlineMs: timeoutMs } = operation;
     const request = { ...addressOf(operation.key), level, timeoutMs, hedge, readRepair: operation.readRepair };
     const done = this.expect(operation, opStart.name, node, tryNumber);
-    cluster.member(node).read(
+    (batch ?? cluster.member(node)).read(
       request,
       (outcome) => {
         if (outcome.ok) {
@@ -143,7 +167,7 @@ export class Workload {
     );
   }
 
-  private write(operation: Operation, name: string, node: NodeId, tryNumber: number): void {
+  private write(operation: Operation, name: string, node: NodeId, tryNumber: number, batch?: BatchSender): void {
     const { cluster, checker } = this.host;
     const own = this.begin(operation, name, node);
     const nowMs = cluster.clock.wallMs();
@@ -164,11 +188,12 @@ export class Workload {
       ? undefined
       : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen, expiryOf(op));
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, timeoutMs };
-    if (operation.strandedMs !== undefined && tryNumber === 0) return this.strand(operation, name, node, request);
+    if (operation.strandedMs !== undefined && tryNumber === 0)
+      return this.strand(operation, name, node, request, batch);
 
     const done = this.expect(operation, opStart.name, node, tryNumber);
     const member = cluster.member(node);
-    member.write(
+    (batch ?? member).write(
       request,
       (outcome) => {
         this.clocks.onResponse(operation.client, member.clockForClient(attempt, !outcome.ok));
@@ -177,6 +202,7 @@ export class Workload {
           if (takesLatest) checker.onWritten(opStart, value, outcome.context, context);
           else checker.onTaken(opStart, outcome.context, context);
           this.see(operation, outcome.context);
+          if (operation.valueBytes !== undefined) this.host.noted.add(LARGE_VALUE);
           if (vanishing !== undefined) vanishing.stamp = lastStampOf(outcome.context);
           if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request, first.begunMs);
         } else if (!outcome.failure.mayHaveApplied) checker.onRefused(operation.key, value, vanishing);
@@ -191,23 +217,25 @@ export class Workload {
    * The client loses its connection, as when a proxy reloads, but its request lives on. It repeats the write at the next
    * node, by the rule of the real client.
    */
-  private strand(operation: Operation, name: string, node: NodeId, request: WriteRequest): void {
+  private strand(operation: Operation, name: string, node: NodeId, request: WriteRequest, batch?: BatchSender): void {
     const { cluster, noted } = this.host;
     this.tally.unknown++;
     this.host.say(`${name} at ${node}: its connection broke`);
-    this.later(operation.strandedMs ?? 0, () => {
+    const arrive = () => {
       if (!this.host.serves(node)) return;
       noted.add(STRANDED);
       // Nobody gets the response, but the write is under way until then.
       const pending: Pending = { node, name, isWrite: true, onGone: () => this.pending.delete(pending) };
       this.pending.add(pending);
-      cluster.member(node).write(request, pending.onGone, backgroundOf(operation));
-    });
+      (batch ?? cluster.member(node)).write(request, pending.onGone, backgroundOf(operation));
+    };
+    if (batch === undefined) this.later(operation.strandedMs ?? 0, arrive);
+    else arrive();
     this.later(repeatableAfterMs(request.timeoutMs), () => this.attempt(operation, name, 1));
   }
 
   /** Writes the key as soon as a call has ended, and reads it when no attempt of that call can be under way any more. */
-  private overwrite({ strandedMs: _, ...operation }: Operation): void {
+  private overwrite({ strandedMs: _, valueBytes: _bytes, ...operation }: Operation): void {
     this.later(0, () => this.run({ ...operation, kind: "put", node: operation.node + 1, ttlMs: undefined }));
     this.later(operation.deadlineMs, () => this.run({ ...operation, kind: "read", level: "QUORUM" }));
   }
@@ -354,9 +382,9 @@ export class Workload {
 
   private opOf(operation: Operation, value: string | undefined): Op {
     if (value === undefined) return { kind: "delete" };
-    const { ttlMs } = operation;
+    const { ttlMs, valueBytes = 0 } = operation;
     const expiresAtMs = ttlMs === undefined ? undefined : this.host.cluster.clock.wallMs() + ttlMs;
-    return { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs };
+    return { kind: "put", contentType: "text/plain", value: utf8(value.padEnd(valueBytes)), expiresAtMs };
   }
 
   /** Registers an operation and returns its callback, which must be called exactly once unless the node dies first. */

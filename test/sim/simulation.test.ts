@@ -8,9 +8,10 @@ import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { FAULT_KINDS } from "../../src/sim/script/draw-faults.js";
 import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
-import type { Script, ScriptStep } from "../../src/sim/script/script.js";
+import { operationsOf, type Script, type ScriptStep } from "../../src/sim/script/script.js";
 import { shrink } from "../../src/sim/shrink.js";
 import { replayTwice, simulate } from "../../src/sim/simulation.js";
+import { BATCH_SENT, LARGE_VALUE } from "../../src/sim/workload.js";
 import { SEED } from "../seed.js";
 
 test("a seed passes, with the same trace in two runs, and another seed has another trace", () => {
@@ -49,6 +50,17 @@ test("some runs have one night, in which hours pass without requests", () => {
   assert.ok(length !== undefined && length < 7);
   assert.deepEqual([others, nightsOf(413)], [[], []]);
   assert.ok((drawScript(412).shape.limits.carrierAgeMaxMs ?? 0) >= hourMs);
+});
+
+test("a heavy caller's batches and large values pass the checks", () => {
+  const isHeavy = ({ deed }: ScriptStep) => "batch" in deed || operationsOf(deed).some(({ valueBytes }) => valueBytes);
+  const isWanted = ({ shape, steps }: Script) => shape.nodes === 3 && steps.filter(isHeavy).length >= 10;
+  let seed = 0;
+  while (seed < 1000 && !isWanted(drawScript(seed))) seed++;
+  const script = drawScript(seed);
+  const { failure, probes } = simulate({ ...script, steps: script.steps.filter(isHeavy) });
+  assert.equal(failure, undefined);
+  for (const probe of [BATCH_SENT, LARGE_VALUE]) assert.ok(probes.includes(probe), probe);
 });
 
 test("no two probes have the same name", () => assert.equal(new Set(PROBES).size, PROBES.length));

@@ -278,7 +278,7 @@ export class Checker {
     if (stamp === undefined) return;
     this.countRetried(opStart.key);
     const [content] = contents;
-    const value = content === undefined ? GONE : Buffer.from(content.value).toString();
+    const value = content === undefined ? GONE : Buffer.from(content.value).toString().trimEnd();
     const id = idOf(stamp);
     this.onValue(opStart, stamp, id, value);
     const { values, expiring } = this.historyOf(opStart.key);

@@ -12,7 +12,7 @@ import { EMPTY_CONTEXT } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { compareBytes } from "../../util/bytes.js";
 import { type CellType, isCell, keyOf, rowBucketOf, rowOfCell, sortOfCell, typeOfCell } from "../cells.js";
-import type { RangeReading, Script } from "../script/script.js";
+import { operationsOf, type RangeReading, type Script } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";
 import { failureText } from "../trace.js";
 import type { Model } from "./model.js";
@@ -54,7 +54,7 @@ export class RowChecker {
     private readonly models: Readonly<Record<CellType, Model>>,
     private readonly noted: Set<string>,
   ) {
-    const requests = steps.flatMap(({ deed }) => ("operation" in deed ? deed.operation : []));
+    const requests = steps.flatMap(({ deed }) => operationsOf(deed));
     const changes = steps.flatMap(({ deed }) => ("change" in deed ? deed.change : []));
     const cells = new Set([...requests, ...changes].map(({ key }) => key));
     for (const cell of [...cells].filter(isCell)) this.rows.set(rowOfCell(cell), [...this.cellsOf(cell), cell]);

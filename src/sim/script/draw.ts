@@ -31,6 +31,7 @@ import {
   SECOND_MS,
   stepsOf,
 } from "./draw-faults.js";
+import { withHeavyCaller } from "./draw-heavy.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
@@ -95,7 +96,7 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
   const dropped = withDrops(random.fork("drops"), followed, durationMs);
   const agreed = withAgreedClients(random.fork("agreed clients"), dropped, durationMs);
-  return withSessions(random.fork("sessions"), agreed, durationMs);
+  return withHeavyCaller(random.fork("heavy"), withSessions(random.fork("sessions"), agreed, durationMs));
 }
 
 const HEDGES: readonly HedgePolicy[] = [

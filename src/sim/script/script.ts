@@ -156,6 +156,8 @@ export interface Operation extends Request {
    * repeats the write, and then writes the key once more.
    */
   readonly strandedMs?: number;
+  /** Spaces fill the value of a put up to this size. The checkers and the trace leave them out. */
+  readonly valueBytes?: number;
 }
 
 /** Clears a range of a row whose cells are registers. `key` is the number of any cell of the row. */
@@ -218,6 +220,8 @@ export interface ScriptStep {
   readonly atMs: number;
   readonly deed:
     | { readonly operation: Operation }
+    /** The items have different keys, and the same node and timeout. Each is retried by itself. */
+    | { readonly batch: readonly Operation[] }
     | { readonly range: RangeReading }
     | { readonly clear: Clearing }
     | { readonly change: UpdateRequest }
@@ -233,6 +237,12 @@ export interface Script {
   readonly swarm: readonly string[];
   /** Ordered by time. */
   readonly steps: readonly ScriptStep[];
+}
+
+/** The requests for registers that a step makes, alone or as a batch. */
+export function operationsOf(deed: ScriptStep["deed"]): readonly Operation[] {
+  if ("batch" in deed) return deed.batch;
+  return "operation" in deed ? [deed.operation] : [];
 }
 
 /** The fault as a line of the trace. */
