@@ -84,6 +84,11 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "the p99 beside an import, a repair and other work, also in the last release; takes --keys",
       load: () => import("./chores/chores.js"),
     },
+    neighbours: {
+      purpose:
+        "a light caller's failures and p99 beside one heavy caller, and that one's rate, also in the last release",
+      load: () => import("./neighbours/neighbours.js"),
+    },
     limping: {
       purpose:
         "slow and failed calls of all kinds beside a slow disk, a hung disk or a late node, also in the last release",

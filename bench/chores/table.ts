@@ -14,7 +14,7 @@ export const putsP99: Measure = ({ application }) => application && p99Of([appli
 const seconds: Measure = (sample) => sample.seconds;
 
 /** A short chore has fewer requests than `Histogram.quantile` asks for. The table has their number, and the spread. */
-function p99Of(counts: readonly Counts[]): number | undefined {
+export function p99Of(counts: readonly Counts[]): number | undefined {
   return merged(counts)
     .steps()
     .find(({ shareAbove }) => shareAbove <= 0.01)?.ms;

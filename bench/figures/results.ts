@@ -10,6 +10,7 @@ export const PUBLISHED = {
   "mild-faults": "",
   limping: "--rounds 2",
   chores: "--keys 60000",
+  neighbours: "--rounds 3",
   peers:
     "--stores cassandra --rows read-one/16,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,stall",
   release: "--rounds 2",

@@ -5,6 +5,7 @@ import { counted } from "../../src/cli/output/terminal.js";
 import { USUAL } from "../chores/cases.js";
 import { BUSY_CORES, IMPORT } from "../chores/work.js";
 import { FAULTS } from "../limping/cases.js";
+import { HEAVY_LOADS } from "../neighbours/loads.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";
@@ -72,6 +73,7 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
   "mild-faults": sectionOf("mild-faults", tailTable),
   limping: sectionOf("limping", limpingTable),
   chores: { ...sectionOf("chores", choresTable), headline: ({ chores }) => headlineChores(chores) },
+  neighbours: sectionOf("neighbours", neighboursTable),
   sessions: sectionOf("sessions", sessionsTable),
   release: sectionOf("release", releaseTable),
   size: sectionOf("size", (size) => `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${footprintTable(size)}`),
@@ -258,10 +260,22 @@ function limpingTable({ columns, rows }: Saved): string {
   return tableOf(["one node", ...heads], cells);
 }
 
+function withRange(cell: Cell): Cell {
+  return typeof cell === "object" ? `${roughly(cell)} (${roughly(cell.least)} to ${roughly(cell.most)})` : cell;
+}
+
+/** Each heavy load has a line for each build. */
+function neighboursTable({ columns, rows }: Saved): string {
+  const heads = columns.slice(1).map(({ name }) => name);
+  const cells = rows.map((row) => [
+    row.build === THIS_BUILD.name ? (HEAVY_LOADS.find(({ name }) => name === row.row)?.text ?? row.row) : "",
+    ...heads.map((name) => withRange(row[name])),
+  ]);
+  return tableOf(["beside", ...heads], cells);
+}
+
 /** Each chore has a line for each build. */
 export function choresTable({ rows }: Saved): string {
-  const withRange = (cell: Cell) =>
-    typeof cell === "object" ? `${roughly(cell)} (${roughly(cell.least)} to ${roughly(cell.most)})` : cell;
   const cells = rows.map(({ row, build, ...figures }) => [
     build === THIS_BUILD.name ? (USUAL.chores.find(({ name }) => name === row)?.text ?? row) : "",
     build,
@@ -335,7 +349,7 @@ function noteOnPage(bench: string, note: string): string {
   // Two benches may refuse equally many rounds, and then both notes must stay.
   const text = note.replace(/^Refused/, `Refused in \`${bench}\``);
   // Beside the last release, both stores are MurmurDB.
-  return ["release", "chores", "limping"].includes(bench) ? text : text.replaceAll(THIS_BUILD.name, OURS);
+  return ["release", "chores", "neighbours", "limping"].includes(bench) ? text : text.replaceAll(THIS_BUILD.name, OURS);
 }
 
 /** The first row, in any table of the result, that has these cells. */

@@ -22,6 +22,7 @@ export const COMPARISONS: readonly string[] = [
   "agreed",
   "transactions",
   "chores",
+  "neighbours",
   "limping",
 ];
 

@@ -1,0 +1,61 @@
+/** The process of the heavy caller, which uses the client of a build. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { MurmurClient } from "../../src/client/client.js";
+import { type Build, clientIn } from "../release/builds.js";
+import { HEAVY_LOADS, type HeavyLoad } from "./loads.js";
+
+export interface HeavyOrder {
+  readonly build: Build;
+  readonly urls: readonly string[];
+  readonly timeoutMs: number;
+  readonly row: string;
+  /** Without this, the process only writes the data that the row needs. */
+  readonly load?: { readonly lastingMs: number; readonly inFlightMax: number };
+}
+
+/** It counts all calls, until the last has ended. A fixed window would cut through the few calls of a large batch. */
+export interface HeavyReport {
+  readonly items: number;
+  readonly calls: number;
+  readonly failed: number;
+  readonly seconds: number;
+}
+
+/** Without a pause, calls that fail at once would make the caller a busy loop. */
+const PAUSE_AFTER_FAILURE_MS = 10;
+
+async function keepCalling(
+  db: MurmurClient,
+  { callsInFlight, call }: HeavyLoad,
+  { lastingMs, inFlightMax }: NonNullable<HeavyOrder["load"]>,
+): Promise<HeavyReport> {
+  const startedMs = performance.now();
+  const counts = { items: 0, calls: 0, failed: 0 };
+  const lane = async () => {
+    while (performance.now() - startedMs < lastingMs) {
+      try {
+        const items = await call(db, counts.calls++);
+        counts.items += items;
+      } catch (error) {
+        // The error is that of another build, so its class is not ours.
+        if (!("mayHaveApplied" in (error as Error))) throw error;
+        counts.failed++;
+        await sleep(PAUSE_AFTER_FAILURE_MS);
+      }
+    }
+  };
+
+  await Promise.all(Array.from({ length: Math.min(callsInFlight, inFlightMax) }, lane));
+  return { ...counts, seconds: (performance.now() - startedMs) / 1000 };
+}
+
+process.on("message", async ({ build, urls, timeoutMs, row, load }: HeavyOrder) => {
+  const heavy = HEAVY_LOADS.find(({ name }) => name === row) as HeavyLoad;
+  const db = new (await clientIn(build))({ nodes: urls, timeoutMs });
+  await db.ready();
+  if (load === undefined) await heavy.fill?.(db);
+  const report = load === undefined ? {} : await keepCalling(db, heavy, load);
+  await db.close();
+  process.send?.(report);
+});
+process.once("disconnect", () => process.exit());

@@ -1,0 +1,101 @@
+/** The loads of the heavy caller. Each is legal, has the normal priority, and keeps a number of calls in flight. */
+import { randomBytes } from "node:crypto";
+import type { MurmurClient } from "../../src/client/client.js";
+import { inFlight } from "../shared/in-flight.js";
+
+export interface HeavyLoad {
+  readonly name: string;
+  /** The words for the row in docs/speed.md. */
+  readonly text: string;
+  readonly callsInFlight: number;
+  /** Writes the data that the calls need. */
+  readonly fill?: (db: MurmurClient) => Promise<unknown>;
+  /** Makes the call with this number, and resolves with its number of items. It fails if any of them does. */
+  readonly call: (db: MurmurClient, number: number) => Promise<number>;
+}
+
+export const BUCKETS = { tags: { type: "set" }, orders: { indexes: { byTown: ["town"] } } } as const;
+
+const EVENT_KEYS = 50_000;
+const FILES = 64;
+const FILE = randomBytes(1_000_000);
+const SET_ELEMENTS = 50_000;
+const PAGE_ITEMS = 1000;
+const TOWNS = 2;
+const FILLED_AT_ONCE = 1000;
+
+function numbersFrom(first: number, length: number): number[] {
+  return Array.from({ length }, (_, index) => first + index);
+}
+
+function eventOf(number: number) {
+  return { bucket: "events", key: `e${number % EVENT_KEYS}`, value: { number } };
+}
+
+function batchesOf(items: number): HeavyLoad["call"] {
+  return async (db, number) => {
+    await db.batch({ writes: numbersFrom(number * items, items).map(eventOf), partial: false });
+    return items;
+  };
+}
+
+function singly(call: (db: MurmurClient, number: number) => Promise<unknown>): HeavyLoad["call"] {
+  return (db, number) => call(db, number).then(() => 1);
+}
+
+function addTags(db: MurmurClient, numbers: readonly number[]): Promise<unknown> {
+  const tags = numbers.map((number) => `t${number % SET_ELEMENTS}`);
+  return db.bucket("tags").addTo("all", tags, { return: "minimal" });
+}
+
+function fillSet(db: MurmurClient): Promise<unknown> {
+  const addPart = (part: number) => addTags(db, numbersFrom(part * FILLED_AT_ONCE, FILLED_AT_ONCE));
+  return inFlight(1, SET_ELEMENTS / FILLED_AT_ONCE, addPart);
+}
+
+function fillOrders(db: MurmurClient): Promise<unknown> {
+  return inFlight(1, TOWNS, (town) => {
+    const orderOf = (number: number) => ({ bucket: "orders", key: `o${number}`, value: { town } });
+    return db.batch({ writes: numbersFrom(town * PAGE_ITEMS, PAGE_ITEMS).map(orderOf), partial: false });
+  });
+}
+
+async function queryOrders(db: MurmurClient, number: number): Promise<number> {
+  const index = db.bucket("orders").index("byTown");
+  return (await index.find({ equal: [number % TOWNS], limit: PAGE_ITEMS })).items.length;
+}
+
+export const HEAVY_LOADS: readonly HeavyLoad[] = [
+  { name: "few-batches", text: "4 batches of 500 puts", callsInFlight: 4, call: batchesOf(500) },
+  {
+    name: "flood",
+    text: "500 puts",
+    callsInFlight: 500,
+    call: singly((db, number) => {
+      const { bucket, key, value } = eventOf(number);
+      return db.bucket(bucket).put(key, value);
+    }),
+  },
+  {
+    name: "queries",
+    text: "32 index queries of 1,000 items",
+    callsInFlight: 32,
+    fill: fillOrders,
+    call: queryOrders,
+  },
+  {
+    name: "large-set",
+    text: "64 additions to a set of 50,000",
+    callsInFlight: 64,
+    fill: fillSet,
+    call: singly((db, number) => addTags(db, [number])),
+  },
+  {
+    name: "large-values",
+    text: "64 puts of 1 MB",
+    callsInFlight: FILES,
+    call: singly((db, number) => db.bucket("files").put(`f${number % FILES}`, FILE)),
+  },
+  // This row comes last, because a cluster that it overwhelms has hints to deliver afterwards.
+  { name: "many-batches", text: "32 batches of 1,000 puts", callsInFlight: 32, call: batchesOf(1000) },
+];
