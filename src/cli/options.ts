@@ -5,7 +5,7 @@
 import { Argument, type Command, Option } from "commander";
 import { PASSED_OPTIONS, passedNames } from "../api/passed-options.js";
 import { PRIORITIES } from "../util/priority.js";
-import { dashedKey, textOfWord, visible } from "./output/one-line.js";
+import { dashedKey, textOfWord } from "./output/one-line.js";
 
 /** The function with which a command reports its exit code. */
 export type OnExit = (exitCode: number) => void;
@@ -149,30 +149,4 @@ export function withDashedKey(program: Command, words: readonly string[]): reado
   if (!isKey || word === undefined) return words;
   const isFollowed = key?.variadic === true && next !== undefined && !next.startsWith("--");
   return words.with(place, dashedKey(word, isFollowed));
-}
-
-/** The options of other programs that people try, each with ours. */
-const OUR_OPTIONS: readonly (readonly [RegExp, string])[] = [
-  [/^(--(url|uri|host|hostname|port|server|endpoint|endpoint-url|address|addr)|-u)$/, "--node"],
-  [/^--(token|password|pass|auth)$/, "--token-file"],
-  [/^--(level|quorum|cl)$/, "--consistency"],
-  [/^--(ex|expire|expires)$/, "--ttl"],
-];
-
-/** Adds its remedy to the message about an unknown option. */
-function withOptionRemedy(command: Command, message: string): string {
-  const [, given] = /^error: unknown option '([^='\n]*)/.exec(message) ?? [];
-  if (given === undefined) return message;
-  const ours = OUR_OPTIONS.find(([others]) => others.test(given))?.[1];
-  const option = ours && command.options.find(({ long }) => long === ours);
-  // What follows an `=` is left out, because it may be a token.
-  if (option) return `error: unknown option '${given}'\n(Did you mean ${option.flags}?)\n`;
-  if (message.includes("Did you mean")) return message;
-  return `${message}(an argument that begins with a dash goes after --, such as: murmur get users -- -x)\n`;
-}
-
-/** Lets every command explain its unknown options. */
-export function withOptionRemedies(command: Command): void {
-  command.configureOutput({ outputError: (message, write) => write(visible(withOptionRemedy(command, message))) });
-  for (const each of command.commands) withOptionRemedies(each);
 }

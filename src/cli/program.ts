@@ -22,15 +22,7 @@ import { addLayoutCommands } from "./layout/declare.js";
 import { addLockCommand } from "./lock/declare.js";
 import { addMaintenanceCommands } from "./maintenance/declare.js";
 import { addMonitoringCommands } from "./monitoring/declare.js";
-import {
-  declare,
-  examples,
-  type OnExit,
-  withCaOption,
-  withDashedKey,
-  withOptionRemedies,
-  withTokenOption,
-} from "./options.js";
+import { declare, examples, type OnExit, withCaOption, withDashedKey, withTokenOption } from "./options.js";
 import { print, printJson, say, sayFailure } from "./output/terminal.js";
 import { addLessonCommand } from "./playground/declare.js";
 import { addRunCommands } from "./run/declare.js";
@@ -40,6 +32,7 @@ import { addSimulateCommand } from "./simulate/declare.js";
 import { addStoreCommands } from "./stores/declare.js";
 import { addTokenCommands } from "./token/declare.js";
 import { addTransactCommand } from "./transact/declare.js";
+import { withRemedies } from "./unknown-words.js";
 
 /** The families of commands under their headings, in the order of `murmur --help`. The three main uses come first. */
 const FAMILIES = {
@@ -149,7 +142,7 @@ export function buildProgram(outcome: Outcome, prepare?: Prepare): Command {
   program.helpCommand("help [command]", "show the examples and options of a command");
   withTokenOption(program);
   withCaOption(program);
-  withOptionRemedies(program);
+  withRemedies(program);
   return program;
 }
 

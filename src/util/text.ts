@@ -44,6 +44,12 @@ export function durationText(durationMs: number): string {
   return `${durationMs / unitMs}${unit}`;
 }
 
+/** For people, writes a duration of several whole days in days: `2880h` becomes `120d`. Other texts stay. */
+export function inDays(text: string): string {
+  const hours = Number(/^(\d+)h$/.exec(text)?.[1]);
+  return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : text;
+}
+
 /**
  * The candidate that a misspelt `name` probably means, for an error message to suggest. Returns undefined if none is
  * similar enough.

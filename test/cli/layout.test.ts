@@ -287,6 +287,10 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
     /layout set --replication 2 --bucket orders/,
   );
   assert.match(await run("bucket create orders --type set --read ONE"), /^1 .*differs in consistency/);
+  assert.match(
+    await run("bucket create other --replication 1"),
+    /^1 .*can only share one that is in use: create other with the replication 3, or .*layout set --replication 1/,
+  );
   assert.match(await run("bucket create other --type sett"), /^2 .*did you mean set\?/);
   assert.match(await run("bucket create other --type set --ttl 1s"), /^2 .*expected a bucket of type register/);
   log.stores.set("n3", { buckets: ["users"] });

@@ -2,7 +2,7 @@
  * `murmur bucket list`: the buckets, their settings, and where each setting comes from.
  */
 import type { BucketReport, BucketsReport, SettingReport } from "../../api/reports/bucket-reports.js";
-import { nearestName } from "../../util/text.js";
+import { inDays, nearestName } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import { openClusterLog } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
@@ -20,7 +20,7 @@ const ORIGINS: Readonly<Record<SettingReport["origin"], string>> = {
 };
 
 export function originText({ origin, insteadOf }: SettingReport): string {
-  return insteadOf === undefined ? ORIGINS[origin] : `${ORIGINS[origin]}, instead of ${insteadOf}`;
+  return insteadOf === undefined ? ORIGINS[origin] : `${ORIGINS[origin]}, instead of ${inDays(insteadOf)}`;
 }
 
 export async function listBuckets(name: string | undefined, options: ClusterOptions): Promise<ExitCode> {
@@ -31,7 +31,11 @@ export async function listBuckets(name: string | undefined, options: ClusterOpti
   if (options.json) printJson(one === undefined ? report : { ...report, buckets: [one] });
   else if (one === undefined) printAll(report);
   else {
-    const rows = Object.entries(one.settings).map(([key, each]) => [key, visible(each.value), originText(each)]);
+    const rows = Object.entries(one.settings).map(([key, each]) => [
+      key,
+      visible(inDays(each.value)),
+      originText(each),
+    ]);
     print(table([["setting", "value", "origin"], ...rows]));
   }
   return EXIT.ok;
@@ -49,7 +53,8 @@ function bucketNamed(name: string, { buckets, defaults, complete }: BucketsRepor
 }
 
 function printAll({ buckets, defaults, complete }: BucketsReport): void {
-  const cellOf = ({ value, origin }: SettingReport) => visible(origin === "default" ? value : `${value} (${origin})`);
+  const cellOf = ({ value, origin }: SettingReport) =>
+    visible(inDays(value) + (origin === "default" ? "" : ` (${origin})`));
   const rows = [...buckets, { bucket: "(all others)", settings: defaults }].map(({ bucket, settings }) => {
     const others = Object.entries(settings)
       .filter(([key, { origin }]) => !COLUMNS.includes(key) && (key !== "hedgeBudget" || origin !== "default"))

@@ -5,6 +5,7 @@
 import type { ChangedBucket } from "../../api/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../api/reports/layout-reports.js";
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
+import { inDays } from "../../util/text.js";
 import { type AskClusterLog, dropQueryFor, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type ClusterOptions, type ClusterRequest, subjectOfFailure } from "../connection/cluster.js";
@@ -76,7 +77,7 @@ function saySettings({ bucket, settings, changed }: ChangedBucket, names: readon
   for (const name of names) {
     const setting = settings[name];
     if (setting !== undefined)
-      say(`${bucket} has ${name} ${setting.value} ${changed ? "now" : "already"} (${originText(setting)})`);
+      say(`${bucket} has ${name} ${inDays(setting.value)} ${changed ? "now" : "already"} (${originText(setting)})`);
   }
   if (changed && names.includes("ttl")) say("a ttl is for later writes: stored values keep the expiry that they have");
 }

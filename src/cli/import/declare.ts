@@ -19,7 +19,7 @@ const TABLE = () =>
     "in place of --bucket: a table of DynamoDB's API; the file may be the folder of DynamoDB's export",
   ).conflicts([
     ...["bucket", "key", "keySeparator", "value", "sort", "encoding", "columns", "headerLine", "types", "decimal"],
-    ...["from", "null", "skip", "nest", "ttl", "consistency", "resume", "state"],
+    ...["padSort", "from", "null", "skip", "nest", "ttl", "consistency", "resume", "state"],
   ]);
 
 export function addImportCommand(program: Command, onExit: OnExit): void {
@@ -44,6 +44,10 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--key-separator <text>", "what stands between the fields of a key", ":")
     .option("--value <field>", "the field that is the value (default: the whole record)")
     .option("--sort <field>", "in a row bucket: the field that is the sort key")
+    .option(
+      "--pad-sort <digits>",
+      "with --sort: pad its numbers with zeros to so many digits, so that 9 comes before 10",
+    )
     .addOption(
       new Option("--from <writer>", "what wrote the file, whose escapes and nulls are then read").choices(
         Object.keys(DIALECTS),

@@ -27,6 +27,7 @@ import { parseTypes } from "./column-types.js";
 import { refuseIfDropped } from "./dropped-bucket.js";
 import { Forecast } from "./forecast.js";
 import { checkedForOldNodes } from "./lasting-values.js";
+import { PAD_DIGITS_MAX, padded, refuseTooWide, SortOrder } from "./numeric-sort.js";
 import {
   type Checkpoint,
   expectCheckpointOrNothing,
@@ -202,6 +203,7 @@ interface ImportOptions extends ClusterOptions {
   readonly key?: readonly string[];
   readonly keySeparator: string;
   readonly sort?: string;
+  readonly padSort?: string;
   readonly value?: string;
   readonly from?: string;
   readonly encoding?: string;
@@ -256,7 +258,9 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const hasTtl = ttlMs !== undefined;
   const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, rowJson }).records);
   const keepsExpiry = hasTtl && options.ttl === undefined;
-  const records = keepsExpiry ? await checkedForOldNodes(read, readAgain, cluster, options.bucket) : read;
+  const unpadded = keepsExpiry ? await checkedForOldNodes(read, readAgain, cluster, options.bucket) : read;
+  const sortOrder = new SortOrder(options.decimal);
+  const records = await withSortKeys(unpadded, readAgain, sortOrder, options);
   say(`${source.name}: ${form}`);
   for (const notice of notices) say(notice);
   if (!options.resume && statePath !== undefined && existsSync(statePath)) {
@@ -285,9 +289,28 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     return await runImport({ plan, forecast, records, identity, statePath, found, cluster, level, options });
   } finally {
     measuring.abort();
-    for (const notice of [lateNotices?.() ?? [], suspicions?.notices() ?? [], backslashes.notices()].flat())
-      say(notice);
+    const late = [lateNotices?.() ?? [], suspicions?.notices() ?? [], backslashes.notices(), sortOrder.notices()];
+    for (const notice of late.flat()) say(notice);
   }
+}
+
+/** Pads the sort keys, or else shows them to `order`. Those of an export, which has no `--sort`, are left alone. */
+async function withSortKeys(
+  records: AsyncIterable<ImportRecord>,
+  readAgain: (() => Promise<AsyncIterable<ImportRecord>>) | undefined,
+  order: SortOrder,
+  options: ImportOptions,
+): Promise<AsyncIterable<ImportRecord>> {
+  const digits = padDigitsOf(options);
+  if (digits === undefined) return options.sort === undefined ? records : order.watching(records);
+  if (readAgain !== undefined) await refuseTooWide(await readAgain(), digits, options.decimal);
+  return padded(records, digits, options.decimal);
+}
+
+function padDigitsOf({ sort, padSort }: ImportOptions): number | undefined {
+  if (padSort === undefined) return undefined;
+  if (sort === undefined) throw usage("--pad-sort goes with --sort FIELD, which names the numbers to pad");
+  return countOf("--pad-sort", padSort, PAD_DIGITS_MAX);
 }
 
 interface Preparation {
@@ -435,10 +458,11 @@ function identityOf(file: string, options: ImportOptions): Omit<ImportIdentity, 
   // Without the later options the shape is that of earlier releases, whose checkpoints stay valid.
   const later = [options.null, options.skip, options.nest, options.ttl, ...(options.from ? [options.from] : [])];
   const typing = [...(types === undefined ? [] : [types, decimal]), ...(later.some(Boolean) ? later : [])];
+  const padding = options.padSort === undefined ? [] : [{ padSort: padDigitsOf(options), decimal }];
   return {
     bucket: options.bucket,
     keyField: (options.key ?? []).join(" "),
-    shape: JSON.stringify([keySeparator, sort, value, columns, headerLine, encoding, ...typing]),
+    shape: JSON.stringify([keySeparator, sort, value, columns, headerLine, encoding, ...typing, ...padding]),
     fileBytes: size,
     fileChangedMs: Math.floor(mtimeMs),
   };

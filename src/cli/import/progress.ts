@@ -151,7 +151,7 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
   bucket: "it is for another bucket",
   keyField: "it has another --key",
   shape:
-    "it has another --from, --key-separator, --sort, --value, --columns, --header-line, --encoding, --types, --decimal, --null, --skip, --nest or --ttl",
+    "it has another --from, --key-separator, --sort, --pad-sort, --value, --columns, --header-line, --encoding, --types, --decimal, --null, --skip, --nest or --ttl",
   fileBytes: "the file has changed since then",
   fileChangedMs: "the file has changed since then",
 };

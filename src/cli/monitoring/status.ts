@@ -10,7 +10,7 @@ import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/survey/verdict.js";
 import { authority } from "../../util/network.js";
-import { durationText } from "../../util/text.js";
+import { durationText, inDays } from "../../util/text.js";
 import { replicaCountsText } from "../../util/words.js";
 import {
   askJson,
@@ -108,14 +108,16 @@ function printBuckets({ self, buckets }: ClusterStatus, started: readonly Settin
     bucket,
     writes === undefined ? type : `${type}, ${writes}`,
     replicaCountsText(replication),
-    ...(hasTtl ? [ttlMs === undefined ? NO_TTL : durationText(ttlMs)] : []),
+    ...(hasTtl ? [ttlMs === undefined ? NO_TTL : inDays(durationText(ttlMs))] : []),
   ]);
   print(`\n${table([["bucket", "type", "replication", ...(hasTtl ? ["ttl"] : [])], ...rows])}`);
   const inFile = started.find(({ node }) => node === self)?.file.buckets ?? {};
   for (const { bucket, overrides } of buckets) {
     if (overrides === undefined) continue;
     const hidden = Object.hasOwn(inFile, bucket) ? "the cluster file" : "its first settings";
-    const texts = overrides.map(({ setting, value, insteadOf }) => `${setting} ${value} instead of ${insteadOf}`);
+    const texts = overrides.map(
+      ({ setting, value, insteadOf }) => `${setting} ${inDays(value)} instead of ${inDays(insteadOf)}`,
+    );
     print(
       visible(
         asTyped(

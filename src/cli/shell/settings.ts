@@ -2,8 +2,9 @@
  * What holds for all commands of a shell. Each setting is the default of the option with the same name.
  */
 import type { Command, Option } from "commander";
-import { parseHedgePolicy } from "../../core/config/hedge-policy.js";
+import { hedgeRemedy, parseHedgePolicy } from "../../core/config/hedge-policy.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
+import { foreignLevelRemedy } from "../../util/foreign-settings.js";
 import { usage } from "../exit.js";
 import { say } from "../output/terminal.js";
 
@@ -39,16 +40,17 @@ export function isSetting(name: string): name is SettingName {
 /** The value of a setting. It is undefined if queries are left as they are. */
 export function parseSetting(name: SettingName, text: string): Settings[SettingName] {
   const [lower, upper] = [text.toLowerCase(), text.toUpperCase()];
-  const wrong = (expected: string) => usage(`${name}: expected ${expected}, found ${JSON.stringify(text)}`);
+  const wrong = (expected: string, remedy?: string) =>
+    usage(`${name}: expected ${expected}, found ${JSON.stringify(text)}${remedy ? `; ${remedy}` : ""}`);
   if (lower === "default") return undefined;
   switch (name) {
     case "consistency":
       if (LEVELS.includes(upper) || /^[1-9]\d{0,2}$/.test(text)) return upper;
-      throw wrong(`${LEVELS.join(", ")}, a number or default`);
+      throw wrong(`${LEVELS.join(", ")}, a number or default`, foreignLevelRemedy(text));
     case "hedge":
       if (lower === "off") return "never";
       if (parseHedgePolicy(lower) !== undefined) return lower;
-      throw wrong("a policy such as p95, 10ms, tied or never, or default");
+      throw wrong("a policy such as p95, 10ms, tied or never, or default", hedgeRemedy(text));
     case "session":
     case "trace":
       if (lower === "on" || lower === "off") return lower === "on" || undefined;

@@ -3,6 +3,7 @@
  */
 
 import { checkBucket, checkFields, ttlOf } from "../checks/arguments.js";
+import { warnOnce } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
 import type { ClientDeps } from "../shared.js";
@@ -29,12 +30,27 @@ const FIXED = [
   "indexes",
 ] satisfies (keyof CreateBucketOptions)[];
 
+/**
+ * Whether a number of milliseconds is rather meant as seconds, which Cassandra and Redis count. People choose round
+ * times: 86400 is a day in seconds, and no round time in milliseconds.
+ */
+export function looksLikeSeconds(ttl: number): boolean {
+  if (!Number.isSafeInteger(ttl) || ttl <= 0) return false;
+  return ttl % 1000 !== 0 || (ttl % 3600 === 0 && ttl % 60_000 !== 0);
+}
+
 function changeableQuery({ name }: AdminCall, { consistency, hedge, ttl, feed }: ChangeableSettings): Query {
   const levels = typeof consistency === "object" ? consistency : { read: consistency, write: consistency };
   const hedging = typeof hedge === "object" ? hedge : { after: hedge };
   checkFields(`${name}: consistency`, levels, ["read", "write"], "option");
   checkFields(`${name}: hedge`, hedging, ["after", "budgetPercent"], "option");
   checkFlag(`${name}: feed`, feed);
+  if (typeof ttl === "number" && looksLikeSeconds(ttl)) {
+    warnOnce(
+      `${name}: ttl counts milliseconds, so with ${ttl} each value expires after ${ttl / 1000} s`,
+      () => `; write '${ttl}s' if you mean seconds, or '${ttl}ms' to end this warning`,
+    );
+  }
   return { ...levels, hedge: hedging.after, hedgeBudget: hedging.budgetPercent, ttl: ttlOf(ttl) };
 }
 

@@ -20,8 +20,9 @@ import type {
   MurmurClientOptions,
   PutOptions,
 } from "../types/options.js";
-import { described, shown } from "../values/json.js";
+import { described, kindOf, shown } from "../values/json.js";
 import { warnOnce } from "./option-checks.js";
+import { foreignRemedy } from "./option-meanings.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 const KEY_BYTES_MAX = 1024;
@@ -37,7 +38,7 @@ export function checkBucket(name: string): void {
 
 export function checkKey(key: string, what = "key"): void {
   if (typeof key !== "string" || key === "")
-    throw badRequest(`a ${what} is a string that is not empty, not ${described(key)}`);
+    throw badRequest(`a ${what} is a string that is not empty, not ${described(key)}${textRemedy(key, what)}`);
   checkText(key, `the ${what}`);
   if (3 * key.length <= KEY_BYTES_MAX) return;
   const bytes = utf8(key).length;
@@ -45,8 +46,16 @@ export function checkKey(key: string, what = "key"): void {
 }
 
 export function checkText(text: string, what: string): void {
-  if (typeof text !== "string") throw badRequest(`${what} is a string, not ${shown(text)}`);
+  if (typeof text !== "string")
+    throw badRequest(`${what} is a string, not ${described(text)}${textRemedy(text, what)}`);
   if (LONE_SURROGATE.test(text)) throw badRequest(`${what} has half of a surrogate pair: it is not Unicode text`);
+}
+
+/** How a Date or a number becomes a string that keeps its order. */
+function textRemedy(given: unknown, what: string): string {
+  if (kindOf(Object(given)) === "Date") return "; give it as it is stored, such as by toISOString()";
+  const isSorted = typeof given === "number" && ["sort key", "from", "to"].includes(what);
+  return isSorted ? "; sort keys are compared as texts, so pad a number, as with String(n).padStart(10, '0')" : "";
 }
 
 /** `given` must be an object with only these names. An option that is undefined counts as absent; a field may mean something so. */
@@ -62,7 +71,8 @@ export function checkFields(
   for (const [name, value] of Object.entries(given)) {
     if (names.includes(name) || (value === undefined && noun === "option")) continue;
     const nearest = nearestName(name, names);
-    const remedy = nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`;
+    const foreign = noun === "option" ? foreignRemedy(name, names) : undefined;
+    const remedy = foreign ?? (nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`);
     throw badRequest(`${place}: unknown ${noun} ${JSON.stringify(name)}; ${remedy}`);
   }
 }
@@ -97,7 +107,8 @@ const HEDGE_MS_MAX = 24 * 3_600_000;
  * 0.2.0 end at such a delay, and the retries would end one after the other.
  */
 export function hedgeOf(hedge: string | undefined): string | undefined {
-  if (typeof hedge !== "string") return hedge;
+  // The node says which policy a switch means, but in a batch only if it gets a text.
+  if (typeof hedge !== "string") return typeof hedge === "boolean" ? String(hedge) : hedge;
   return hedge.replace(/[\w.]+/g, (term) => {
     if (/^p[5-9]\d\.\d$/.test(term)) return term.replace(".", "");
     return (parseDurationMs(term) ?? 0) > HEDGE_MS_MAX ? "24h" : portableDuration(term);

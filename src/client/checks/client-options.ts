@@ -26,6 +26,8 @@ export function constructorArgumentsOf(
 ): { options: MurmurClientOptions; world?: ClientWorld | undefined } {
   if (first === undefined || first === null)
     throw new TypeError(`MurmurClient takes a URL such as 'http://127.0.0.1:8101', or options, not ${first}`);
+  if (Array.isArray(first))
+    throw badRequest("MurmurClient takes a list of addresses as an option: { nodes: [URL, URL] }");
   const text = typeof first === "object" && "href" in first && !("nodes" in first) ? first.href : first;
   if (typeof text !== "string") {
     if (second !== undefined && !("nowMs" in Object(second)))

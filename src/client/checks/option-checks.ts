@@ -6,6 +6,7 @@
  */
 
 import { PASSED_OPTIONS } from "../../api/passed-options.js";
+import { foreignSetting } from "../../util/foreign-settings.js";
 import { nearestName } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 import { wrongType } from "../explanations/call-errors.js";
@@ -39,7 +40,7 @@ import type {
   SchemaOptions,
   UpdateOptions,
 } from "../types/options.js";
-import { type Meaning, meaningOf } from "./option-meanings.js";
+import { foreignRemedy, type Meaning, meaningOf } from "./option-meanings.js";
 
 /** The names of all options of a type. The compiler reports a missing or an unknown name. */
 type Names<Options> = Readonly<Record<keyof Options, unknown>>;
@@ -349,8 +350,11 @@ const NOTES: Readonly<Record<string, string>> = {
 function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined): string {
   const taken = OPTION_NAMES[call];
   if (name === "pageSize" && taken.has("limit")) return "limit is the size of a page, so give only that";
+  if (name === "fetchSize" && taken.has("limit")) return "did you mean limit? It is the size of a page.";
   if (name === "gt" && call === "range") return "did you mean after? It excludes its sort key, and from includes it.";
   if (meaning === undefined) {
+    const foreign = settingRemedy(call, name);
+    if (foreign !== undefined) return foreign;
     const nearest = nearestName(
       name,
       publicNamesOf(call).filter((each) => each.length > 1),
@@ -360,6 +364,13 @@ function remedyOf(call: MethodName, name: string, meaning: Meaning | undefined):
   const option = OUR_OPTIONS[meaning].find((each) => taken.has(each));
   if (option !== undefined) return `did you mean ${option}?${NOTES[option] ?? ""}`;
   return remedyWithoutOption(call, name, meaning);
+}
+
+/** A call on keys has one level, unlike a bucket. In a query, any name may be meant as a field. */
+function settingRemedy(call: MethodName, name: string): string | undefined {
+  const ours = foreignSetting(name)?.ours;
+  if (call === "find") return undefined;
+  return foreignRemedy(ours === "read" || ours === "write" ? "consistency" : name, publicNamesOf(call));
 }
 
 /** What to do instead, where a call has no option of this meaning. */

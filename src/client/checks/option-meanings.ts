@@ -4,6 +4,7 @@
  * option-checks.ts decides by this meaning whether the call may ignore the option.
  */
 
+import { foreignSetting, needlessText, OPTION_SPELLINGS } from "../../util/foreign-settings.js";
 import { editDistance } from "../../util/text.js";
 
 interface Rule {
@@ -36,11 +37,11 @@ function textOf(value: unknown): string {
 
 /** The first rule that has a name decides. */
 const RULES = [
-  ["level", { names: "consistency consistencylevel" }],
+  ["level", { names: OPTION_SPELLINGS.consistency }],
   ["level", { names: "level quorum cl", asks: isLevel }],
-  ["readLevel", { names: "r pr consistentread consistent readconsistency readconcern readlevel readquorum" }],
+  ["readLevel", { names: OPTION_SPELLINGS.read }],
   ["readLevel", { names: "read", asks: isLevel }],
-  ["writeLevel", { names: "w pw dw writeconsistency writeconcern writelevel writequorum" }],
+  ["writeLevel", { names: OPTION_SPELLINGS.write }],
   ["writeLevel", { names: "write", asks: isLevel }],
   ["absence", { names: "ifabsent ifnotexists ifnotexist ifnonematch ifmissing onlyifabsent notexists nx createonly" }],
   ["absence", { names: "overwrite replace", asks: isFalse }],
@@ -87,7 +88,7 @@ const RULES = [
   ["siblings", { names: "single merge" }],
   ["wait", { names: "waitms wait waittime acquiretimeout nowait ifavailable retrycount" }],
   ["wait", { names: "blocking", asks: isFalse }],
-  ["datacenter", { names: "datacenter localdatacenter localdc" }],
+  ["datacenter", { names: OPTION_SPELLINGS.datacenter }],
   ["setting", { names: "type cells writes replication", asks: (value) => !Array.isArray(value) }],
 ] as const satisfies readonly (readonly [string, Rule])[];
 
@@ -138,4 +139,19 @@ function isSlip(given: string, known: string): boolean {
 
 function sortedLetters(word: string): string {
   return [...word].sort().join("");
+}
+
+/** The remedy for an option that is Cassandra's or Riak's name for a setting. `names` are the options of the call. */
+export function foreignRemedy(name: string, names: readonly string[]): string | undefined {
+  const setting = foreignSetting(name);
+  if (setting === undefined) return undefined;
+  const { ours, value } = setting;
+  if (ours === undefined) return needlessText(setting);
+  if (ours === "ttl" && names.includes(ours)) return "did you mean ttl? It takes a duration such as '60s'.";
+  if (names.includes(ours)) return `did you mean ${ours}${value === undefined ? "" : `: '${value}'`}?`;
+  const isLevel = ours === "read" || ours === "write";
+  if (isLevel && names.includes("consistency")) return `did you mean consistency: { ${ours}: 'QUORUM' }?`;
+  if (ours === "buckets" && names.includes("nodes")) return "each call names its bucket, as in db.bucket(NAME)";
+  const isOfCreation = ours === "replication" || ours === "type" || ours === "writes";
+  return isOfCreation ? `that is the setting ${ours}, of db.createBucket(NAME, settings) and cluster.yaml` : undefined;
 }

@@ -30,6 +30,20 @@ export function parseHedgePolicy(text: string): HedgePolicy | undefined {
   return { kind: kind as "min" | "max", of: of as HedgePolicy[] };
 }
 
+/** Our spelling of a policy that is written as in Cassandra (`99p`, `99PERCENTILE`, `NONE`), or as a switch. */
+export function meantHedgePolicy(text: string): string | undefined {
+  const lower = text.toLowerCase();
+  if (/^(none|off|no|false)$/.test(lower)) return "never";
+  const ours = lower.replace(/\b(\d\d(?:\.\d\d??)??)(?:\.?0)?(?:p|percentile)\b/g, "p$1");
+  return parseHedgePolicy(ours) === undefined ? undefined : ours;
+}
+
+/** The remedy for a text that is no policy. */
+export function hedgeRemedy(text: string): string | undefined {
+  const meant = meantHedgePolicy(text);
+  return meant && `did you mean ${meant}?`;
+}
+
 /** The inverse of `parseHedgePolicy`. */
 export function hedgePolicyText(policy: HedgePolicy): string {
   switch (policy.kind) {

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { stringify } from "yaml";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { hedgePolicyText } from "../../core/config/hedge-policy.js";
-import { durationText } from "../../util/text.js";
+import { durationText, inDays } from "../../util/text.js";
 
 /**
  * The line of a cluster file that declares a created bucket, without the settings that it inherits. Such a line
@@ -22,7 +22,7 @@ export function declarationOf(name: string, bucket: BucketConfig, defaults: Buck
     replication: isDeepStrictEqual(replication, defaults.replication) ? undefined : replication,
     consistency: levels.length === 0 ? undefined : Object.fromEntries(levels.map((use) => [use, consistency[use]])),
     hedge: inherits?.includes("hedge") ? undefined : { after, budgetPercent: bucket.hedge.budgetPercent },
-    ttl: ttlMs === undefined ? undefined : durationText(ttlMs),
+    ttl: ttlMs === undefined ? undefined : inDays(durationText(ttlMs)),
     coalesce: coalesceMs === undefined ? undefined : durationText(coalesceMs),
     clientStamps: clientStamps || undefined,
   };

@@ -38,8 +38,9 @@ import { textOf } from "../../util/bytes.js";
 import { parseDurationMs } from "../../util/text.js";
 import { type DataFolder, dataFolder, fileNamed, homeOf } from "./data-home.js";
 import { checkRules, DEFAULT_DATACENTER, DEFAULT_LEVEL, type Draft, defaultBind, defaultReplication } from "./rules.js";
-import { type BucketShape, type ClusterShape, clusterShape, didYouMean, type KnownKeys, TEXTS } from "./schema.js";
+import { type BucketShape, type ClusterShape, clusterShape, type KnownKeys, TEXTS } from "./schema.js";
 import { typingSlip } from "./typing-slips.js";
+import { unknownKey } from "./unknown-keys.js";
 
 /** The keys and indexes from the top of the file to a value, such as `["nodes", 1, "http"]`. */
 export type Path = readonly (string | number)[];
@@ -293,14 +294,6 @@ function refuseIssue(file: YamlFile, issue: z.core.$ZodIssue): void {
   const known = issue.code === "custom" ? (issue.params as { known?: KnownKeys } | undefined)?.known : undefined;
   if (known === undefined) file.refuse(path, issue.message);
   else file.refuseKey(path, unknownKey(key, known));
-}
-
-function unknownKey(key: string, { names, planned }: KnownKeys): string {
-  if (planned.includes(key)) return `${key} is not built yet; remove the line`;
-  const nearest = didYouMean(key, names);
-  return nearest === undefined
-    ? `expected one of ${names.join(", ")}, found "${key}"; remove it`
-    : `expected a known key, found "${key}"; ${nearest}`;
 }
 
 /** Removes the wrong parts, so that the rules can check the rest. */

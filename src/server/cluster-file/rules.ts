@@ -12,6 +12,7 @@ import { LIMITS } from "../../core/config/limits.js";
 import { latticeNamed, ROW } from "../../core/crdt/registry.js";
 import { PLACEMENTS_MAX } from "../../core/ring/layout.js";
 import { replicationText } from "../../core/ring/ring.js";
+import { foreignSetting } from "../../util/foreign-settings.js";
 import { isLoopback } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import type { Path } from "./cluster-file.js";
@@ -169,7 +170,7 @@ function checkReplication(
     const size = sizes.get(datacenter);
     if (size === undefined) {
       const names = [...sizes.keys()];
-      const nearest = didYouMean(datacenter, names);
+      const nearest = quorumKeyRemedy(datacenter, replicas) ?? didYouMean(datacenter, names);
       const remedy = nearest === undefined ? "" : `; ${nearest}`;
       refuse(
         [...path, datacenter],
@@ -387,4 +388,13 @@ function checkLimits(limits: LimitsDraft, refuse: Refuse): void {
         `expected at most ${Math.floor(value / times)}, as ${larger} is ${value}, found ${limits[smaller]}; ${why}`,
       );
   }
+}
+
+/** The remedy for N, R or W in the map of a replication, whose keys are datacenters. */
+function quorumKeyRemedy(key: string, count: number): string | undefined {
+  const ours = foreignSetting(key)?.ours;
+  if (ours === "replication") return `write replication: ${count}`;
+  return ours === "read" || ours === "write"
+    ? `write consistency: { ${ours}: ${count} } beside replication`
+    : undefined;
 }

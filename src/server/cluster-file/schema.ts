@@ -8,10 +8,11 @@ import { isIP } from "node:net";
 import { z } from "zod";
 import type { BucketSettings, DynamoDbSettings, RedisSettings } from "../../core/config/bucket-settings.js";
 import type { Durability, Replication } from "../../core/config/cluster.js";
-import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
+import { HEDGE_EXPECTED, hedgeRemedy, meantHedgePolicy, parseHedgePolicy } from "../../core/config/hedge-policy.js";
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../../core/config/limits.js";
 import { BUILT_TYPES, CELL_TYPES } from "../../core/crdt/registry.js";
 import { PARTITIONS_MAX } from "../../core/ring/layout.js";
+import { foreignLevelRemedy, foreignSetting } from "../../util/foreign-settings.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { ourNameOfType } from "./type-names.js";
 
@@ -25,7 +26,6 @@ export const NAME_EXPECTED = "1 to 64 characters out of A-Z a-z 0-9 _ . -, not d
 /** The keys of a section, for the message about an unknown one. */
 export interface KnownKeys {
   readonly names: readonly string[];
-  readonly planned: readonly string[];
 }
 
 /** A value as it is quoted in messages: short, and never a whole section. */
@@ -55,11 +55,17 @@ function leaf<Type>(
   });
 }
 
-/** The schema of a map with these keys and no others. */
-function section<Shape extends z.ZodRawShape>(expected: string, shape: Shape, planned: readonly string[] = []) {
-  const known: KnownKeys = { names: Object.keys(shape), planned };
+/** The schema of a map with these keys and no others. `remedyOf` may give advice about a value that is no map. */
+function section<Shape extends z.ZodRawShape>(
+  expected: string,
+  shape: Shape,
+  remedyOf?: (value: unknown) => string | undefined,
+) {
+  const known: KnownKeys = { names: Object.keys(shape) };
   const others = z.custom<unknown>(() => false, { params: { known } });
-  const whole = z.object(shape, { error: ({ input }) => expectation(expected, input) }).catchall(others);
+  const whole = z
+    .object(shape, { error: ({ input }) => expectation(expected, input, remedyOf?.(input)) })
+    .catchall(others);
   return whole as unknown as z.ZodObject<Shape>;
 }
 
@@ -110,8 +116,18 @@ const host = leaf<string>(HOST, (value) => typeof value === "string" && isHost(v
 const REPLICATION = "a number of replicas, or a map such as { dc1: 3 }";
 const replication = z.union(
   [leaf<number>("", integer(1, 1000)), z.record(z.string(), leaf<number>("", integer(1, 1000)))],
-  { error: ({ input }) => expectation(REPLICATION, input) },
+  { error: ({ input }) => expectation(REPLICATION, input, strategyRemedy(input)) },
 ) as z.ZodType<Replication>;
+
+/** The remedy for the replication of a Cassandra keyspace, which names a strategy beside its numbers. */
+function strategyRemedy(value: unknown): string | undefined {
+  const { class: strategy, ...counts } = Object(value);
+  if (strategy === undefined) return undefined;
+  const entries = Object.entries(counts);
+  const factor = entries.find(([key]) => foreignSetting(key)?.ours === "replication");
+  const ours = factor?.[1] ?? (entries.length === 0 ? 3 : `{ ${entries.map((each) => each.join(": ")).join(", ")} }`);
+  return `it needs no class: write replication: ${ours}`;
+}
 
 /** A consistency level as in the file: a name in upper or lower case, or a number. */
 export type LevelWritten = string | number;
@@ -126,7 +142,7 @@ function level(use: "read" | "write") {
     (value) => {
       if (typeof value !== "string") return undefined;
       if (value.toUpperCase() === "ANY") return "ANY is for writes only; use ONE";
-      return expectation(expected, value, didYouMean(value, names));
+      return expectation(expected, value, foreignLevelRemedy(value) ?? didYouMean(value, names));
     },
   );
 }
@@ -147,27 +163,44 @@ const typeAmong = (types: readonly string[]) => {
   );
 };
 
-function duration(expected: string) {
-  return leaf<string>(expected, (value) => typeof value === "string" && (parseDurationMs(value) ?? 0) > 0);
+function duration(expected: string, sentence?: (value: unknown) => string | undefined) {
+  return leaf<string>(expected, (value) => typeof value === "string" && (parseDurationMs(value) ?? 0) > 0, sentence);
 }
 
-const ttl = duration("a duration such as 500ms, 60s, 5m or 2h");
+const TTL = "a duration such as 500ms, 60s, 5m or 2h";
+const ttl = duration(TTL, (value) =>
+  /^[1-9]\d*$/.test(String(value)) ? expectation(TTL, value, `if these are seconds, write ${value}s`) : undefined,
+);
 
 const HEDGE = 'a map such as { after: "max(p95,2ms)", budgetPercent: 10 }';
-const hedge = section(HEDGE, {
-  after: leaf<string>(HEDGE_EXPECTED, (value) => typeof value === "string" && parseHedgePolicy(value) !== undefined)
-    .optional()
-    .describe(
-      "When a hedged read asks one more replica. `p999` means `p99.9`, and the highest is `p99.99`. Default: " +
-        "`max(p95,2ms)`.",
-    ),
-  budgetPercent: leaf<number>(
-    "percent from 0 to 100",
-    (value) => typeof value === "number" && value >= 0 && value <= 100,
-  )
-    .optional()
-    .describe("How many additional requests hedging may send, in percent of the reads. Default: 10."),
-}).nullish();
+const hedge = section(
+  HEDGE,
+  {
+    after: leaf<string>(
+      HEDGE_EXPECTED,
+      (value) => typeof value === "string" && parseHedgePolicy(value) !== undefined,
+      (value) => expectation(HEDGE_EXPECTED, value, hedgeRemedy(String(value))),
+    )
+      .optional()
+      .describe(
+        "When a hedged read asks one more replica. `p999` means `p99.9`, and the highest is `p99.99`. Default: " +
+          "`max(p95,2ms)`.",
+      ),
+    budgetPercent: leaf<number>(
+      "percent from 0 to 100",
+      (value) => typeof value === "number" && value >= 0 && value <= 100,
+    )
+      .optional()
+      .describe("How many additional requests hedging may send, in percent of the reads. Default: 10."),
+  },
+  barePolicyRemedy,
+).nullish();
+
+/** The remedy for a policy that stands in the place of the map. */
+function barePolicyRemedy(value: unknown): string | undefined {
+  const policy = meantHedgePolicy(String(value));
+  return policy && `write hedge: { after: ${policy.includes(",") ? `"${policy}"` : policy} }`;
+}
 
 const indexes = z.record(z.string(), list("a list of fields such as [customer.id, -createdAt]", text("a field")), {
   error: ({ input }) => expectation("a map of indexes by name, such as { byEmail: [email] }", input),
@@ -441,6 +474,20 @@ export const clusterShape = section("a map with at least cluster and nodes", {
   dynamodb,
   archive,
 });
+
+/** The sections of the file, each with the words that say where it is. */
+export const SECTIONS: readonly (readonly [place: string, keys: object])[] = [
+  ["at the top of the file", clusterShape.shape],
+  ["in each entry of nodes", node.shape],
+  ["in a bucket under buckets", bucket.unwrap().unwrap().shape],
+  ["under hedge", hedge.unwrap().unwrap().shape],
+  ["under limits", limits],
+  ["under security", security.unwrap().unwrap().shape],
+  ["under security.tls", security.unwrap().unwrap().shape.tls.unwrap().shape],
+  ["under redis", redis.unwrap().unwrap().shape],
+  ["under dynamodb", dynamodb.unwrap().unwrap().shape],
+  ["under archive", archive.unwrap().unwrap().shape],
+];
 
 /** The paths of values that are always texts, even if they look like numbers. */
 export const TEXTS =

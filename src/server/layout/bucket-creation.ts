@@ -9,6 +9,7 @@ import type { BucketConfig } from "../../core/config/cluster.js";
 import { isMade } from "../../core/node/bucket-definitions.js";
 import { needsDefinition } from "../../core/ring/generations.js";
 import { replicationText } from "../../core/ring/ring.js";
+import { inDays } from "../../util/text.js";
 import { declarationOf } from "../cluster-file/bucket-declaration.js";
 import type { Edge } from "../edge/edge.js";
 import { featuresIn } from "./altering.js";
@@ -109,6 +110,6 @@ function flagsFor(present: BucketConfig, wanted: BucketConfig): string {
   return CHANGEABLE.flatMap((name) => {
     const text = settingText(changeableOf({ ...wanted, hedge }), name);
     if (text === settingText(changeableOf(present), name)) return [];
-    return `--${name === "hedgeBudget" ? "hedge-budget" : name} ${text.includes("(") ? `'${text}'` : text}`;
+    return `--${name === "hedgeBudget" ? "hedge-budget" : name} ${text.includes("(") ? `'${text}'` : inDays(text)}`;
   }).join(" ");
 }

@@ -81,7 +81,7 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
   [
     "buckets: { 'a b': { hedge: never } }",
     `6:12: buckets.a b: expected a bucket name of ${NAME}, found "a b"`,
-    '6:28: buckets.a b.hedge: expected a map such as { after: "max(p95,2ms)", budgetPercent: 10 }, found "never"',
+    '6:28: buckets.a b.hedge: expected a map such as { after: "max(p95,2ms)", budgetPercent: 10 }, found "never"; write hedge: { after: never }',
   ],
   ["buckets: { ..: { type: register } }", `6:12: buckets...: expected a bucket name of ${NAME}, found ".."`],
   [
@@ -118,7 +118,7 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
   ],
   [
     "buckets: { a: { ttl: 60 }, b: { ttl: 0s }, c: users }",
-    "6:22: buckets.a.ttl: expected a duration such as 500ms, 60s, 5m or 2h, found 60",
+    "6:22: buckets.a.ttl: expected a duration such as 500ms, 60s, 5m or 2h, found 60; if these are seconds, write 60s",
     '6:38: buckets.b.ttl: expected a duration such as 500ms, 60s, 5m or 2h, found "0s"',
     '6:47: buckets.c: expected a map such as { type: register }, found "users"',
   ],
