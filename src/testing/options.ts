@@ -18,6 +18,7 @@ import type {
 import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
 import { loadClusterFile } from "../server/cluster-file/cluster-file.js";
+import { foreignSetting } from "../util/foreign-settings.js";
 import { isObject } from "../util/json-value.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";
 import type { TokenRoles } from "./tokens.js";
@@ -114,7 +115,9 @@ function expect(name: string, value: unknown, [expected, isMet]: Rule): void {
 
 function unknown(name: string): string {
   const names = Object.keys(OPTIONS);
-  const nearest = nearestName(name, names);
+  const ours = foreignSetting(name)?.ours;
+  const meant = ours === "read" || ours === "write" ? "consistency" : ours;
+  const nearest = names.find((each) => each === meant) ?? nearestName(name, names);
   const remedy = nearest === undefined ? `one of ${names.join(", ")}` : "a known option";
   const hint = nearest === undefined ? "remove it" : `did you mean ${nearest}?`;
   return `${name}: expected ${remedy}, found "${name}"; ${hint}`;

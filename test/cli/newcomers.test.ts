@@ -5,6 +5,7 @@ import { looksLikeSeconds } from "../../src/client/admin/buckets.js";
 import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { meantHedgePolicy } from "../../src/core/config/hedge-policy.js";
+import { startCluster } from "../../src/testing/start.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { murmur } from "./harness.js";
 
@@ -77,6 +78,11 @@ test("the client points to our names, and goes on ignoring what it has ignored",
   assert.throws(() => new MurmurClient([node.url] as never), /as an option: \{ nodes:/);
   const connect = () => new MurmurClient(node.url, { keyspace: "shop" } as object).close();
   assert.match(await warningsOf(context, connect), /does nothing; each call names its bucket/);
+});
+
+test("the options of a test cluster point to ours", async () => {
+  await assert.rejects(startCluster({ replicationFactor: 1 } as object), /did you mean replication\?/);
+  await assert.rejects(startCluster({ vnodes: 8 } as object), /did you mean partitions\?/);
 });
 
 test("a bucket's ttl that looks like seconds gets a warning, and stays milliseconds", async (context) => {
