@@ -67,6 +67,7 @@ import { Drain } from "./requests/drain.js";
 import { OverloadErrors } from "./requests/overload-errors.js";
 import { PageTimes } from "./requests/page-times.js";
 import { PlainGets } from "./requests/plain-gets.js";
+import { hasFewerRetries, refusedCallsOf } from "./requests/refused-calls.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
 import type { ClientDeps } from "./shared.js";
@@ -313,6 +314,8 @@ export class MurmurClient {
       learner: new RingLearner(knownNodes, limits, world, clock),
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
+      // The commands of the CLI retry by rules of their own, and must be able to stop between two calls.
+      refusedCalls: headersFor !== undefined || hasFewerRetries(limits) ? undefined : refusedCallsOf(world),
       pageTimes: new PageTimes(limits),
       stats: { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 },
       plainGets: new PlainGets(world),

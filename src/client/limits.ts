@@ -33,7 +33,10 @@ export const CLIENT_LIMITS = {
   /** The largest response. It has room for the largest value of a node. */
   answerBytesMax: 64 * MIB,
 
-  /** The most requests that are sent for one call. */
+  /**
+   * The most requests that are sent for one call. A call that is refused as `overloaded` goes on until its timeout, unless
+   * you lower this limit, `retryPercent` or `retryTokensMax`.
+   */
   attemptsMax: 8,
   /** The first wait before a retry is a random part of this. The bound doubles with each retry. */
   backoffMs: 10,

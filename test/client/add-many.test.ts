@@ -170,12 +170,12 @@ test("with return: minimal, the results of a batch have no contexts", async () =
   for (const node of cluster.nodes) {
     node.instead = ({ body }, response) => {
       assert.equal(JSON.parse(String(body)).return, "minimal");
-      reply(response, 200, { results: [{ status: 204 }, { status: 503, code: "overloaded", detail: "busy" }] });
+      reply(response, 200, { results: [{ status: 204 }, { status: 503, code: "failed", detail: "busy" }] });
       return true;
     };
   }
   const write = { bucket: "hits", key: "a", op: { add: 1 } };
   const { writes } = await db.batch({ writes: [write, write], return: "minimal" });
   assert.deepEqual(writes[0], { ok: true, context: "" });
-  assert.ok(writes[1]?.ok === false && writes[1].error.code === "overloaded");
+  assert.ok(writes[1]?.ok === false && writes[1].error.code === "failed");
 });

@@ -94,7 +94,7 @@ test("a call may wait for busy nodes many times without a warning of a memory le
   const onWarning = () => warnings++;
   process.on("warning", onWarning);
   let isOver = false;
-  const refused = assert.rejects(batch(60_000), { code: "overloaded" }).finally(() => (isOver = true));
+  const refused = assert.rejects(batch(15_500), { code: "overloaded" }).finally(() => (isOver = true));
   await eventually(() => {
     if (world.timers.includes(1000)) world.pass(1000);
     return isOver;

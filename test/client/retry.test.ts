@@ -14,6 +14,7 @@ import {
   causeOf,
   type FailedAttempt,
   isClusterAway,
+  isShortOfRoom,
   keepsEarlierError,
   nextAction,
   type Prospects,
@@ -161,6 +162,19 @@ test("the cluster is away from when no node is up until one serves", () => {
   ];
   for (const [failure, wasAway, isAnyNodeUp, isAway] of table)
     assert.equal(isClusterAway({ ...PUT, failure }, wasAway, isAnyNodeUp), isAway, `${failure.code} ${wasAway}`);
+});
+
+test("a call is short of room from a refusal as overloaded until a node says something else", () => {
+  const table: [AttemptFailure, wasShort: boolean, isShort: boolean][] = [
+    [ofNode(503, "overloaded"), false, true],
+    [ofNode(503, "overloaded", true), true, false],
+    [ofNode(503, "draining"), true, true],
+    [ofNode(503, "draining"), false, false],
+    [ofNode(504, "timeout"), true, false],
+    [ofProxy(503), true, false],
+  ];
+  for (const [failure, wasShort, isShort] of table)
+    assert.equal(isShortOfRoom({ ...PUT, failure }, wasShort), isShort, `${failure.code} ${wasShort}`);
 });
 
 test("a write is repeated after a silence of a quarter of its timeout, but not within 250 ms", () => {

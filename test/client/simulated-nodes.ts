@@ -41,7 +41,8 @@ export class Scene {
   headers: Record<string, string> = {};
   padding = "";
   /** Carries a request in place of the simulated connections, unless it returns undefined. */
-  carry: (asked: Asked, request: Partial<HttpRequest>, onArrived: () => void) => Sent | undefined = () => undefined;
+  carry: (asked: Asked, request: Partial<HttpRequest>, onArrived: () => void, done: Done) => Sent | undefined = () =>
+    undefined;
   private readonly ids: string[];
   private calls = 0;
 
@@ -119,7 +120,7 @@ export class Scene {
     const headers = { "murmur-context": "AQ", "content-type": "application/json", ...this.headers };
     const distanceMs = this.layout[this.ids.indexOf(node)] === "w" ? FAR_MS : 0;
     const onArrived = () => done(ordinaryResponse(200, headers, Buffer.from(JSON.stringify(json))));
-    const carried = facts === undefined ? this.carry(asked, request, onArrived) : undefined;
+    const carried = facts === undefined ? this.carry(asked, request, onArrived, done) : undefined;
     if (carried !== undefined) return carried;
     const cancel = this.world.after(USUAL_MS + distanceMs + (facts ? 0 : this.delayOf(asked)), onArrived);
     const destroy = () => {

@@ -8,7 +8,8 @@ import { badRequest, MurmurError } from "../errors.js";
 import { askAny, countdown, type JsonCall } from "../requests/cluster-call.js";
 import { isPatient } from "../requests/operation.js";
 import type { PlainBucket } from "../requests/plain-gets.js";
-import { isTransient } from "../requests/retry.js";
+import { backOffItems } from "../requests/refused-items.js";
+import { isOverload, isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import { checkedKeys } from "../transactions/items.js";
 import type { BatchOptions, BatchRead, BatchReadResult } from "../types/batch-types.js";
@@ -61,7 +62,9 @@ async function readInBatches<Value>(
   const results = new Array<GetManyResult<Value>>(addresses.length);
   const unread = [...addresses.keys()];
   let itemsMax = Number.POSITIVE_INFINITY;
+  let retries = 0;
   while (unread.length > 0) {
+    let refusal: MurmurError | undefined;
     const part = unread.splice(0, Math.min(itemsMax, shared.nodeLimits.batchItems));
     const reads = part.map((index) => addresses[index] as BatchRead);
     const responses = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(options));
@@ -73,15 +76,22 @@ async function readInBatches<Value>(
       } else if (response.error.code === "too-large" && part.length > 1) {
         unread.push(index);
         itemsMax = Math.ceil(part.length / 2);
+      } else if (isOverload(response.error)) {
+        unread.push(index);
+        refusal = response.error;
       } else {
         throw response.error;
       }
     }
+    if (refusal !== undefined && !(await backOffItems(shared, retries++, leftMs(), options))) throw refusal;
   }
   return results;
 }
 
-/** Unlike a caller's batch, this one is retried if a single read fails, as a `get` would be. */
+/**
+ * Unlike a caller's batch, this one is retried if a single read fails, as a `get` would be. But an overloaded node that
+ * has served some of the reads does not get these again.
+ */
 async function readBatch(
   shared: ClientDeps,
   options: BatchOptions & { readonly reads: readonly BatchRead[] },
@@ -91,7 +101,9 @@ async function readBatch(
   let results: readonly BatchReadResult[] = [];
   const refusalIn: JsonCall["refusalIn"] = (response) => {
     results = batch.resultOf(response).reads;
-    const error = results.flatMap((each) => (each.ok ? [] : each.error)).find(isTransient);
+    const errors = results.flatMap((each) => (each.ok ? [] : each.error)).filter(isTransient);
+    const keepsResults = shared.refusedCalls !== undefined && results.some(({ ok }) => ok);
+    const error = errors.find((each) => !isOverload(each)) ?? (keepsResults ? undefined : errors[0]);
     return error && { ...error, retryAfterMs: undefined };
   };
   try {

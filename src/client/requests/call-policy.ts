@@ -9,6 +9,7 @@
 import type { Work } from "../connection/node-lag.js";
 import type { RequestDeps } from "./deps.js";
 import type { PageKind } from "./page-times.js";
+import type { Weight } from "./refused-calls.js";
 
 /**
  * What makes a write count once, however often it arrives. `idempotent`: each of its writes has an idempotency key or a
@@ -54,6 +55,8 @@ export interface CallPolicy {
   readonly resend: "always" | "if-dated" | "never";
   /** Whose budget pays for repeats and retries. Feeds wait and retry without end, so they have their own. */
   readonly budget: "calls" | "feeds";
+  /** In which line the call waits after a refusal as `overloaded`. Feeds wait by themselves, and so have none. */
+  readonly weight: Weight | undefined;
   /** As which work the time of a request counts toward the lag of its node. */
   readonly work: Work;
   /** The kind of pages among whose usual times that of this request is recorded. */
@@ -76,6 +79,7 @@ export function policyOf(traits: CallTraits, client: Client): CallPolicy {
     repeat: repeatOf(traits),
     resend,
     budget: traits.isForFeed === true ? "feeds" : "calls",
+    weight: weightOf(traits),
     work: isTimed ? workOf(isWrite, resend) : "untimed",
     page,
   };
@@ -96,6 +100,12 @@ function hedgeOf(traits: CallTraits, page: PageKind | undefined, client: Client)
 function repeatOf({ kind, isWrite }: CallTraits): CallPolicy["repeat"] {
   if (kind === "bulk") return "as-bulk";
   return isWrite ? "as-write" : "never";
+}
+
+function weightOf({ kind, isBrief, isForFeed }: CallTraits): CallPolicy["weight"] {
+  if (isForFeed === true) return undefined;
+  if (kind === "key") return "key";
+  return isBrief === true ? "brief" : "large";
 }
 
 function workOf(isWrite: boolean, resend: CallPolicy["resend"]): Work {

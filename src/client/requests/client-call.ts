@@ -3,7 +3,7 @@
  */
 
 import type { Endpoint } from "../connection/endpoint.js";
-import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
+import type { HttpOutcome, HttpRequest, ReceivedResponse, Sent } from "../connection/messages.js";
 import type { Subject } from "../tracing/subject.js";
 import type { AttemptFailure } from "./attempt-failure.js";
 import type { CallTraits } from "./call-policy.js";
@@ -26,6 +26,17 @@ export interface ClientCall extends CallTraits {
   take(response: ReceivedResponse, from: Endpoint, isUnknown: boolean): boolean | AttemptFailure;
   /** Gets the error, unless a response was the result: a MurmurError, or the reason of the signal. */
   onFailed(reason: unknown): void;
+}
+
+/** The first attempt of a read that was sent without an operation: see plain-gets.ts. */
+export interface FirstAttempt {
+  readonly endpoint: Endpoint;
+  readonly startedMs: number;
+  readonly sentTimeoutMs: number;
+  /** Whether the outcome has arrived, and is passed on next. Otherwise the attempt is late. */
+  readonly hasOutcome: boolean;
+  /** Registers `done` for the outcome, and returns the sent request. */
+  follow(done: (outcome: HttpOutcome) => void): Sent;
 }
 
 /** The defaults of a call that any node can serve. */

@@ -16,6 +16,7 @@ import type { ClientWorld } from "../time/world.js";
 import type { ClientStats } from "../types/options.js";
 import type { Drain } from "./drain.js";
 import type { PageTimes } from "./page-times.js";
+import type { RefusedCalls } from "./refused-calls.js";
 
 /** A call under way that ends when the client is closed. */
 export interface Closable {
@@ -39,6 +40,8 @@ export interface RequestDeps extends Admission {
   readonly world: ClientWorld;
   readonly retries: TokenBucket;
   readonly hedges: TokenBucket;
+  /** Undefined if a call that is refused as `overloaded` has only the attempts and the budget of any other. */
+  readonly refusedCalls: RefusedCalls | undefined;
   readonly pageTimes: PageTimes;
   readonly stats: Record<keyof ClientStats, number>;
   readonly contexts: Contexts;

@@ -19,8 +19,9 @@ import { type Explainer, promised } from "../errors.js";
 import { isTraced } from "../tracing/channels.js";
 import type { Consistency, GetOptions, GetResult } from "../types/options.js";
 import { GET_HEADERS, levelParameter, resultOf } from "../values/values.js";
+import type { FirstAttempt } from "./client-call.js";
 import type { InSession, KeyDeps } from "./key-request.js";
-import { closedDuringCall, type FirstAttempt } from "./operation.js";
+import { closedDuringCall } from "./operation.js";
 
 /** The request that a plain get has sent before it became an operation. */
 export interface PlainAttempt extends FirstAttempt {
@@ -229,6 +230,7 @@ class PlainGet implements HttpRequest {
     const result = resultOf(outcome, endpoint.url);
     shared.contexts.onSeen({ bucket: name, key: this.key, sort: undefined }, result.context);
     this.resolve?.(result);
+    shared.refusedCalls?.key.onResult(endpoint.respondedAtMs);
   }
 
   private end(): void {

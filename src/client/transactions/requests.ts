@@ -37,8 +37,10 @@ interface Request {
   readonly headers: readonly string[];
   readonly isWrite: boolean;
   readonly resultCount: number;
-  /** How often the name of the transaction may have been sent so far, but for first attempts that were unavailable. */
+  /** How often the name of the transaction may have been sent so far, but for first attempts that were not begun. */
   attempts: number;
+  /** A first attempt was not begun, so the next one has a new beginning, however long it has waited. */
+  beginsAnew?: boolean;
   readonly beginning?: Beginning | undefined;
 }
 
@@ -162,6 +164,11 @@ async function beginningNow(shared: ClientDeps, bounds: CallBounds): Promise<Beg
   return clockMs === undefined ? undefined : new Beginning(Math.floor(clockMs * US_PER_MS), shared.world.nowMs());
 }
 
+/** Whether a node has refused a transaction without any effect. With `required`, replicas have heard of it. */
+function wasNotBegun({ code, mayHaveApplied, required }: OutcomeResponse): boolean {
+  return mayHaveApplied === false && (code === "unavailable" || (code === "overloaded" && required === undefined));
+}
+
 function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<OutcomeResponse> {
   const { body, headers, isWrite, resultCount, beginning } = sent;
   const keys = "reads" in body ? body.reads : [...body.writes, ...body.checks];
@@ -173,7 +180,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
     // The object stays open for the fields of each attempt.
     const head = jsonOf(body, "").slice(0, -1);
     const request: ClientCall["request"] = (timeoutMs) => {
-      sent.attempts++;
+      if (sent.attempts++ === 0 && sent.beginsAnew) beginning?.renew(shared.world.nowMs());
       const bytes = utf8(`${head},"timeoutMs":${timeoutMs},"firstAttempt":${sent.attempts === 1}}`);
       const ofBody = ["Content-Type", "application/json", "Content-Length", String(bytes.length)];
       const all = [...headers, ...(beginning?.header ?? []), ...ofBody];
@@ -190,9 +197,9 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
         throw new UnavailableError(withPathNote(facts, received, shared.droppedPaths));
       }
       const response: OutcomeResponse = parsedResponse(bytes) ?? {};
-      if (sent.attempts === 1 && response.code === "unavailable" && response.mayHaveApplied === false) {
+      if (sent.attempts === 1 && wasNotBegun(response)) {
         sent.attempts = 0;
-        beginning?.renew(shared.world.nowMs());
+        sent.beginsAnew = true;
       }
       const isUnmet = response.code === "precondition-failed" && Array.isArray(response.failed);
       if (isUnmet && "writes" in body && received.headers["murmur-turn"] !== undefined)
