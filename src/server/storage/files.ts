@@ -18,7 +18,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 
 /** What is appended to the name of the database file to name the files beside it. */
 export type Suffix = "" | "-wal" | "-shm" | "-name";
@@ -103,5 +103,14 @@ export function shareIdentity(file: string): void {
 
 function creationTimeOf(file: string): string {
   const { ino, birthtimeNs } = statSync(file, { bigint: true });
-  return `${ino} ${birthtimeNs}`;
+  return `${ino} ${hasBirthTimes(resolve(file)) ? birthtimeNs : 0}`;
+}
+
+/**
+ * Without the system call statx, Node.js gives the last change of every file as its birth time. The two times of a new
+ * file are rightly equal, but not those of all folders above it, which have changed when they got their entries.
+ */
+function hasBirthTimes(path: string): boolean {
+  const { birthtimeNs, ctimeNs } = statSync(path, { bigint: true });
+  return birthtimeNs !== ctimeNs || (dirname(path) !== path && hasBirthTimes(dirname(path)));
 }
