@@ -161,8 +161,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: murmur, instance: n1 }
             exp_annotations:
-              summary: 'The disk of n1 is full: it takes only deletes'
-              description: 'Delete rows, remove other files, or move the data directory to a larger disk: docs/disks.md.'
+              summary: 'The disk of n1 is full, or refuses writes'
+              description: '`murmur status` names the cause. If the disk is full, delete rows, remove other files, or move the data directory to a larger disk: docs/disks.md.'
       - alertname: MurmurClockOff
         eval_time: 7m
         exp_alerts:

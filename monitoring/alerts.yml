@@ -97,8 +97,8 @@ groups:
         expr: increase(murmur_disk_refusals_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is full: it takes only deletes'
-          description: 'Delete rows, remove other files, or move the data directory to a larger disk: docs/disks.md.'
+          summary: 'The disk of {{ $labels.instance }} is full, or refuses writes'
+          description: '`murmur status` names the cause. If the disk is full, delete rows, remove other files, or move the data directory to a larger disk: docs/disks.md.'
 
       # The gauge returns to 0 between rare writes.
       - alert: MurmurDiskSlow

@@ -69,6 +69,8 @@ export interface StartOptions {
   readonly log: Log;
   /** The path from which `config` was read, for the first log line and for `murmur status`. */
   readonly file?: string;
+  /** @internal Whether the process runs nothing but this node, so that no application keeps its threads busy. */
+  readonly ownsProcess?: boolean;
   /** An offset that is added to the wall clock, for tests of wrong clocks. */
   readonly wallOffsetMs?: number;
   /** Replaces the kernel's boot id, for tests of power cuts. */
@@ -194,6 +196,7 @@ class Starting {
         // Nodes on one machine usually share its disk, so each store leaves room there for the WALs of the others.
         stores: config.nodes.filter(({ host }) => host === node.host).length,
         isLongLived: true,
+        sharesThreads: this.options.ownsProcess !== true,
       });
       this.storage = storage;
       const mayAbort = abortWarning();
@@ -439,6 +442,7 @@ class Starting {
       archive: () => this.archive?.status(),
       disk: () => this.storage?.disk,
       slowDisk: () => this.storage?.slowDisk,
+      failingDisk: () => this.storage?.failingDisk,
       roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.expiry,
       stopper: () => this.onStopRequest,

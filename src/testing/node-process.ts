@@ -33,7 +33,7 @@ function begin({ version, faults, token, ...start }: StartMessage): void {
   if (Array.isArray(config)) return send({ kind: "failed", message: config.map(mistakeLine).join("\n") });
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;
-  const options = { ...start, config, newCluster: false, log };
+  const options = { ...start, config, newCluster: false, log, ownsProcess: true };
   startNode(
     {
       ...options,

@@ -7,6 +7,8 @@ import { FakeNode, murmur, reply } from "./harness.js";
 interface Facts {
   readonly disk?: string;
   readonly slowDisk?: object;
+  readonly failingDisk?: object;
+  readonly shelvedRecords?: number;
   readonly misses?: string;
   readonly isSilent?: boolean;
 }
@@ -35,6 +37,8 @@ async function ask(words: string, all: readonly Facts[], consistency = {}) {
 
 const FULL = { disk: "full" };
 const HUNG = { slowDisk: { state: "hung", syncMs: 6000 } };
+const REFUSING = { failingDisk: { state: "refusing", detail: "SQLITE_IOERR_WRITE" } };
+const DELETED = { failingDisk: { state: "deleted", detail: "store.db was deleted" } };
 const SILENT = { isSilent: true };
 const slow = (syncMs: number) => ({ slowDisk: { state: "slow", syncMs } });
 const CUT_OFF = [{ misses: "n2 n3" }, { misses: "n1" }, { misses: "n1" }];
@@ -46,6 +50,12 @@ const CASES: readonly (readonly [string, string, readonly Facts[], RegExp])[] = 
   ["nodes that report nothing", "n2", [{}, {}, {}], GOES_ON],
   ["beside a full disk", "n2", [FULL, {}, {}], /^no: .* would fail in 1 partition without n2: the disk of n1 is full/],
   ["beside a hung disk", "n2", [HUNG, {}, {}], /^no: .*the disk of n1 hangs/],
+  ["beside a disk that refuses writes", "n2", [REFUSING, {}, {}], /^no: .*the disk of n1 refuses writes/],
+  ["beside deleted files", "n2", [DELETED, {}, {}], /^no: .*the disk of n1 has lost the store's files/],
+  ["the node with deleted files", "n1", [DELETED, {}, {}], GOES_ON],
+  ["one of two with deleted files", "n1", [DELETED, DELETED, {}], /^no: the files of n1, n2 .*murmur export/],
+  ["deleted files with a shelf", "n1", [{ ...DELETED, shelvedRecords: 1 }, {}, {}], /^no: .*murmur shelf/],
+  ["a disk beside deleted files", "n2 --disk", [DELETED, {}, {}], /^no: the files of n1 were deleted/],
   ["beside syncs that outlast a write", "n2", [slow(3000), {}, {}], /^no: .*n1 has needed 3 s for a sync/],
   ["beside a slow and a low disk", "n2", [slow(500), {}, { disk: "low" }], GOES_ON],
   ["beside a node that is cut off", "n2", CUT_OFF, /^no: .*: n1 is cut off from n2 and n3\n/],

@@ -62,6 +62,18 @@ test("each trouble has a level, a sentence that names the node, and a command", 
       /^The disk of n3 is hung.* 7 s/,
       "murmur ok-to-stop n3",
     ],
+    [
+      verdict({ n3: { failingDisk: { state: "refusing", detail: "SQLITE_IOERR" } } }),
+      "error",
+      /^The disk of n3 refuses writes \(SQLITE_IOERR\)/,
+      "murmur ok-to-stop n3",
+    ],
+    [
+      verdict({ n2: { disk: "full" }, n3: { failingDisk: { state: "deleted", detail: "" } } }),
+      "error",
+      /^The files of n3 were deleted.*`murmur export`/,
+      "murmur ok-to-stop n3",
+    ],
     [verdict({ n2: "silent" }), "ok", /as far as n1 knows, but n2 could not be asked/],
     ...Object.entries(GROWTH_CAUSES).map(([cause, because]) => {
       const growing = verdict({ n3: { deadRecordGrowth: { records: 2500, forMs: 86_400_000, cause, because } } });

@@ -40,6 +40,7 @@ export const VITALS = CLUSTER.pick({
   process: true,
   disk: true,
   slowDisk: true,
+  failingDisk: true,
   certificateEnds: true,
   hints: true,
 })

@@ -70,7 +70,7 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const notReady = members.filter(({ id }) => !stopped.includes(id) && !isLeft(id)).map(notReadyText);
   const forQuorum = shortagesFor(quorumOf);
   const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, notReady);
-  reasons.push(...unservedBuckets(ready, stopped));
+  reasons.push(...unservedBuckets(ready, stopped), ...lastCopies(written, ready, stopped, isDisk));
   if (isDisk) reasons.push(...(await reasonsToKeepDisks(nodes, outside, stopped)));
 
   // Data survive on a disk that takes no writes, and behind a cut.
@@ -119,6 +119,28 @@ function effectText({ outcome, partitions }: StopEffect, names: string): string 
   return outcome === "takes-quorum"
     ? `writes at QUORUM would fail ${where} without ${names}`
     : `writes at QUORUM fail ${where} already, and in no more without ${names}`;
+}
+
+/** A node whose files were deleted loses its data when it stops, and so cannot keep those of another disk either. */
+function lastCopies(
+  placements: RingStatus["placements"],
+  ready: readonly Asked[],
+  stopped: readonly string[],
+  isDisk: boolean,
+): string[] {
+  const deleted = ready.filter(({ status }) => status?.failingDisk?.state === "deleted").map(({ id }) => id);
+  const losesData = isDisk ? deleted.length > 0 : deleted.some((id) => stopped.includes(id));
+  if (!losesData) return [];
+
+  const isLost = (id: string) => deleted.includes(id) || (isDisk && stopped.includes(id));
+  const keeps = (node: string) => !isLost(node) && ready.some(({ id }) => id === node);
+  const gone = `the files of ${deleted.join(", ")} were deleted, moved or replaced`;
+  if (placements.some(({ owners }) => shortageOf(owners, keeps, survivorsOf) !== undefined))
+    return [`${gone}, and too few other replicas have the data: first save each bucket with murmur export`];
+  const hasShelf = ready.some(
+    ({ id, status }) => deleted.includes(id) && stopped.includes(id) && status?.shelvedRecords,
+  );
+  return hasShelf ? [`${gone}, and a stop loses the shelved records: first save them with murmur shelf`] : [];
 }
 
 /** What the disks of the stopped nodes have, and no replica has. */

@@ -61,7 +61,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const exitCode = isReady ? EXIT.ok : EXIT.failure;
   const nodes = cluster.nodes.map((node) => {
     const own: NodeReport | undefined = reports.find(({ self }) => self === node.node);
-    return { ...node, version: own?.version, disk: own?.disk, slowDisk: own?.slowDisk };
+    return { ...node, version: own?.version, disk: own?.disk, slowDisk: own?.slowDisk, failingDisk: own?.failingDisk };
   });
   if (options.json) {
     printJson({ verdict, ...cluster, nodes, edits: edits.length === 0 ? undefined : edits });
@@ -228,10 +228,9 @@ function warningsOf({ node, state, membership }: NodeStatus, self: string): stri
   return [];
 }
 
-function nodeRow(
-  node: NodeStatus & Pick<NodeReport, "disk" | "slowDisk"> & { readonly version: string | undefined },
-  self: string,
-): string[] {
+type DiskReport = Pick<NodeReport, "disk" | "slowDisk" | "failingDisk">;
+
+function nodeRow(node: NodeStatus & DiskReport & { readonly version: string | undefined }, self: string): string[] {
   const offset = node.clockOffsetMs;
   return [
     node.state === "up" ? paint("green", "UP") : paint("red", "DOWN"),
@@ -249,9 +248,11 @@ function nodeRow(
 }
 
 /** The worst that is known of a disk. The verdict names the rest. */
-function diskText({ disk, slowDisk }: Pick<NodeReport, "disk" | "slowDisk">): string {
+function diskText({ disk, slowDisk, failingDisk }: DiskReport): string {
+  if (failingDisk?.state === "deleted") return paint("red", "DELETED");
   if (slowDisk?.state === "hung") return paint("red", "HUNG");
   if (disk === "full") return paint("red", "FULL");
+  if (failingDisk !== undefined) return paint("red", "FAILING");
   if (slowDisk !== undefined) return paint("yellow", "slow");
   return disk === "low" ? paint("yellow", "low") : (disk ?? "?");
 }

@@ -61,7 +61,7 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   const config = await checkedConfig(id, options);
   const dataDir = join(options.data ?? config.data, id);
   const newCluster = options.newCluster === true;
-  const start = { config, id, dataDir, newCluster, log, file: sourceOf(configPath(options.config)) };
+  const start = { config, id, dataDir, newCluster, log, ownsProcess: true, file: sourceOf(configPath(options.config)) };
   const faults = isStartedByUp ? { wrapTransport: takingFaults(config) } : {};
   const started = new Promise<StartOutcome>((resolve) => startNode({ ...start, ...faults }, resolve));
   const outcome = await Promise.race([started, stopRequested]);

@@ -36,6 +36,7 @@ export interface ReportSource {
   /** Why most requests at a quorum would fail at this node, or undefined if they would not, even `without` these. */
   cutOff(without?: readonly string[]): string | undefined;
   slowDisk(): reports.SlowDisk | undefined;
+  failingDisk(): reports.FailingDisk | undefined;
   /** By how many bytes the data of this node may still grow, or undefined if that is not known. */
   roomBytes(): number | undefined;
   /**

@@ -4,6 +4,7 @@
  * SQLite syncs the WAL before it writes to the database, and the database before the WAL is reused. A pass never waits
  * for a reader or the writer: pages that are still in use stay in the WAL for the next pass.
  */
+import { existsSync } from "node:fs";
 import { errorCode } from "./errors.js";
 import { type Connection, connect } from "./open.js";
 import { withoutReaders } from "./read-ahead/gate.js";
@@ -46,6 +47,9 @@ export class Passes {
   }
 
   private copy(): PassResult {
+    // Opening a deleted store would create an empty one, or throw if its folder is gone too.
+    if (this.connection === undefined && !existsSync(this.target.file))
+      return { frames: 0, copied: 0, error: "SQLITE_CANTOPEN" };
     try {
       this.connection ??= connect(this.target.file);
       const pass = this.connection.prepare<[], [number, number, number]>("PRAGMA wal_checkpoint(PASSIVE)");

@@ -29,6 +29,7 @@ import { dirname, join, resolve } from "node:path";
 import type Sqlite from "better-sqlite3";
 import type { Log } from "../../core/ports.js";
 import { diskBroken, errorCode, IS_DAMAGED, isFailedSync, openErrorOf, StorageOpenError } from "./errors.js";
+import { FilePlaces } from "./file-places.js";
 import { identityOf, removeCopy, syncDirectory, syncFile } from "./files.js";
 import {
   APPLICATION_ID,
@@ -68,6 +69,8 @@ export interface StoreFiles {
   /** See `Storage.identity`. */
   readonly identity: string;
   readonly pageBytes: number;
+  /** Tells whether the paths of store.db and its WAL still lead to these files. */
+  readonly places: FilePlaces;
 }
 
 /**
@@ -105,7 +108,8 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
     undo.unshift(() => closeSync(indexFile));
     const pageBytes = Number(writer.pragma("page_size", { simple: true }));
     reserveIndex(indexFile, walFileBytes / pageBytes);
-    return { file, lock, writer, walFile, databaseFile, indexFile, identity: identityOf(file), pageBytes };
+    const places = new FilePlaces({ [file]: databaseFile, [`${file}-wal`]: walFile });
+    return { file, lock, writer, walFile, databaseFile, indexFile, identity: identityOf(file), pageBytes, places };
   } catch (error) {
     if (isFailedSync(error)) markSuspect(file);
     for (const callback of undo.reverse()) callback();

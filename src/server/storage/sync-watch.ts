@@ -7,6 +7,7 @@
 import type { SlowDisk } from "../../api/reports/reports.js";
 import type { Log, Meter } from "../../core/ports.js";
 import { STALLED_SYNC_MS } from "../survey/takes-writes.js";
+import type { PoolProbe } from "./pool-probe.js";
 
 /** A sync is overdue if two samples meet it, which is certain from twice this time on. */
 export const SAMPLE_MS = 100;
@@ -31,6 +32,8 @@ export class SyncWatch {
   constructor(
     private readonly log?: Log,
     private readonly meter?: Pick<Meter, "gauge">,
+    /** Only for a node that shares its threads. Otherwise a full pool is itself a sign of a hung disk. */
+    private readonly pool?: PoolProbe,
   ) {}
 
   onBegin(): void {
@@ -42,12 +45,13 @@ export class SyncWatch {
     this.isRunning = false;
   }
 
-  /** To be called every `SAMPLE_MS`. */
-  sample(nowMs: number): void {
+  /** To be called every `SAMPLE_MS`. `isHeld` says that the group still waits for a checkpoint before its own sync. */
+  sample(nowMs: number, isHeld = false): void {
     const { last, overdue, ended } = this;
-    const isOverdue = this.isRunning && last.sync === ended;
+    const waitsForDisk = this.isRunning && (this.pool?.hasThread(2 * ended + Number(isHeld), nowMs) ?? true);
+    const isOverdue = waitsForDisk && last.sync === ended;
     last.ageMs = isOverdue ? last.ageMs + Math.min(nowMs - last.atMs, SAMPLE_GAP_MS_MAX) : 0;
-    last.sync = this.isRunning ? ended : -1;
+    last.sync = waitsForDisk ? ended : -1;
     last.atMs = nowMs;
     if (isOverdue) return this.onOverdue();
     if (this.trouble === undefined) return;

@@ -77,13 +77,15 @@ export class Survey {
    * Why a load balancer should pass this node over for its disk. If its peers take no writes either, it would gain
    * nothing by that, and lose the reads.
    */
-  async hungDisk(): Promise<string | undefined> {
+  async badDisk(): Promise<string | undefined> {
     const { reports, node } = this.edge;
-    if (reports.slowDisk()?.state !== "hung") return undefined;
+    const [slowDisk, failingDisk] = [reports.slowDisk(), reports.failingDisk()];
+    if (slowDisk?.state !== "hung" && failingDisk === undefined) return undefined;
+    const trouble = `the disk of ${node.self} ${whyNoWrites({ slowDisk, failingDisk })}`;
     const nowMs = performance.now();
     if (this.peerWrites === undefined || nowMs - this.peerWrites.askedMs > PROBES_SHARE_MS)
       this.peerWrites = { askedMs: nowMs, areTaken: this.doPeersTakeWrites() };
-    return (await this.peerWrites.areTaken) ? `the disk of ${node.self} hangs, and its peers take writes` : undefined;
+    return (await this.peerWrites.areTaken) ? `${trouble}, and its peers take writes` : undefined;
   }
 
   async top(): Promise<ClusterTop> {

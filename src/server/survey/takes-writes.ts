@@ -11,9 +11,12 @@ export const STALLED_SYNC_MS = 2000;
  * Why a disk takes no writes, as the end of a sentence about it, or undefined if it takes them. What an earlier release
  * does not report counts as healthy.
  */
-export function whyNoWrites({ disk, slowDisk }: Pick<ClusterStatus, "disk" | "slowDisk">): string | undefined {
+export function whyNoWrites(report: Pick<ClusterStatus, "disk" | "slowDisk" | "failingDisk">): string | undefined {
+  const { disk, slowDisk, failingDisk } = report;
+  if (failingDisk?.state === "deleted") return "has lost the store's files";
   if (slowDisk?.state === "hung") return "hangs";
   if (disk === "full") return "is full";
+  if (failingDisk !== undefined) return "refuses writes";
   const { syncMs = 0 } = slowDisk ?? {};
   return syncMs >= STALLED_SYNC_MS ? `has needed ${duration(syncMs / 1000)} for a sync` : undefined;
 }

@@ -16,6 +16,7 @@ type Troubles =
   | "waitsFor"
   | "disk"
   | "slowDisk"
+  | "failingDisk"
   | "certificateEnds"
   | "dataLoss"
   | "deadRecordGrowth"
@@ -46,6 +47,8 @@ export interface Finding {
     | "clock"
     | "disk"
     | "slow-disk"
+    | "failing-disk"
+    | "deleted-files"
     | "certificate"
     | "authority"
     | "not-ready"
@@ -103,8 +106,10 @@ export function verdictOf(
   const unasked = silent.filter((id) => !down.includes(id));
   const clocks = clocksOf(reports, unasked);
   const waiting = waitingOf(reports, [...down, ...clocks.flatMap(({ nodes }) => nodes)]);
-  const hung = idsOf(reports, ({ slowDisk }) => slowDisk?.state === "hung");
+  const stuck = idsOf(reports, ({ slowDisk, failingDisk }) => slowDisk?.state === "hung" || failingDisk !== undefined);
   const all = [
+    // This comes first, because the remedy of another finding may be a restart, which would lose the data.
+    ...deletedFilesOf(reports),
     ...downOf(down, [...waiting.keys()], reports, placements),
     ...lossOf(reports),
     ...endsOf(reports, "authority"),
@@ -112,6 +117,7 @@ export function verdictOf(
     ...cutOf(reports, down),
     ...clocks,
     ...disksOf(reports),
+    ...refusingDisksOf(reports),
     ...slowDisksOf(reports),
     ...notReadyOf(waiting),
     ...misconfiguredOf(reports),
@@ -119,7 +125,7 @@ export function verdictOf(
     ...changeOf(reports),
     ...copiesOf(reports),
     ...settingsOf(reports),
-    ...hintsOf(reports, [...down, ...hung]),
+    ...hintsOf(reports, [...down, ...stuck]),
     ...archivesOf(reports),
     ...archiveVolumesOf(reports),
     ...deadRecordsOf(reports),
@@ -224,6 +230,23 @@ function disksOf(reports: Reports): Finding[] {
     const remedy = `make room, and \`murmur buckets ${ids[0]}\` on its host shows what takes it`;
     return finding(state === "full" ? "error" : "warning", "disk", ids, `${disks} ${what}: ${remedy}`);
   });
+}
+
+function refusingDisksOf(reports: Reports): Finding[] {
+  const ids = idsOf(reports, ({ failingDisk }) => failingDisk?.state === "refusing");
+  if (ids.length === 0) return [];
+  const detail = reports.find(({ self }) => self === ids[0])?.failingDisk?.detail;
+  const disks = ids.length === 1 ? `The disk of ${ids[0]} refuses` : `The disks of ${named(ids)} refuse`;
+  const remedy = `check for a quota, a read-only file system and errors of the device, and \`murmur ok-to-stop ${ids[0]}\` says whether the node may be stopped for that`;
+  return [finding("error", "failing-disk", ids, `${disks} writes (${detail}): ${remedy}`)];
+}
+
+function deletedFilesOf(reports: Reports): Finding[] {
+  const ids = idsOf(reports, ({ failingDisk }) => failingDisk?.state === "deleted");
+  if (ids.length === 0) return [];
+  const what = `The files of ${named(ids)} were deleted, moved or replaced, so no write is stored there, and a stop loses what is stored`;
+  const remedy = `move them back, or restart ${ids[0]} with an empty data folder, but first save each bucket with \`murmur export\` unless \`murmur ok-to-stop ${ids[0]}\` agrees`;
+  return [finding("error", "deleted-files", ids, `${what}: ${remedy}`)];
 }
 
 function slowDisksOf(reports: Reports): Finding[] {

@@ -296,7 +296,7 @@ const DISK: Metrics = {
     "While the disk is slow or hangs, how long its latest slow sync has taken so far; otherwise 0.",
   ),
   murmur_disk_refusals_total: counter(
-    "Writes to this node's replica that were refused, because only the reserve for deletes is free on its disk.",
+    "Writes to this node's store that were refused: only the reserve for deletes is free on its disk, its commits keep failing, or its files are gone. In the last two cases the node's own trial writes count too.",
   ),
 };
 

@@ -29,6 +29,8 @@ const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   disk: ({ nodes, level }) => `${are(nodes)} ${level === "error" ? "out of" : "running out of"} disk.`,
   "slow-disk": ({ nodes, level }) =>
     `The disk ${level === "error" ? "hangs" : "is slow"} at ${list(nodes, NAMED_MAX)}.`,
+  "failing-disk": ({ nodes }) => `The disk refuses writes at ${list(nodes, NAMED_MAX)}.`,
+  "deleted-files": ({ nodes }) => `The store's files are gone at ${list(nodes, NAMED_MAX)}.`,
   certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate expires soon."),
   authority: ({ level }) =>
     level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon.",

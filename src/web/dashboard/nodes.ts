@@ -83,6 +83,7 @@ function notesOf({ id, vitals }: NodeView): VNode[] {
       vitals.slowDisk,
       ({ state, syncMs }) => `has a ${state} disk, on which a sync has taken ${(syncMs / 1000).toFixed(1)} s`,
     ),
+    shown(vitals.failingDisk, ({ detail }) => `stores no writes: ${detail}`),
     unreached.length > 0 && `does not reach ${list(unreached, 6)}`,
     ...hints.map((kept) => `keeps ${counted(kept.hints, "write")} (${bytesText(kept.bytes)}) for ${kept.node}`),
   ].filter((note) => typeof note === "string");

@@ -1,6 +1,7 @@
 /** When a disk counts as slow or hung, on virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PoolProbe } from "../../../src/server/storage/pool-probe.js";
 import { SAMPLE_MS, SyncWatch } from "../../../src/server/storage/sync-watch.js";
 
 /** A number is a sync of so many milliseconds. */
@@ -56,4 +57,29 @@ test("a process that has stood still during a sync does not blame its disk", () 
   watch.sample(100);
   watch.sample(60_000);
   assert.equal(watch.trouble, undefined);
+});
+
+test("the time that a sync waits for a thread of a shared pool does not count against the disk", () => {
+  const lines: string[] = [];
+  const note = (sentence: string) => void lines.push(sentence.replace(/[:,].*/, ""));
+  const log = { info: note, warn: note };
+  const queued: (() => void)[] = [];
+  const watch = new SyncWatch(log, undefined, new PoolProbe(log, (onPassed) => queued.push(onPassed)));
+  let nowMs = 0;
+  const wait = (forMs: number, isHeld = false) => {
+    for (const untilMs = nowMs + forMs; nowMs < untilMs; nowMs += SAMPLE_MS) watch.sample(nowMs, isHeld);
+  };
+  const freePool = () => queued.pop()?.();
+
+  // The group first waits for a short checkpoint, and only then meets the busy pool.
+  watch.onBegin();
+  wait(100, true);
+  freePool();
+  wait(200, true);
+  wait(30_000);
+  assert.deepEqual(lines, ["writes wait for a thread"]);
+
+  freePool();
+  wait(6000);
+  assert.deepEqual(lines.slice(1), ["the disk is slow", "the disk hangs"]);
 });

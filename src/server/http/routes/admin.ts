@@ -313,7 +313,7 @@ export const ROUTES: readonly Route[] = [
     role: "anyone",
     name: "getServing",
     summary:
-      "For load balancers: whether this node is ready, reaches a quorum in at least half of the partitions, and has no hung disk while its peers take writes.",
+      "For load balancers: whether this node is ready, reaches a quorum in at least half of the partitions, and has no disk that hangs or fails while its peers take writes.",
     response: {
       schema: reports.SERVING,
       description: "It serves.",
@@ -323,7 +323,7 @@ export const ROUTES: readonly Route[] = [
       const { draining, disk, ...readiness } = edge.readiness();
       const waitsFor = draining
         ? "it is stopping"
-        : (readiness.waitsFor ?? edge.reports.cutOff() ?? (await survey.hungDisk()));
+        : (readiness.waitsFor ?? edge.reports.cutOff() ?? (await survey.badDisk()));
       return { serving: waitsFor === undefined, waitsFor, disk };
     },
   }),

@@ -1,0 +1,142 @@
+/** What operators and load balancers learn of real nodes whose disks refuse writes, or whose files are deleted. */
+import assert from "node:assert/strict";
+import { rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import type { ClusterOptions } from "../../src/testing/options.js";
+import { startCluster } from "../../src/testing/start-cluster.js";
+import { murmur } from "../cli/harness.js";
+import { Deadline, eventually } from "../eventually.js";
+import { canLimitFileSize, limitFileSize, statusAt } from "../failing-disks.js";
+import { paced } from "../patient-cluster.js";
+
+const QUOTAS = { skip: !canLimitFileSize() && "a limit on file sizes needs prlimit" };
+const KEYS = Array.from({ length: 20 }, (_, index) => `user-${index}`);
+
+async function start(context: TestContext, options: ClusterOptions) {
+  const lines: string[] = [];
+  const cluster = await startCluster(paced({ durability: "group", log: (line) => lines.push(line), ...options }));
+  context.after(() => cluster.stop());
+  const ask = async (id: string, path: string, init?: RequestInit) => {
+    const response = await fetch(`${cluster.node(id).url}${path}`, init);
+    return { status: response.status, text: await response.text() };
+  };
+  const run = (command: string) => murmur([...command.split(" "), "--config", cluster.file]);
+  return {
+    cluster,
+    ask,
+    run,
+    put: async (id: string, key: string, body = key, bucket = "users") =>
+      (await ask(id, `/v1/buckets/${bucket}/keys/${key}?w=ALL`, { method: "PUT", body })).status,
+    untilDisk: (id: string, state: string | undefined) =>
+      eventually(async () => (await statusAt(cluster.node(id).url)).failingDisk?.state === state),
+    untilLogged: (expected: RegExp) => eventually(() => lines.some((line) => expected.test(line))),
+    untilServing: (id: string, status: number) =>
+      eventually(
+        () => ask(id, "/health/serving"),
+        (response) => response.status === status,
+      ),
+    untilPrinted: (command: string, expected: RegExp) =>
+      eventually(
+        () => run(command),
+        ({ stdout }) => expected.test(stdout),
+      ),
+  };
+}
+
+async function untilDashboardHas(url: string, expected: string): Promise<void> {
+  const { body } = await fetch(`${url}/v1/cluster/events`);
+  const deadline = new Deadline();
+  let events = "";
+  for await (const chunk of body ?? []) {
+    events += Buffer.from(chunk).toString();
+    if (events.includes(expected)) return;
+    deadline.check();
+  }
+  assert.fail(`the events have ended without ${expected}`);
+}
+
+test("a disk that refuses writes is named everywhere, and all recover without a request", QUOTAS, async (context) => {
+  const { cluster, ask, put, untilDisk, untilLogged, untilServing, untilPrinted } = await start(context, { nodes: 3 });
+  assert.equal(await put("n1", "ada"), 204);
+  limitFileSize(cluster.node("n1"), 1);
+  assert.notEqual(await put("n2", "bob"), 204);
+
+  await untilPrinted("status", /^The disk of n1 refuses writes \(SQLITE_IOERR_WRITE[\s\S]*UP +n1 .* FAILING /);
+  await untilLogged(/n1.*the disk refuses writes/);
+  assert.match((await ask("n1", "/metrics")).text, /^murmur_disk_refusals_total [1-9]/m);
+  assert.match((await untilServing("n1", 503)).text, /the disk of n1 refuses writes, and its peers take writes/);
+  assert.equal((await ask("n1", "/health/ready")).status, 200);
+  await untilDashboardHas(cluster.node("n2").url, '"kind":"failing-disk"');
+  await untilPrinted("ok-to-stop n2", /^no: .*the disk of n1 refuses writes/);
+  await untilPrinted("ok-to-stop n1", /^QUORUM goes on/);
+
+  // With bad disks everywhere, the balancer keeps all nodes for reads.
+  for (const node of cluster.nodes) limitFileSize(node, 1);
+  for (const { id } of cluster.nodes) await put(id, "eve");
+  for (const { id } of cluster.nodes) await untilDisk(id, "refusing");
+  for (const { id } of cluster.nodes) {
+    await untilServing(id, 200);
+    assert.equal((await ask(id, "/v1/buckets/users/keys/ada")).text, "ada");
+  }
+
+  for (const node of cluster.nodes) limitFileSize(node, "unlimited");
+  await untilPrinted("status", /^All is well/);
+  await untilLogged(/n1.*the disk takes writes again/);
+  assert.equal(await put("n1", "bob"), 204);
+});
+
+test("a quota under which small commits still fit is reported", QUOTAS, async (context) => {
+  const { cluster, put, untilDisk } = await start(context, { nodes: 1 });
+  const node = cluster.node("n1");
+  const large = "x".repeat(900_000);
+  limitFileSize(node, statSync(join(node.folder, "store.db-wal")).size + 600_000);
+  assert.equal(await put("n1", "large", large), 507);
+  await untilDisk("n1", "refusing");
+  assert.equal(await put("n1", "small"), 204);
+
+  limitFileSize(node, "unlimited");
+  await untilDisk("n1", undefined);
+  assert.equal(await put("n1", "large", large), 204);
+});
+
+test("a lone node whose folder is deleted refuses writes, and its data can be exported", async (context) => {
+  const buckets = { accounts: { writes: "agreed" } } as const;
+  const { cluster, run, put, untilLogged, untilServing, untilPrinted } = await start(context, { nodes: 1, buckets });
+  for (const key of KEYS) {
+    assert.equal(await put("n1", key), 204);
+    assert.equal(await put("n1", key, key, "accounts"), 204);
+  }
+  rmSync(cluster.node("n1").folder, { recursive: true });
+
+  await untilPrinted("status", /^The files of n1 were deleted[\s\S]*murmur\s+export[\s\S]*UP +n1 .* DELETED /);
+  await untilLogged(/the store's files were deleted/);
+  assert.ok((await put("n1", "late")) >= 500);
+  await untilServing("n1", 200);
+  await untilPrinted("ok-to-stop n1", /^no: the files of n1 were deleted.*murmur export/m);
+  for (const bucket of ["users", "accounts"]) {
+    const { code, stdout, stderr } = await run(`export ${bucket}`);
+    assert.equal(code, 0, stderr);
+    const keys = stdout
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line).key);
+    assert.deepEqual(keys.sort(), KEYS.toSorted());
+  }
+});
+
+test("a node whose folder is deleted leaves the balancer, and a restart fetches its data", async (context) => {
+  const { cluster, ask, put, untilDisk, untilServing, untilPrinted } = await start(context, { nodes: 3 });
+  assert.equal(await put("n1", "ada"), 204);
+  rmSync(cluster.node("n1").folder, { recursive: true });
+  await untilDisk("n1", "deleted");
+
+  assert.ok((await put("n2", "bob")) >= 500);
+  assert.match((await untilServing("n1", 503)).text, /has lost the store's files/);
+  await untilPrinted("ok-to-stop n2", /^no: .*the disk of n1 has lost the store's files/);
+  await untilPrinted("ok-to-stop n1", /^QUORUM goes on/);
+  await cluster.drain("n1");
+  await cluster.start("n1");
+  await untilPrinted("status", /^All is well/);
+  assert.equal((await ask("n1", "/v1/buckets/users/keys/ada?r=ALL")).text, "ada");
+});
