@@ -8,6 +8,7 @@ import { fileURLToPath } from "node:url";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
+import { limitFileSize } from "../../failing-disks.js";
 import { releaseSyncs, slowSyncs, withSyncFaults } from "../../sync-faults.js";
 
 const NOTE_SYNCS = fileURLToPath(new URL("./note-syncs.js", import.meta.url));
@@ -94,6 +95,13 @@ export class Member {
     const { pid } = this.node;
     if (pid !== undefined) slowSyncs({ pid }, delayMs);
     return () => releaseSyncs({ pid });
+  }
+
+  /** Lets the store's writes fail in the present process, until the returned function is called. */
+  refuseWrites(): () => void {
+    // The note of syncs still fits.
+    limitFileSize(this.node, 128);
+    return () => limitFileSize(this.node, "unlimited");
   }
 
   wipe(): void {

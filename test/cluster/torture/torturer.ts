@@ -8,6 +8,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { below, between, happens, pick, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
+import { statusAt } from "../../failing-disks.js";
 import { flipBit } from "./bit-rot.js";
 import type { TorturedCluster } from "./cluster.js";
 import type { Excuses } from "./excuses.js";
@@ -20,6 +21,7 @@ export type Deed =
   | "kills"
   | "pauses"
   | "limping disks"
+  | "refusing disks"
   | "partitions"
   | "power losses"
   | "logs with a tail to cut"
@@ -93,6 +95,8 @@ export class Torturer {
         return this.delaySyncs(episode, pick(new SeededRandom(episode.seed), [60, 500, 1500]));
       case "hung syncs":
         return this.delaySyncs({ ...episode, forMs: HANG_FACTOR * episode.forMs }, Number.POSITIVE_INFINITY);
+      case "refused writes":
+        return this.refuseWrites(episode);
       case "power loss":
         return this.power(episode);
       case "wipe":
@@ -194,6 +198,26 @@ export class Torturer {
     this.did("limping disks", victims.length);
     await sleep(forMs);
     for (const release of releases) release();
+  }
+
+  /** Each node must report its disk while that refuses writes, and must end the report by itself. */
+  private async refuseWrites({ ids, forMs, seed }: Episode): Promise<void> {
+    const count = pick(new SeededRandom(seed).fork("disks"), [1, 1, 1, 2, ids.length]);
+    const victims = ids.slice(0, count).map((id) => this.cluster.member(id));
+    const releases = victims.map((member) => member.refuseWrites());
+    this.did("refusing disks", victims.length);
+    await sleep(forMs);
+    await Promise.all(victims.map((member) => this.awaitDisk(member, "refusing")));
+    for (const release of releases) release();
+    await Promise.all(victims.map((member) => this.awaitDisk(member, undefined)));
+  }
+
+  private async awaitDisk({ id, url }: Member, state: "refusing" | undefined): Promise<void> {
+    for (const untilMs = performance.now() + WHOLE_MS_MAX; performance.now() < untilMs; await sleep(LOOK_AGAIN_MS)) {
+      const status = await statusAt(url).catch(() => undefined);
+      if (status !== undefined && status.failingDisk?.state === state) return;
+    }
+    this.cluster.violations.push(`${id} does not report that its disk ${state ? "refuses" : "takes"} writes`);
   }
 
   /**
