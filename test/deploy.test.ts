@@ -100,6 +100,16 @@ test("Kubernetes: the pods are the nodes of the cluster file, and find each othe
   assert.ok(template.spec.terminationGracePeriodSeconds > Number(waits) + STOP_SECONDS);
 });
 
+test("Kubernetes: each port of a service names its protocol, so that a mesh takes none for plain HTTP", () => {
+  const objects = parseAllDocuments(pageText("deploy/kubernetes/murmur.yaml")).map((document) => document.toJS());
+  const ports = objects.filter(({ kind }) => kind === "Service").flatMap(({ spec }) => spec.ports);
+  assert.ok(parse(pageText("deploy/kubernetes/cluster.yaml")).security.tls);
+  assert.deepEqual(
+    ports.map(({ port, appProtocol }) => `${port} ${appProtocol}`),
+    ["8101 https", "9101 tcp", "8101 https"],
+  );
+});
+
 test("Kubernetes: the Secret has each file that the cluster file names, and not the key of the authority", () => {
   const { secretGenerator } = parse(pageText("deploy/kubernetes/kustomization.yaml"));
   const { nodes } = parse(pageText("deploy/kubernetes/cluster.yaml"));

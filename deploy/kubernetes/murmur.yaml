@@ -9,8 +9,10 @@ spec:
   publishNotReadyAddresses: true
   selector: { app: murmur }
   ports:
-    - { name: http, port: 8101 }
-    - { name: peer, port: 9101 }
+    # A service mesh such as Istio would take a port named http for plain HTTP. If you turn TLS off, write tcp in both
+    # services, and not http: this port also carries Redis' protocol and the frames of the client.
+    - { name: http, port: 8101, appProtocol: https }
+    - { name: peer, port: 9101, appProtocol: tcp }
 ---
 # For clients: any node that can serve them, see readinessProbe.
 apiVersion: v1
@@ -21,7 +23,7 @@ metadata:
 spec:
   selector: { app: murmur }
   ports:
-    - { name: http, port: 8101 }
+    - { name: http, port: 8101, appProtocol: https }
 ---
 # Kubernetes may evict one node at a time, for instance to upgrade its machines.
 apiVersion: policy/v1
