@@ -52,6 +52,10 @@ export class ReplicaCalls {
     return this.finished;
   }
 
+  get elapsedMs(): number {
+    return this.time.elapsedMs;
+  }
+
   /** The time left until the deadline, which is at least a millisecond. */
   get remainingMs(): number {
     return this.time.remainingMs;

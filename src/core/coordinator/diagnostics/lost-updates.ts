@@ -57,9 +57,13 @@ interface LostUpdatesHost {
   readonly ring: Pick<Ring, "replicasOf" | "partitions">;
   /** Whether a node was cut off from this one all the time between these moments; see core/membership/peers.ts. */
   readonly wasCutOff: (node: NodeId, fromMs: number, untilMs: number) => boolean;
+  /** By how much a node's clock is surely ahead of this one; undefined if that is unknown, or the node is down. */
+  readonly clockLeadMs: (node: NodeId) => number | undefined;
 }
 
 const US_PER_MS = 1000;
+/** A stamp that lies further in the future is from a clock whose lead has not been measured yet. */
+const UNSEEN_LEAD_MS_MAX = 100;
 
 /** Counts lost updates and lists the last ones. It keeps no values: it says which key to look at, and who wrote when. */
 export class LostUpdates {
@@ -92,6 +96,21 @@ export class LostUpdates {
     const replicas = ring.replicasOf(placementIn(storageKey), partitionIn(storageKey, ring.partitions));
     // All replicas on this side find out, so only the first of them notes it.
     if (replicas.find((replica) => !isFar(replica)) === self) this.note(storageKey, "apart", lost, kept);
+  }
+
+  /**
+   * Whether a stamp that is higher than that of a write was also made later, by a node that is up. The write began
+   * `writeAgeMs` ago. An earlier stamp is higher only if a clock was ahead, or if a client chose it.
+   */
+  isMadeSince(higher: Stamp, writeAgeMs: number): boolean {
+    const { nodeOf, clockLeadMs, wallMs } = this.host;
+    const node = nodeOf(higher.actor);
+    const leadMs = node === undefined ? undefined : clockLeadMs(node);
+    if (leadMs === undefined) return false;
+
+    const ageMs = wallMs() - (higher.timeUs / US_PER_MS - leadMs);
+    if (ageMs < -UNSEEN_LEAD_MS_MAX) return false;
+    return leadMs === 0 || ageMs <= writeAgeMs;
   }
 
   /** The last lost updates of one bucket, or of all buckets, the newest first. */
@@ -142,7 +161,7 @@ class LastItems {
 }
 
 interface WriteLossesHost {
-  readonly lostUpdates: Pick<LostUpdates, "note">;
+  readonly lostUpdates: Pick<LostUpdates, "note" | "isMadeSince">;
   readonly hybridClock: Pick<HybridClock, "last">;
 }
 
@@ -156,6 +175,9 @@ interface WriteLossesHost {
  * - If no further round follows, its acknowledged value will disappear: that is a loss.
  * - If this node stamped the newer write after the client got its response, nothing is noted here. The newer write has
  *   overtaken this one on the way, and notes by itself what it replaced.
+ * - The same holds if only a late replica reports the newer write, and any node has stamped that since this one began.
+ *   A replica that has stalled reads the writes of its peers in any order. The newer write also goes to the replicas
+ *   that have stored this one, and only they can tell whether its writer had read it.
  */
 export class WriteLosses {
   /** The last stamp that the writer had read; undefined if it sent no context. */
@@ -165,6 +187,8 @@ export class WriteLosses {
   private formerStamp: Stamp | undefined;
   private replaced: Stamp | undefined;
   private supersededBy: Stamp | undefined;
+  /** Whether a replica has stored this round's value, so that a newer write meets it there. */
+  private isStored = false;
   private isAcknowledged = false;
   private isOver = false;
   /** The last stamp of this node when the client got its response. */
@@ -186,11 +210,16 @@ export class WriteLosses {
     this.formerStamp = this.stamp;
     this.stamp = stamp;
     this.supersededBy = undefined;
+    this.isStored = false;
   }
 
-  /** A replica has responded in this round. */
-  onResult({ status, stamp }: MergeResult): void {
+  /** A replica has responded in this round. `write` tells how long ago the write began. */
+  onResult({ status, stamp }: MergeResult, write: { readonly elapsedMs: number }): void {
+    if (status === "ok") this.isStored = true;
     if (stamp === undefined || this.isLater(stamp)) return;
+    const mayBeOvertaken = status === "superseded" && this.isOver && this.isStored;
+    if (mayBeOvertaken && this.host.lostUpdates.isMadeSince(stamp, write.elapsedMs)) return;
+
     if (status === "superseded") this.supersededBy = later(this.supersededBy, stamp);
     else if (!isSame(stamp, this.formerStamp)) this.replaced = later(this.replaced, stamp);
     if (this.isOver) this.noteOnce();

@@ -344,3 +344,17 @@ test("of two values with the same client timestamp all owners keep the same one,
     assert.equal(Buffer.from(outcome.view.contents[0]?.value ?? []).toString(), "b");
   }
 });
+
+test("a value that only a stalled replica has, from a clock that is ahead, still beats a write at QUORUM", () => {
+  const cluster = clusterOf({ clock: (index) => (index === 2 ? { offsetMs: 400 } : {}) });
+  cluster.network.partition([["n1", "n2"], ["n3"]]);
+  write(cluster, "ahead", { at: "n3", level: "ONE" });
+  cluster.run(10);
+  cluster.network.heal();
+  cluster.network.pause("n3");
+  write(cluster, "late", { at: "n1" });
+  // By then the higher stamp is no longer in the future.
+  cluster.run(500);
+  cluster.network.resume("n3");
+  assert.deepEqual(counted(cluster), { stale: 0, blind: 0, beaten: 1 });
+});
