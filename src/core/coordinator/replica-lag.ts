@@ -124,6 +124,13 @@ export class ReplicaLag {
     return this.hasFoundLag && (this.writes.get(node)?.hasLasted(nowMs) === true || this.isLate(node));
   }
 
+  /** Those of the nodes that requests go around for more than a moment, although they are up. */
+  laggingAmong(nodes: readonly NodeId[]): NodeId[] {
+    const nowMs = this.deps.clock.nowMs();
+    this.compare(nowMs);
+    return nodes.filter((node) => this.deps.isAlive(node) && (this.limps(node, nowMs) || this.hangs(node)));
+  }
+
   /** Whether all peers in this datacenter respond late, which is how a node sees that its own messages are delayed. */
   areAllLateIn(datacenter: string): boolean {
     let count = 0;
