@@ -8,7 +8,7 @@ import { firstState } from "../../src/core/cluster-log/founding.js";
 import type { ClusterLogApi } from "../../src/core/cluster-log/log-api.js";
 import type { ProgressReport } from "../../src/core/cluster-log/next-command.js";
 import { apply, type ClusterState, type Command, positionOf } from "../../src/core/cluster-log/state.js";
-import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
+import { changeLayout, computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import type { StoreFacts } from "../../src/server/layout/cluster-view.js";
 import { Deadline } from "../eventually.js";
@@ -267,6 +267,46 @@ test("leavers whose rows are still needed are not given up, and the remedy is na
   assert.match(await run("layout status"), /`murmur layout remove n2`/);
   assert.match(await run("layout remove n2 n3"), /^0 given up as dead: n2, ?n3/);
   assert.doesNotMatch(await run("layout status"), /waits for/);
+});
+
+/** Makes n1 to n4 the members, and adds a second placement that every node takes for unused. */
+function addUnusedPlacement(log: InstantLog, replication: number): void {
+  const members = IDS.slice(0, 4).map((id) => ({ id, rack: id, datacenter: "dc1", capacity: 1 }));
+  const old = changeLayout(undefined, { partitions: 64, members, placements: [{ replication: 3 }, { replication }] });
+  log.state = { ...log.state, topology: { ...log.state.topology, old: old as Layout } };
+  for (const id of IDS) log.stores.set(id, { unusedPlacements: [1] });
+}
+
+test("a dead node's placement is given up only if no node knows a bucket there, and all nodes can", async (context) => {
+  const { log, run } = await start(context);
+  addUnusedPlacement(log, 1);
+  log.stores.delete("n4");
+  await run("layout remove n4");
+  log.stores.set("n2", { unusedPlacements: [] });
+  assert.match(await run("layout commit"), /^1 .*16 partitions have too few replicas left .* without n4: start them/);
+  log.stores.set("n2", {});
+  assert.match(await run("layout commit"), /^1 .*only dropped buckets .* an earlier release runs on n2: upgrade it/);
+  log.stores.set("n2", { unusedPlacements: [1] });
+  assert.match(await run("layout commit"), /^0 /);
+  assert.deepEqual(log.state.topology.new?.unused, [1]);
+});
+
+test("a leaver that dies is given up although it alone has partitions of an unused placement", async (context) => {
+  const { log, run } = await start(context);
+  addUnusedPlacement(log, 1);
+  for (const words of ["remove n4", "commit"]) assert.match(await run(`layout ${words}`), /^0 /);
+  log.stores.delete("n4");
+  assert.match(await run("layout remove n4"), /^0 given up as dead: n4/);
+});
+
+test("an unused replication that needs more members than stay becomes the default one", async (context) => {
+  const { log, run } = await start(context);
+  addUnusedPlacement(log, 4);
+  await run("layout remove n4");
+  log.stores.set("n2", { unusedPlacements: [] });
+  assert.match(await run("layout commit"), /^1 .*4 replicas need 4 members/);
+  log.stores.set("n2", { unusedPlacements: [1] });
+  assert.match(await run("layout commit"), /^0 remove n4\nreplication from 4 to 3 \(buckets: none\)/);
 });
 
 test("a plan warns of a new datacenter that the replication does not name", async (context) => {

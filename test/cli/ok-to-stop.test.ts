@@ -11,9 +11,10 @@ interface Facts {
   readonly shelvedRecords?: number;
   readonly misses?: string;
   readonly isSilent?: boolean;
+  readonly buckets?: readonly object[];
 }
 
-/** Runs the command on the nodes n1, n2 and so on, which are the replicas of one partition. */
+/** Runs the command on the nodes n1, n2 and so on, which are the replicas of one partition. A dropped bucket had n2 alone. */
 async function ask(words: string, all: readonly Facts[], consistency = {}) {
   const fakes = await Promise.all(all.map(() => FakeNode.start()));
   const members = fakes.map(({ port }, at) => ({ node: `n${at + 1}`, datacenter: "a", host: "127.0.0.1", http: port }));
@@ -22,7 +23,7 @@ async function ask(words: string, all: readonly Facts[], consistency = {}) {
     const nodes = members.map((member) => ({ ...member, state: misses.includes(member.node) ? "down" : "up" }));
     const bodies: Readonly<Record<string, object>> = {
       "/v1/cluster": { cluster: "demo", nodes, defaults: { consistency }, ...own },
-      "/v1/ring": { placements: [{ owners: [members.map(({ node }) => node)] }] },
+      "/v1/ring": { placements: [{ owners: [members.map(({ node }) => node)] }, { owners: [["n2"]], unused: true }] },
       "/v1/hints": { targets: [] },
     };
     fake.instead = ({ path }, response) => reply(response, 200, bodies[path] ?? {});
@@ -48,6 +49,7 @@ const FAILS_ALREADY = /^writes at QUORUM fail in 1 partition already/;
 
 const CASES: readonly (readonly [string, string, readonly Facts[], RegExp])[] = [
   ["nodes that report nothing", "n2", [{}, {}, {}], GOES_ON],
+  ["a bucket that only a peer knows", "n2", [{}, {}, { buckets: [{ placement: 1 }] }], /^no: .* replication is 1/],
   ["beside a full disk", "n2", [FULL, {}, {}], /^no: .* would fail in 1 partition without n2: the disk of n1 is full/],
   ["beside a hung disk", "n2", [HUNG, {}, {}], /^no: .*the disk of n1 hangs/],
   ["beside a disk that refuses writes", "n2", [REFUSING, {}, {}], /^no: .*the disk of n1 refuses writes/],

@@ -176,6 +176,15 @@ test("a partition counts once, though it has owners in two layouts", () => {
   assert.match(sentence, /QUORUM fails in 4 of 4 partitions/);
 });
 
+test("a replication that only dropped buckets had does not make QUORUM fail", () => {
+  const nodes = IDS.map((node) => ({ node, state: node === "n2" ? ("down" as const) : ("up" as const) }));
+  const single = { replication: 1, owners: IDS.map((id) => [id]) };
+  const sentenceWith = (placement: typeof single & { unused?: boolean }) =>
+    verdictOf([{ self: "n1", version: "0.3.0", clockMs: NOW_MS, nodes }], [...PLACEMENTS, placement]).sentence;
+  assert.match(sentenceWith(single), /QUORUM fails in 1 of 4 partitions/);
+  assert.match(sentenceWith({ ...single, unused: true }), /every key still answers at QUORUM/);
+});
+
 test("errors come before warnings, and each trouble is told once", () => {
   const { findings } = verdict({ n1: { ...hints, ...ending(9, 9), version: "0.1.0" }, n3: { disk: "full" } }, ["n2"]);
   assert.deepEqual(

@@ -58,8 +58,8 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const outside = stopped.every((id) => ids.includes(id)) ? [] : await nonMembers(cluster);
   checkNodeIds(stopped, [...ids, ...outside.map(({ node }) => node)]);
   const { placements, alsoWritten = [] } = await askJson<RingStatus>(cluster, "/v1/ring");
-  const written = [...placements, ...alsoWritten];
   const members = await Promise.all(nodes.map(askMember));
+  const written = [placements, alsoWritten].flatMap((ofLayout) => inUse(ofLayout, members));
 
   const ready = members.filter(({ readiness }) => readiness?.isReady);
   const left = new Set(ready.map(({ id }) => id).filter((id) => !stopped.includes(id)));
@@ -92,6 +92,13 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   if (isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
   if (stopped.some((id) => ids.includes(id))) warnOfStrongerLevels(status, placements, usableOf(left, replicas));
   return EXIT.ok;
+}
+
+/** The placements that have buckets. The node that has told them may not have heard of a new bucket yet. */
+function inUse(placements: RingStatus["placements"], members: readonly Asked[]): RingStatus["placements"] {
+  const hasBucket = (index: number) =>
+    members.some(({ status }) => status?.buckets?.some(({ placement }) => placement === index));
+  return placements.filter(({ unused }, index) => !unused || hasBucket(index));
 }
 
 async function askMember(member: ClusterStatus["nodes"][number]): Promise<Asked> {

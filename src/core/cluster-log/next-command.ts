@@ -10,7 +10,7 @@ import type { NodeId } from "../ports.js";
 import type { Definition } from "../replica/buckets/stored-buckets.js";
 import { type Layout, replicasIn } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
-import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
+import { canBeCancelled, givenUpIn, type Progress, type Topology } from "../ring/topology.js";
 import { declaredChanges } from "./alter.js";
 import { nextDropCommand } from "./drop.js";
 import type { VoterId } from "./raft-types.js";
@@ -110,7 +110,7 @@ export function highestOldBallotUs(topology: Topology, reports: ProgressReports)
       return report?.unreadyOld === 0 && report.highestBallotUs <= timeUs;
     };
     // Agreements count no datacenters, so these may do without any node.
-    return lacking(topology.old, isBelow, nodesOf(topology)).size === 0;
+    return lacking(topology.old, isBelow, nodesOf(topology), topology).size === 0;
   };
   return timesUs.find(isSure) ?? timesUs.at(-1) ?? 0;
 }
@@ -154,7 +154,7 @@ export function awaited({ topology }: ClusterState, reports: ProgressReports): A
     });
   if (next === undefined) return explained(leaving, ({ undropped }) => `has ${partitionsText(undropped)} to hand over`);
   const isHere = (node: NodeId) => reportOf(node) !== undefined;
-  const nodes = new Set([...lacking(old, isHere, dead), ...lacking(next, isHere)]);
+  const nodes = new Set([...lacking(old, isHere, dead, topology), ...lacking(next, isHere)]);
   const spared = absentBystanders(old, next, reports);
   if (phase === "copy") for (const id of idsOf(next, spared)) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
   // Majorities are not enough for ONE and ALL. A write at ONE may be on any old replica, so all are copied from. And
@@ -162,7 +162,7 @@ export function awaited({ topology }: ClusterState, reports: ProgressReports): A
   if (phase === "copy" || phase === "pause")
     for (const id of idsOf(old, spared)) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
   const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
-  if (phase === "pause") for (const node of lacking(old, isReadyOld, dead)) nodes.add(node);
+  if (phase === "pause") for (const node of lacking(old, isReadyOld, dead, topology)) nodes.add(node);
   const givenUp = areOldReplicasNeeded(topology, reports) ? [] : (dead ?? []).filter((node) => nodes.has(node));
   for (const node of givenUp) nodes.delete(node);
   // No majority of the old replicas is left to tell its highest ballot. So all nodes that may know it have to tell
@@ -180,7 +180,7 @@ export function indispensable(
 ): NodeId[] {
   if (!areOldReplicasNeeded(topology, reports)) return [];
   const dead = [...(topology.dead ?? []), ...nodes];
-  const needed = lacking(topology.old, (node) => !dead.includes(node), dead);
+  const needed = lacking(topology.old, (node) => !dead.includes(node), dead, { ...topology, dead });
   return nodes.filter((node) => needed.has(node));
 }
 
@@ -237,20 +237,27 @@ function presentReport(
 
 /**
  * The replicas for which `counts` is false, in those partitions in which they are a majority by themselves. The
- * majority of one datacenter may be `dead`, but not that of all replicas.
+ * majority of one datacenter may be `dead`, but not that of all replicas, unless the `change` has given them up.
  */
-function lacking(layout: Layout, counts: (node: NodeId) => boolean, dead: readonly NodeId[] = []): Set<NodeId> {
+function lacking(
+  layout: Layout,
+  counts: (node: NodeId) => boolean,
+  dead: readonly NodeId[] = [],
+  change?: Topology,
+): Set<NodeId> {
   const { members, placements, owners: replicas } = layout;
   const absent = new Set(members.map(({ id }) => id).filter((node) => !counts(node)));
   const found = new Set<NodeId>();
   if (absent.size === 0) return found;
   const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
   for (const [placement, { replication }] of placements.entries()) {
+    const givenUp = change === undefined ? [] : givenUpIn(change, placement);
     for (const all of replicas[placement] ?? []) {
       for (const set of setsOf(all, replication, datacenters)) {
         const missing = set.filter((node) => absent.has(node));
         if (missing.length * 2 <= set.length) continue;
-        for (const node of missing) if (set === all || !dead.includes(node)) found.add(node);
+        const spared = set === all ? givenUp : dead;
+        for (const node of missing.filter((each) => !spared.includes(each))) found.add(node);
       }
     }
   }

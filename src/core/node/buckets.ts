@@ -34,6 +34,7 @@ import { definitionIn, definitionOf, definitionText, isMade } from "./bucket-def
 import { type DisputeDeps, disputeOf, hasHeardMajority, unheardMembers } from "./bucket-disputes.js";
 import type { LiveConfig } from "./live-config.js";
 import { justDroppedText } from "./stored-names.js";
+import { unusedPlacementsOf } from "./unused-placements.js";
 
 export type DatedWrite = Pick<WriteRequest, "bucket" | "attempt" | "sentUs">;
 
@@ -64,6 +65,10 @@ export interface Buckets {
   readonly lateWriteRefusal: (write: DatedWrite) => string | undefined;
   /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back since. */
   readonly isVacant: (name: string) => boolean;
+  /** The placements that only dropped buckets have had. */
+  readonly unusedPlacements: () => readonly number[];
+  /** The same before a majority was heard, for a caller that asks again after each further peer. */
+  readonly seeminglyUnusedPlacements: () => readonly number[];
   /** Whether any bucket has `writes: agreed`. */
   readonly hasAgreedBuckets: () => boolean;
   readonly hasClientStamps: (bucket: string) => boolean;
@@ -112,6 +117,8 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
     keepingCommand: () => keepingCommand(deps),
     dropCommand: (name) => dropCommand(deps, name),
     isVacant: (name) => isVacant(deps, name),
+    unusedPlacements: () => unusedPlacements(deps, isVacant),
+    seeminglyUnusedPlacements: () => unusedPlacements(deps, seemsVacant),
     outdatedCheck: outdatedChecks(config, ring),
     lateWriteRefusal: lateWriteRefusals(ring, clock),
     bucketRefusal: (bucket) => {
@@ -163,11 +170,23 @@ function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
  * that has some makes the cluster log keep the bucket (`keepingCommand`), and until then a peer still has the line.
  */
 function isVacant(deps: BucketsDeps, name: string): boolean {
+  return seemsVacant(deps, name) && (deps.logged(name) === undefined || hasHeardMajority(deps));
+}
+
+/** Whether a name is vacant as far as the peers tell that this node has heard so far, however few they are. */
+function seemsVacant(deps: BucketsDeps, name: string): boolean {
   const { config, ring, logged, notes, peerSettings } = deps;
   const { drops } = ring.topology;
   if (!needsDefinition(drops, name) || config.buckets.has(name)) return false;
   if (notes().has(storedNameOf(drops, name))) return false;
-  return logged(name) === undefined || (!peerSettings?.isDeclaredAtPeer(name) && hasHeardMajority(deps));
+  return logged(name) === undefined || !peerSettings?.isDeclaredAtPeer(name);
+}
+
+function unusedPlacements(deps: BucketsDeps, isGone: typeof isVacant): readonly number[] {
+  const { live, clusterState } = deps;
+  return live === undefined
+    ? []
+    : unusedPlacementsOf(clusterState(), live.definitions.all, (name) => isGone(deps, name));
 }
 
 function keepingCommand(deps: BucketsDeps): Command | undefined {

@@ -52,6 +52,8 @@ export interface EmptyDiskOptions {
   /** The present incarnation. */
   readonly actor: Actor;
   readonly nowUs: number;
+  /** The placements without buckets, in which nothing can be lost. Each further peer may know of a bucket there. */
+  readonly unusedPlacements?: () => readonly number[];
   /** Called when the disk turns out to be a replaced one, and when more is known about its losses. */
   readonly onLoss: (loss: Loss) => void;
   /** Called when the first peer says that it remembers an earlier store of this node. */
@@ -63,6 +65,8 @@ export class EmptyDisk {
   private readonly responded = new Set<NodeId>();
   /** Partitions were noted that `onLoss` has not reported yet. */
   private hasUnreported = false;
+  /** The last report has left out placements that seemed unused. */
+  private hasLeftOut = false;
 
   constructor(
     private readonly storage: Storage,
@@ -156,6 +160,7 @@ export class EmptyDisk {
   onRemembered(peer: NodeId, earliest: Actor): void {
     const { note } = this;
     if (note === undefined) return;
+    if (note.isReplaced && !this.responded.has(peer) && this.hasLeftOut) this.report(note);
     this.responded.add(peer);
     if (earliest !== 0n && !note.actors.includes(earliest) && !note.isReplaced) {
       note.isReplaced = true;
@@ -180,8 +185,11 @@ export class EmptyDisk {
 
   private report({ beganUs, majority, all }: Note): void {
     this.hasUnreported = false;
-    const copy = (bitmaps: readonly Uint8Array[]) => bitmaps.map((bits) => bits.slice());
-    if (majority.some((bits) => bits.some((byte) => byte !== 0))) {
+    const unused = this.options.unusedPlacements?.() ?? [];
+    this.hasLeftOut = unused.length > 0;
+    const copy = (bitmaps: readonly Uint8Array[]) =>
+      bitmaps.map((bits, placement) => (unused.includes(placement) ? new Uint8Array(bits.length) : bits.slice()));
+    if (copy(majority).some((bits) => bits.some((byte) => byte !== 0))) {
       this.options.onLoss({ node: this.options.self, beganUs, majority: copy(majority), all: copy(all) });
     }
   }

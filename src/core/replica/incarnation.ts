@@ -35,6 +35,8 @@ interface IncarnationHost {
   isConfirmed(): boolean;
   /** Whether each peer that is up has said which earlier store of this node it remembers. */
   haveAllResponded(): boolean;
+  /** The placements that only dropped buckets have had, as far as the peers tell that have responded. */
+  unusedPlacements(): readonly number[];
   /** The replica has begun to rebuild, or is ready in all its partitions again. */
   onReadinessChanged(isRebuilding: boolean): void;
   /** The store may have lost acknowledged writes. `onRenewed` follows. */
@@ -82,6 +84,7 @@ export class Incarnation {
       others,
       actor: actor(),
       nowUs,
+      unusedPlacements: () => host.unusedPlacements(),
       onLoss: (loss) => this.lostData.add(loss),
       onReplaced: () => this.onDiskReplaced(),
     });

@@ -24,7 +24,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, Storage, World, Write } from "../ports.js";
 import { replicasIn } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
-import { isSameStage, layoutForReads, PHASES, type Topology } from "../ring/topology.js";
+import { givenUpIn, isSameStage, layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
 import { readBitmaps, writeBitmaps } from "./lost-data.js";
 import { ownRecord, partitionIn, placementIn, readOwnRecord } from "./storage-keys.js";
@@ -270,9 +270,16 @@ export class Readiness {
   /** Whether these other replicas together have everything that this one ever acknowledged. */
   isCovered(placement: number, partition: number, progress: SyncedPeers): boolean {
     const { self } = this.ownership;
-    const replicas = this.ownership.readReplicasOf(placement, partition);
+    const replicas = this.sourcesOf(placement, partition);
     if (replicas.every((replica) => replica === self || progress.synced.has(replica))) return true;
     return this.doReadyCover(placement, partition, progress);
+  }
+
+  /** The replicas that reads ask, without those that the running change has given up. */
+  private sourcesOf(placement: number, partition: number): readonly NodeId[] {
+    const replicas = this.ownership.readReplicasOf(placement, partition);
+    const givenUp = givenUpIn(this.ownership.topology, placement);
+    return givenUp.length === 0 ? replicas : replicas.filter((replica) => !givenUp.includes(replica));
   }
 
   /** Whether the ready ones among these replicas are enough to have every acknowledged write. */
@@ -330,7 +337,7 @@ export class Readiness {
 
   private grantLoneReplicas(): void {
     this.forEachOwned((placement, partition) => {
-      const replicas = this.ownership.readReplicasOf(placement, partition);
+      const replicas = this.sourcesOf(placement, partition);
       if (replicas.length === 1 && replicas[0] === this.ownership.self) this.grantUnvouched(placement, partition, 0);
     });
   }

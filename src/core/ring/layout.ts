@@ -54,6 +54,11 @@ export interface Layout {
   readonly placements: readonly Placement[];
   /** The replicas of each partition of each placement, in preference order: `owners[placement][partition]`. */
   readonly owners: readonly (readonly (readonly NodeId[])[])[];
+  /**
+   * The placements that no bucket used when this layout was planned. It counts only during the change to this layout
+   * (`givenUpIn`), and is no part of the digest. Earlier releases keep the field, but do not obey it.
+   */
+  readonly unused?: readonly number[] | undefined;
 }
 
 /** Why no layout is possible with this input, in one sentence. */

@@ -101,7 +101,7 @@ export function differencesOf(
   });
   const replicated = from.placements.flatMap(({ replication }, number) => {
     const [was, now] = [replication, to.placements[number]?.replication ?? replication].map(replicationText);
-    const buckets = bucketsOf === undefined ? "" : ` (buckets: ${bucketsOf(number).join(", ")})`;
+    const buckets = bucketsOf === undefined ? "" : ` (buckets: ${bucketsOf(number).join(", ") || "none"})`;
     return was === now ? [] : `replication from ${was} to ${now}${buckets}`;
   });
   return [...changed.sort(), ...[...before.keys()].map((id) => `remove ${id}`), ...replicated];

@@ -88,6 +88,14 @@ export function canBeCancelled({ phase }: Topology): boolean {
   return phase !== "stable" && PHASES[phase].reads === "old";
 }
 
+/**
+ * The dead members that the running change does without in a placement, even where they are its only replicas. That is
+ * safe if the placement had no bucket at the plan: the writes of a bucket that has joined since reach the new replicas.
+ */
+export function givenUpIn({ new: next, dead = [] }: Topology, placement: number): readonly NodeId[] {
+  return next?.unused?.includes(placement) ? dead : [];
+}
+
 /** Whether two topologies have the same layouts and phase. Buckets, feeds and indexes raise only the version. */
 export function isSameStage(a: Topology, b: Topology): boolean {
   return a.phase === b.phase && a.old.version === b.old.version && a.new?.version === b.new?.version;

@@ -44,6 +44,8 @@ export interface StoreFacts {
   /** Where the node's cluster file differs from those of connected nodes, members or not. */
   readonly differences?: readonly (SettingDifference & { readonly node: NodeId })[];
   readonly missingCopies?: readonly MissingCopies[];
+  /** The placements that only dropped buckets have had. A node that tells them also obeys `Layout.unused`. */
+  readonly unusedPlacements?: readonly number[];
 }
 
 export function factsOf({ reports }: Pick<ClusterView, "reports">, node: NodeId): StoreFacts {
@@ -69,6 +71,14 @@ export function settingsOf({ state: { buckets, topology }, config }: ClusterView
 
 export function bucketsOf({ buckets }: ClusterState, placement: number): string[] {
   return [...buckets].flatMap(([name, bucket]) => (bucket.placement === placement ? bucketName(name) : [])).sort();
+}
+
+/** The placements in which no node knows of a bucket. Nodes of earlier releases do not tell. */
+export function unusedPlacementsIn(view: ClusterView): readonly number[] {
+  const [first = [], ...others] = [...view.reports.keys()]
+    .map((node) => factsOf(view, node).unusedPlacements)
+    .filter((told) => told !== undefined);
+  return first.filter((placement) => others.every((told) => told.includes(placement)));
 }
 
 /** The mean size of a partition in each placement. Keys are spread by a hash, so most partitions are near it. */

@@ -6,15 +6,24 @@ import type { PlanReport } from "../../api/reports/layout-reports.js";
 import { absentBystanders } from "../../core/cluster-log/next-command.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import type { NodeId } from "../../core/ports.js";
-import { isRefusal, type Layout } from "../../core/ring/layout.js";
+import { isRefusal, type Layout, type LayoutSpec } from "../../core/ring/layout.js";
 import { hasFewerCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
+import { refusalOfReplication } from "../../core/ring/placement.js";
 import { rackWarningsOf } from "../../core/ring/racks.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { type DataAmount, differencesOf, movesOf, stagedLayout } from "../../core/ring/staging.js";
 import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { bytesText } from "../../util/words.js";
-import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf, settingsOf } from "./cluster-view.js";
+import {
+  bucketName,
+  bucketsOf,
+  type ClusterView,
+  factsOf,
+  partitionBytesOf,
+  settingsOf,
+  unusedPlacementsIn,
+} from "./cluster-view.js";
 import { lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
 
 export interface Plan {
@@ -28,10 +37,12 @@ const ROOM_PER_BYTE = 1.5;
 
 export function planOf(view: ClusterView): Plan {
   const { self, state } = view;
-  const { staged } = state;
+  const unused = unusedPlacementsIn(view);
+  const staged = state.staged && withPossibleReplications(view, state.staged, unused);
   const from = state.topology.old;
   const next = staged === undefined ? from : stagedLayout(from, staged);
-  const layout = isRefusal(next) || next === from ? undefined : next;
+  const canGiveUp = unused.length > 0 && earlierReleases(view).length === 0;
+  const layout = isRefusal(next) || next === from ? undefined : { ...next, unused: canGiveUp ? unused : undefined };
   const nodes = [...movesOf(from, layout ?? from, partitionBytesOf(view))].map(([node, { has, gains, loses }]) => {
     return {
       node,
@@ -47,7 +58,7 @@ export function planOf(view: ClusterView): Plan {
     .filter((id) => view.reports.has(id) && !members.includes(id));
   const obstacles = [
     ...(isRefusal(next) ? [`${next.refusal}: add nodes, or lower it with \`murmur layout set --replication\``] : []),
-    ...(layout === undefined ? [] : [...missingNodes(view, layout), ...unmetLevels(view, layout)]),
+    ...(layout === undefined ? [] : [...missingNodes(view, layout, unused), ...unmetLevels(view, layout)]),
     ...nodes.flatMap(overflowOf),
     ...lackingBuckets(view, added, members),
     ...wrongClocks(view, added),
@@ -67,13 +78,36 @@ export function planOf(view: ClusterView): Plan {
             ...otherSettings(view, added, members),
             ...lackingBuckets(view, members, members),
             ...wrongClocks(view, members),
-            ...rackWarningsOf(layout),
-            ...unnamedDatacenters(from, layout),
+            ...rackWarningsOf(withoutPlacements(layout, unused)),
+            ...unnamedDatacenters(from, withoutPlacements(layout, unused)),
             ...idleNodes(nodes, layout),
             ...deadOf(view, layout).map(deadWarning),
           ],
   };
   return { report, layout };
+}
+
+/**
+ * Gives the default replication to each unused placement whose own one the coming members cannot have. An operator
+ * could not lower it, since `murmur layout set` finds a placement by one of its buckets.
+ */
+function withPossibleReplications({ state }: ClusterView, spec: LayoutSpec, unused: readonly number[]): LayoutSpec {
+  const ofDefaults = spec.placements[state.buckets.get("")?.placement ?? 0];
+  const placements = spec.placements.map((placement, number) => {
+    const mustChange =
+      unused.includes(number) && refusalOfReplication(spec.members, placement.replication) !== undefined;
+    return mustChange ? (ofDefaults ?? placement) : placement;
+  });
+  return { ...spec, placements };
+}
+
+function withoutPlacements(spec: LayoutSpec, numbers: readonly number[]): LayoutSpec {
+  return { ...spec, placements: spec.placements.filter((_, number) => !numbers.includes(number)) };
+}
+
+/** The nodes that would not obey `Layout.unused`, and so would wait for a dead node for ever. */
+function earlierReleases(view: ClusterView): NodeId[] {
+  return [...view.reports.keys()].filter((id) => factsOf(view, id).unusedPlacements === undefined).sort();
 }
 
 /** The members that leave, and do not reply. Nobody waits for them to hand over what they have. */
@@ -101,7 +135,8 @@ function sumOf(shares: readonly DataAmount[]): DataAmount {
  * Reports nodes that are down and needed. The change would wait for them for ever, while writes need more replicas than
  * before.
  */
-function missingNodes({ state, reports: up }: ClusterView, layout: Layout): string[] {
+function missingNodes(view: ClusterView, layout: Layout, unused: readonly number[]): string[] {
+  const { state, reports: up } = view;
   const { old } = state.topology;
   const spared = absentBystanders(old, layout, up);
   const down = layout.members.flatMap(({ id }) =>
@@ -109,10 +144,16 @@ function missingNodes({ state, reports: up }: ClusterView, layout: Layout): stri
   );
   const isShort = (replicas: readonly NodeId[]) =>
     replicas.filter((id) => up.has(id)).length < replicas.length - quorumOf(replicas.length) + 1;
-  const short = old.owners.flat().filter(isShort);
+  const shortWithout = (skipped: readonly number[]) =>
+    old.owners.flatMap((partitions, placement) => (skipped.includes(placement) ? [] : partitions.filter(isShort)));
+  const short = shortWithout(layout.unused ?? []);
   if (short.length === 0 || down.length > 0) return down;
+
   const ids = [...new Set(short.flat().filter((id) => !up.has(id)))].sort().join(", ");
-  const remedy = "start them; one whose data are gone starts with an empty folder, on any host";
+  const remedy =
+    shortWithout(unused).length === 0
+      ? `only dropped buckets had their replication, but an earlier release runs on ${earlierReleases(view).join(", ")}: upgrade it first`
+      : "start them; one whose data are gone starts with an empty folder, on any host";
   const subject = short.length === 1 ? "1 partition has" : `${short.length} partitions have`;
   return [`${subject} too few replicas left to copy from, without ${ids}: ${remedy}`];
 }
@@ -164,7 +205,7 @@ function fewerCopies(view: ClusterView, { members, placements }: Layout): string
  * Warns of a new datacenter that the replication does not name. A plain number spreads the replicas over all members,
  * so the new datacenter takes some from the others.
  */
-function unnamedDatacenters(from: Layout, { members, placements }: Layout): string[] {
+function unnamedDatacenters(from: Layout, { members, placements }: LayoutSpec): string[] {
   const added = members.find(({ datacenter }) => !from.members.some((each) => each.datacenter === datacenter));
   if (added === undefined || placements.every(({ replication }) => typeof replication !== "number")) return [];
   const remedy = "give each its own with `murmur layout set --replication`, as in dc1:3,dc2:2";

@@ -156,7 +156,7 @@ function downOf(
   if (down.length === 0) return [];
   // A partition has replicas for each replication, and in a change for both layouts. It counts once.
   const partitions = placements?.[0]?.owners.map((_, partition) =>
-    placements.map(({ owners: replicas }) => replicas[partition] ?? []),
+    placements.filter(({ unused }) => !unused).map(({ owners: replicas }) => replicas[partition] ?? []),
   );
   const withoutQuorum = (away: readonly string[]) => {
     const lacksQuorum = (replicas: readonly string[]) =>

@@ -11,7 +11,10 @@ const PARTITIONS = 1024;
 const OLD_STORE = 7n;
 
 /** Starts one process after the other on the same disk, and collects the losses that each reports. */
-function starts(): () => {
+function starts(
+  unusedPlacements: () => readonly number[] = () => [],
+  others = ["n2", "n3"],
+): () => {
   readonly emptyDisk: EmptyDisk;
   readonly reported: readonly Loss[];
   readonly kill: () => void;
@@ -20,9 +23,14 @@ function starts(): () => {
   const disk = new SimDisk();
   return () => {
     const storage = new SimStorage({ clock, disk, commitMs: 1 });
-    const options = { self: "n1", placements: 1, partitions: PARTITIONS, others: ["n2", "n3"], actor: 8n, nowUs: 1 };
+    const options = { self: "n1", placements: 1, partitions: PARTITIONS, others, actor: 8n, nowUs: 1 };
     const reported: Loss[] = [];
-    const emptyDisk = new EmptyDisk(storage, { ...options, onLoss: (loss) => reported.push(loss), onReplaced() {} });
+    const emptyDisk = new EmptyDisk(storage, {
+      ...options,
+      unusedPlacements,
+      onLoss: (loss) => reported.push(loss),
+      onReplaced() {},
+    });
     const kill = () => {
       storage.release();
       clock.runUntil(clock.nowMs() + 10);
@@ -53,5 +61,16 @@ test("a loss that a killed process had noted is reported by the next one", () =>
   first.kill();
   const { emptyDisk, reported } = start();
   for (const peer of ["n2", "n3"]) emptyDisk.onRemembered(peer, OLD_STORE);
+  assert.equal(reported.length, 1);
+});
+
+test("a loss in an unused placement is reported only when a further peer knows of a bucket there", () => {
+  let unused = [0];
+  const { emptyDisk, reported } = starts(() => unused, ["n2", "n3", "n4"])();
+  emptyDisk.onRemembered("n2", OLD_STORE);
+  becomeReady(emptyDisk);
+  assert.equal(reported.length, 0);
+  unused = [];
+  emptyDisk.onRemembered("n3", OLD_STORE);
   assert.equal(reported.length, 1);
 });

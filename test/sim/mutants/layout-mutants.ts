@@ -169,7 +169,9 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "waits-for-nobody",
     defect: "the next phase begins although a majority of the owners may still be in the one before the last",
-    edits: [{ file: LEADER, find: "[...lacking(old, isHere, dead), ...lacking(next, isHere)]", replace: "[]" }],
+    edits: [
+      { file: LEADER, find: "[...lacking(old, isHere, dead, topology), ...lacking(next, isHere)]", replace: "[]" },
+    ],
     killedBy: [GUARDS, "no phase ends"],
   },
   {
