@@ -1,6 +1,7 @@
 /** What operators and load balancers learn of real nodes whose disks refuse writes, or whose files are deleted. */
 import assert from "node:assert/strict";
-import { rmSync, statSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { ClusterOptions } from "../../src/testing/options.js";
@@ -139,4 +140,31 @@ test("a node whose folder is deleted leaves the balancer, and a restart fetches 
   await cluster.start("n1");
   await untilPrinted("status", /^All is well/);
   assert.equal((await ask("n1", "/v1/buckets/users/keys/ada?r=ALL")).text, "ada");
+});
+
+test("when all nodes lose their files, each one's own data can be exported, or copied back", async (context) => {
+  const { cluster, ask, put, untilDisk, untilPrinted } = await start(context, { nodes: 3 });
+  for (const { id, folder } of cluster.nodes) {
+    await ask(id, `/v1/buckets/users/keys/before-${id}?w=ONE`, { method: "PUT", body: "1" });
+    await eventually(async () => (await ask(id, `/v1/buckets/users/keys/before-${id}?r=ONE`)).status === 200);
+    rmSync(folder, { recursive: true });
+    await untilDisk(id, "deleted");
+  }
+  assert.ok((await put("n1", "late")) >= 500);
+  await untilPrinted("ok-to-stop n3", /^no: .*--consistency ONE/);
+  let exported = "";
+  for (const { url } of cluster.nodes)
+    exported += (await murmur(["export", "users", "--node", url, "--consistency", "ONE"])).stdout;
+  for (const { id } of cluster.nodes) assert.ok(exported.includes(`before-${id}`), exported);
+  if (process.platform !== "linux") return;
+
+  const manual = readFileSync(new URL("../../../docs/disks.md", import.meta.url), "utf8");
+  const script = /```sh\n(mkdir -p "\$FOLDER"[^`]*)/.exec(manual)?.[1];
+  assert.ok(script);
+  for (const { pid, folder } of cluster.nodes)
+    execFileSync("sh", ["-ec", script], { env: { ...process.env, PID: String(pid), FOLDER: folder } });
+  await Promise.all(cluster.nodes.map(({ id }) => cluster.drain(id)));
+  await Promise.all(cluster.nodes.map(({ id }) => cluster.start(id)));
+  for (const { id } of cluster.nodes)
+    await eventually(async () => (await ask("n1", `/v1/buckets/users/keys/before-${id}?r=ALL`)).status === 200);
 });

@@ -142,8 +142,11 @@ function lastCopies(
   const isLost = (id: string) => deleted.includes(id) || (isDisk && stopped.includes(id));
   const keeps = (node: string) => !isLost(node) && ready.some(({ id }) => id === node);
   const gone = `the files of ${deleted.join(", ")} were deleted, moved or replaced`;
+  // A read at QUORUM repairs the replicas that differ, and fails if they take no writes.
+  const remedy =
+    "first save each bucket with murmur export; if that fails, export it from each node, with --node URL --consistency ONE";
   if (placements.some(({ owners }) => shortageOf(owners, keeps, survivorsOf) !== undefined))
-    return [`${gone}, and too few other replicas have the data: first save each bucket with murmur export`];
+    return [`${gone}, and too few other replicas have the data: ${remedy}`];
   const hasShelf = ready.some(
     ({ id, status }) => deleted.includes(id) && stopped.includes(id) && status?.shelvedRecords,
   );
