@@ -20,6 +20,13 @@ test("numbers keep their digits, and names their order", () => {
   for (const json of table) assert.equal(stored(json), json);
   assert.equal(stored('[ 1.0 , { "7" : "\\u0041 1.0" } ]'), '[1.0,{"7":"A 1.0"}]');
   assert.equal(stored('{"a":1.0,"b":2,"a":3}'), '{"a":3,"b":2}', "the last of equal names is valid");
+  assert.equal(
+    stored('{"a":[1.0,{"b":2.0}],"c":[[3.0]],"a":[1,{"b":2}],"c":{"0":[3]}}'),
+    '{"a":[1,{"b":2}],"c":{"0":[3]}}',
+  );
+  assert.equal(stored('{"a":{"__proto__":[1.0]},"9":0,"a":{"b":[[[-0]]]},"9":1}'), '{"a":{"b":[[[-0]]]},"9":1}');
+  const list = parseSentJson('[1.0,[[2.0]],{"a":[3.0]}]') as object;
+  assert.deepEqual([sentText(list, 0), sentText(list, "0"), sentText(list, 1)], ["1.0", "1.0", "[[2.0]]"]);
 });
 
 test("an integer is exact, or none", () => {
