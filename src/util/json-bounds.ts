@@ -12,6 +12,8 @@ export interface JsonBounds {
   readonly entries: number;
   /** The most values in all. An object or a list is one, beside those in it. Names do not count. */
   readonly values: number;
+  /** The entries of objects and lists below this level count for neither `entries` nor `values`. By default all count. */
+  readonly countedLevels?: number;
 }
 
 /** JSON of at most this size is parsed within milliseconds whatever it holds, so it needs no scan. */
@@ -29,8 +31,9 @@ const CLOSE_OBJECT = 0x7d;
  * The first bound that the JSON exceeds, or undefined. Bytes that are not JSON are counted rightly up to their first
  * mistake, which is as far as a parser gets.
  */
-export function exceededBound(json: Uint8Array, bounds: JsonBounds): keyof JsonBounds | undefined {
+export function exceededBound(json: Uint8Array, bounds: JsonBounds): "levels" | "entries" | "values" | undefined {
   const bytes = asBuffer(json);
+  const { countedLevels = bounds.levels } = bounds;
   const outerEntries: number[] = [];
   let entries = 0;
   let values = 1;
@@ -39,8 +42,10 @@ export function exceededBound(json: Uint8Array, bounds: JsonBounds): keyof JsonB
     const byte = bytes[at] as number;
     if (byte <= SPACE) continue;
     if (byte === CLOSE_LIST || byte === CLOSE_OBJECT) entries = outerEntries.pop() ?? 0;
-    else if (isEntryNext && ++entries > bounds.entries) return "entries";
-    else if (isEntryNext && ++values > bounds.values) return "values";
+    else if (isEntryNext && outerEntries.length <= countedLevels) {
+      if (++entries > bounds.entries) return "entries";
+      if (++values > bounds.values) return "values";
+    }
 
     isEntryNext = byte === COMMA;
     if (byte === QUOTE) at = endOfString(bytes, at);

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
 import { parseFields } from "../../src/core/config/index-definition.js";
-import { DEFAULT_LIMITS, MIB } from "../../src/core/config/limits.js";
+import { LIMITS } from "../../src/core/config/limits.js";
 import { VALUE_JSON, valueIn } from "../../src/core/crdt/redis/redis-value.js";
 import { jsonFor } from "../../src/core/indexes/terms.js";
 import { tuplesOf } from "../../src/core/indexes/tuples.js";
 import { BODY_BYTES_MAX } from "../../src/server/dynamodb/wire.js";
-import { DYNAMODB_ITEMS, httpJsonBounds, jsonExcess } from "../../src/server/edge/json-limits.js";
+import { DYNAMODB_ITEMS, HTTP_ITEMS, HTTP_OPERATION, jsonExcess } from "../../src/server/edge/json-limits.js";
 import { hashOfToken, newToken, ROLES, type Role, tokenLine } from "../../src/server/edge/tokens.js";
 import { responseText } from "../../src/server/http/json-values.js";
 import { RawDynamo } from "./dynamodb/tables-harness.js";
@@ -73,8 +73,10 @@ test("a request that is too deep or too dense is refused unparsed", async (conte
   for (const path of ["/v1/batch", "/v1/transaction", "/v1/buckets/tags/keys/a"]) {
     assert.match(await send("write", "POST", path, DEEP), /^413 the body is nested deeper than 100 levels/);
   }
-  const reads = `{"reads":${listOf(1_000_001, "{}")}}`;
-  assert.match(await send("read", "POST", "/v1/batch", reads), /^413 .* more than 1000000 entries/);
+  const reads = `{"reads":${listOf(200_001, "{}")}}`;
+  assert.match(await send("read", "POST", "/v1/batch", reads), /^413 .* more than 200000 entries/);
+  const checks = `{"checks":${listOf(1000, listOf(500, "{}"))}}`;
+  assert.match(await send("read", "POST", "/v1/transaction", checks), /^413 .* more than 500000 JSON values/);
   for (const [operation, json, expected] of [
     ["BatchWriteItem", listOf(500_001, "{}"), /^ValidationException: .* more than 500000 entries/],
     ["BatchWriteItem", listOf(9, listOf(500_000, "0")), /^ValidationException: .* more than 4200000 JSON values/],
@@ -92,10 +94,14 @@ test("brackets in strings and in opaque values meet no limit", async () => {
 });
 
 test("the densest valid requests lie within the limits", () => {
-  for (const valueBytesMax of [DEFAULT_LIMITS.valueBytesMax, 4 * MIB]) {
-    const write = `{"bucket":"users","key":"a","json":${listOf(valueBytesMax / 2 - 1, "0")}}`;
-    assert.equal(jsonExcess(Buffer.from(`{"writes":[${write}]}`), httpJsonBounds({ valueBytesMax })), undefined);
-  }
+  const op = `{"set":{"a":${listOf(2_000_000, "0")}}}`;
+  assert.equal(jsonExcess(Buffer.from(op), HTTP_OPERATION), undefined);
+  assert.equal(jsonExcess(Buffer.from(`{"writes":[{"bucket":"m","key":"a","op":${op}}]}`), HTTP_ITEMS), undefined);
+  const write = JSON.stringify(Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`field${at}`, null])));
+  assert.equal(
+    jsonExcess(Buffer.from(`{"writes":${listOf(LIMITS.batchItemsMax.most, write)}}`), HTTP_ITEMS),
+    undefined,
+  );
   // Each of these lists of lists has two values in eight bytes, and reaches the deepest level of an item.
   const tower = `${'{"L":['.repeat(31)}${"]}".repeat(31)}`;
   const towers = listOf(Math.floor(BODY_BYTES_MAX / 25 / (tower.length + 1)) - 1, tower);

@@ -2,7 +2,6 @@
  * The limits of the JSON that a node parses from a client's request. They are checked before parsing, and no valid
  * request reaches them. Values that a node only stores have no such limits.
  */
-import type { Limits } from "../../core/config/limits.js";
 import { unreachable } from "../../util/assert.js";
 import { exceededBound, type JsonBounds, SMALL_JSON_BYTES } from "../../util/json-bounds.js";
 
@@ -15,13 +14,12 @@ export const DYNAMODB_ITEMS: JsonBounds = { levels: LEVELS_MAX, entries: 500_000
 export const DYNAMODB_TABLES: JsonBounds = { levels: LEVELS_MAX, entries: 50_000, values: 50_000 };
 
 /**
- * The bounds of a batch, a transaction and a change of a key. The longest valid list is a JSON value of zeros, which may
- * fill a whole batch too. So only the limit of the body's bytes bounds the total of values.
+ * A batch or a transaction has at most 10,000 items of fewer than 20 fields. What a `json` or an `op` holds does not
+ * count, because an import must be able to send any value that a node has stored.
  */
-export function httpJsonBounds({ valueBytesMax }: Pick<Limits, "valueBytesMax">): JsonBounds {
-  const entries = Math.max(1_000_000, Math.ceil(valueBytesMax / 2));
-  return { levels: LEVELS_MAX, entries, values: Number.POSITIVE_INFINITY };
-}
+export const HTTP_ITEMS: JsonBounds = { levels: LEVELS_MAX, entries: 200_000, values: 500_000, countedLevels: 3 };
+/** The body of a POST to a key is an `op`. */
+export const HTTP_OPERATION: JsonBounds = { ...HTTP_ITEMS, countedLevels: 0 };
 
 /** Why a body must not be parsed, or undefined. A small body is left to the checks that can name a mistake's place. */
 export function jsonExcess(body: Uint8Array, bounds: JsonBounds): string | undefined {

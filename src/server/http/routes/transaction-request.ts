@@ -23,6 +23,7 @@ import { bytesToMapKey } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { sentText } from "../../../util/sent-json.js";
 import type { Edge } from "../../edge/edge.js";
+import { HTTP_ITEMS } from "../../edge/json-limits.js";
 import type { TtlFrom } from "../expiry.js";
 import { keepRefusal } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
@@ -50,7 +51,7 @@ export function parseTransaction(
   ttlFrom?: TtlFrom,
 ): ParsedTransaction | Problem {
   return catchRefusal(() => {
-    const fields = fieldsOf(parsedJson(body, edge.limits), "");
+    const fields = fieldsOf(parsedJson(body, HTTP_ITEMS), "");
     checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values", "onlyWait"]);
     checkLists(edge, fields);
     const { timeoutMs, firstAttempt: isFirst = false } = fields;
