@@ -8,15 +8,18 @@
  */
 import { below, between, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
 import { cellOf } from "../cells.js";
+import { stepsOf } from "./draw-faults.js";
 import { type Operation, operationsOf, type Script, type ScriptStep } from "./script.js";
 
 type Deed = ScriptStep["deed"];
 
-const HEAVY_CHANCE = 0.12;
-const BURSTS = { least: 1, most: 3 };
-const BURST_REQUESTS: readonly number[] = [4, 8, 16];
+const HEAVY_CHANCE = 0.09;
+const BURSTS = { least: 1, most: 2 };
+const BURST_REQUESTS: readonly number[] = [6, 16, 32];
 /** A request takes only milliseconds of virtual time, so only a short timeout runs out in a queue. */
-const TIMEOUTS_MS: readonly number[] = [100, 100, 300, 2000];
+const TIMEOUTS_MS: readonly number[] = [100, 100, 100, 300, 2000];
+/** Work takes no virtual time either. So the links of most coordinators are slow meanwhile, and their queues last. */
+const SLOW_LINKS = { chance: 0.7, factor: 20, forMs: 300 };
 const BATCH_ITEMS = { least: 20, most: 40 };
 const VALUE_BYTES: readonly number[] = [68 * 1024, 68 * 1024, 128 * 1024, 256 * 1024];
 const RANGE_CELLS = 1000;
@@ -55,10 +58,19 @@ export function withHeavyCaller(random: Random, script: Script): Script {
     const { atMs, strandedMs: _, ...drawn } = pick(random, puts);
     const put = { ...drawn, deadlineMs: pick(random, TIMEOUTS_MS), ttlMs: undefined };
     const burst = { put, read: { ...put, kind: "read", level: pick(random, reads).level } } as const;
+    if (happens(random, SLOW_LINKS.chance)) steps.push(...slowLinks(put.node, atMs));
     for (let count = pick(random, BURST_REQUESTS); count > 0; count--)
       steps.push({ atMs, deed: pick(random, REQUESTS)(random, burst) });
   }
   return { ...script, steps: steps.sort((a, b) => a.atMs - b.atMs) };
+}
+
+function slowLinks(node: number, atMs: number): ScriptStep[] {
+  const faults = [
+    { atMs, kind: "slow", node, factor: SLOW_LINKS.factor },
+    { atMs: atMs + SLOW_LINKS.forMs, kind: "slow", node, factor: 1 },
+  ] as const;
+  return stepsOf(faults, "heavy caller");
 }
 
 function drawLargePut(random: Random, { put }: Burst): Deed {
