@@ -161,6 +161,28 @@ test("the results of gets bring no refused batches back, and a small call does n
   assert.ok(nodes.seen.filter(({ path }) => path === "/v1/batch").length <= 1);
 });
 
+test("a large batch tries one node while others wait already, and no call is resent in its last moments", async (context) => {
+  const nodes = await BusyNodes.start(context, { timeoutMs: 2000 });
+  nodes.instead = () => refusal();
+  nodes.begin(1, largeBatch);
+  nodes.begin(1, largeBatch);
+  await nodes.pass(400);
+  nodes.seen = [];
+  nodes.begin(3, largeBatch);
+  await nodes.pass(200);
+  assert.ok(nodes.seen.length <= 4, `${nodes.seen.length} requests for three calls and a probe`);
+  await nodes.pass(5000);
+
+  nodes.seen = [];
+  nodes.instead = () => {
+    nodes.scene.world.pass(450);
+    return refusal();
+  };
+  const ends = nodes.begin(1, (db, key) => db.bucket("b").put(key, 1, { timeoutMs: 490 }));
+  await nodes.pass(100);
+  assert.deepEqual([ends, nodes.seen.length], [["overloaded"], 1]);
+});
+
 test("a call with little time passes the patient ones", async (context) => {
   const nodes = await BusyNodes.start(context);
   nodes.room = 1;

@@ -57,7 +57,7 @@ export function hasFewerRetries(limits: ClientLimits): boolean {
 export type RefusedCalls = Readonly<Record<Weight, Line>>;
 
 export function refusedCallsOf(world: ClientWorld): RefusedCalls {
-  return { key: new Line(world), brief: new Line(world), large: new Line(world) };
+  return { key: new Line(world), brief: new Line(world), large: new Line(world, true) };
 }
 
 export class Line {
@@ -70,7 +70,19 @@ export class Line {
   private timerDueMs = Number.POSITIVE_INFINITY;
   private cancelTimer: (() => void) | undefined;
 
-  constructor(private readonly world: ClientWorld) {}
+  constructor(
+    private readonly world: ClientWorld,
+    /** Whether a node must do much work to refuse such a call, as in parsing a large batch. */
+    private readonly isRefusalDear = false,
+  ) {}
+
+  /**
+   * Whether a refused call joins without trying the other nodes. With too little time left, the response would come too
+   * late, and the caller would get a timeout for a call that was not applied.
+   */
+  takesAtOnce(deadlineMs: number, timeoutMs: number): boolean {
+    return (this.isRefusalDear && this.waiters.length > 0) || deadlineMs - this.world.nowMs() <= lastPartMs(timeoutMs);
+  }
 
   /** Calls `sendAgain` later, or `giveUp` now or later. Returns a function that ends the wait without either. */
   join(call: RefusedCall): (() => void) | undefined {
