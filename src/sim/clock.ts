@@ -91,11 +91,14 @@ export interface ClockError {
   readonly driftPpm?: number;
   /** How far the node's wall clock is ahead; negative if it is behind. */
   readonly offsetMs?: number;
+  /** Whether the node seems to work all the time. Otherwise it is always idle, since its work takes no virtual time. */
+  readonly isNeverIdle?: boolean;
 }
 
 /** A node's own clock. `pause` and `stop` are what a SIGSTOP and a crash do to its timers. */
 export class NodeClock implements Clock {
   private readonly rate: number;
+  private readonly isNeverIdle: boolean;
   private offsetMs: number;
   private stopped = false;
   /** Timers that came due during a pause, in order; undefined when there is none. */
@@ -107,11 +110,16 @@ export class NodeClock implements Clock {
   ) {
     this.rate = 1 + (error.driftPpm ?? 0) / 1e6;
     this.offsetMs = error.offsetMs ?? 0;
+    this.isNeverIdle = error.isNeverIdle === true;
     assert(this.rate > 0, "a clock that drifts still goes forward");
   }
 
   nowMs(): number {
     return this.world.nowMs() * this.rate;
+  }
+
+  idleMs(): number {
+    return this.isNeverIdle ? 0 : this.nowMs();
   }
 
   wallMs(): number {

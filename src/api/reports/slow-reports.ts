@@ -25,6 +25,7 @@ const SLOW_REQUEST = report("SlowRequest", {
   level: text("The consistency level, if its query has chosen one.").optional(),
   result: text("The HTTP status; OK or the code of a Redis error; or `left` if the client did not wait for it."),
   waitedFor: z.array(REPLICA_WAIT).describe("The replicas that were late, the longest wait first."),
+  queuedMs: number("How much of its time it has waited behind large requests, if any.").optional(),
   client: text("The caller's address.").optional(),
   clientName: text("The name of a Redis connection.").optional(),
   traceparent: text("The caller's header of that name.").optional(),

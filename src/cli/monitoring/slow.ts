@@ -51,6 +51,7 @@ function rowOf(request: SlowRequest): string[] {
   const waits = waitedFor.map(
     (wait) => `${wait.node} ${grouped(Math.round(wait.ms))} ms${wait.answered ? "" : silence}`,
   );
+  if (request.queuedMs !== undefined) waits.unshift(`the queue ${grouped(Math.round(request.queuedMs))} ms`);
   return [
     at.replace(/\.\d+/, ""),
     node,

@@ -21,7 +21,7 @@ import type { Caller } from "../rpc/ticket-messages.js";
 import type { Allowance } from "./allowance.js";
 import type { CoordinatorDeps } from "./deps.js";
 import type { NoPlan, Plan } from "./quorum.js";
-import type { Attempt } from "./repeated-write.js";
+import type { Arrival, Attempt } from "./repeated-write.js";
 
 /**
  * The most expiries that a range, a listing or an index query decides at once. Each costs a write, and between two
@@ -153,6 +153,8 @@ export interface WriteRequest extends Checked {
   readonly attempt?: Attempt | undefined;
   /** When the client sent a write without `attempt`, by the cluster's clock. A write from before a drop is refused. */
   readonly sentUs?: number | undefined;
+  /** Set if the write may have waited in the request queue. It then counts as made on its arrival (repeated-write.ts). */
+  readonly arrival?: Arrival | undefined;
   /** Whether the caller does without the new value, so that the outcome has no view. */
   readonly isMinimal?: boolean | undefined;
   readonly level: Level;
@@ -288,6 +290,8 @@ export type WriteOutcome =
       readonly context: Context;
       /** The value after an add or an edit; a put or a delete does not return it. */
       readonly view?: View;
+      /** The size of the record after a change that a replica has made. */
+      readonly stateBytes?: number;
       /** The response to each edit of an `edit-redis`, which has these in place of a view. */
       readonly responses?: readonly EditResponse[];
       /** What the write's session has seen now, and whether all replicas have lost what it had seen before. */

@@ -1,6 +1,6 @@
 /**
- * The queue in which clients' background requests wait while the node is busy (Dean and Barroso 2013, "The Tail at
- * Scale": classes of service, and short slices against head-of-line blocking).
+ * The first stage of the request queue (request-queue.ts), in which clients' background requests wait while the node is
+ * busy (Dean and Barroso 2013, "The Tail at Scale": classes of service, and short slices against head-of-line blocking).
  *
  * A request consists of *pieces*: a single key, some items of a batch, or a short scan. The queue begins one *slice* of
  * pieces at a time, and callers take turns. So a normal request finds at most one slice of each coordinator before it.
@@ -11,6 +11,7 @@
  */
 
 import { BACKGROUND_WAIT_SHARE } from "../../util/priority.js";
+import type { ReadRequest, WriteRequest } from "../coordinator/requests.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
 import { LAG_KEPT } from "./throttle.js";
 
@@ -18,9 +19,7 @@ import { LAG_KEPT } from "./throttle.js";
 export const SLICE_WEIGHT = 16;
 /** The most records of a listing or a range in a slice. To scan a record costs less than to read it by its key. */
 export const SLICE_RECORDS = 64;
-const BYTES_PER_WEIGHT = 4096;
-/** About the most bytes that a slice writes. This does not grow with distance, because a far link may be narrow. */
-export const SLICE_WRITTEN_BYTES: number = SLICE_WEIGHT * BYTES_PER_WEIGHT;
+export const BYTES_PER_WEIGHT = 4096;
 /** After this time a slice is taken to wait for a hung replica or a far datacenter, and holds up no other. */
 export const SLICE_MS_MAX = 8;
 /**
@@ -52,9 +51,14 @@ export class BackgroundRequest {
     /** The round trip to the client, if the client has told it. */
     readonly clientRoundTripMs: number = 0,
   ) {}
+
+  /** This lets the mark serve as a `Requester` of which nothing else is known. */
+  get background(): BackgroundRequest {
+    return this;
+  }
 }
 
-/** Marks work that begins at once, but does not make the node busy. */
+/** Marks work that does not yield, but does not make the node busy either. */
 export const WITHOUT_WAITING: BackgroundRequest = new BackgroundRequest(undefined, 0, false);
 
 /** Begins a piece, which calls `onEnd` once when its replicas have responded. */
@@ -63,9 +67,12 @@ export type BeginPiece = (onEnd: () => void) => void;
 /** The queue as one request sees it. */
 export interface Slicing {
   readonly clientRoundTripMs: number;
+  /** The most weight of the next slice of a batch. Default: `SLICE_WEIGHT`. */
+  readonly sliceWeight?: number;
+  readonly weightOfItem?: ((item: ReadRequest | WriteRequest) => number) | undefined;
   /** Whether the next piece must be small, and go through `add`. Otherwise it runs as that of a normal request. */
   mustYield(): boolean;
-  /** Calls `begin` in a later turn. */
+  /** Calls `begin` now or later. If the request is refused instead, it never does. */
   add(weight: number, begin: BeginPiece): void;
 }
 
@@ -124,7 +131,7 @@ export class BackgroundQueue {
     return slicing.mustYield() ? slicing : undefined;
   }
 
-  /** Begins the waiting pieces of a request now, and lets it wait no more. */
+  /** Passes the waiting pieces of a request on to the next stage, and lets it yield no more. */
   endWait(request: BackgroundRequest): void {
     request.mayWait = false;
     for (const piece of this.waiting.get(request)?.pieces ?? []) {
@@ -221,7 +228,7 @@ export class BackgroundQueue {
     this.lagMs = Math.max(lateMs, this.lagMs * LAG_KEPT);
     const restMs = Math.min(REST_MS_MAX, sliceMs + LAG_FACTOR * this.lagMs);
 
-    // A request that runs out of time begins all at once. Slices without rests between them do less harm.
+    // A request that runs out of time yields no more. Slices without rests between them do less harm.
     const [longest] = this.waiting.values();
     const isBehind = longest !== undefined && clock.nowMs() > longest.halfwayMs;
     this.cancelTimer?.();

@@ -167,7 +167,7 @@ export function bytesOfKeyChange({ storageKey, op, known }: KeyChange): number {
   return storageKey.length + bytesOfOp(op) + (known?.state.length ?? 0);
 }
 
-function bytesOfOp(op: Op): number {
+export function bytesOfOp(op: Op): number {
   switch (op.kind) {
     case "put":
       return op.value.length + op.contentType.length;
@@ -175,7 +175,7 @@ function bytesOfOp(op: Op): number {
     case "add":
       return SMALL_OP_BYTES;
     case "edit-set":
-      return [...op.add, ...op.remove].reduce((sum, element) => sum + element.length, SMALL_OP_BYTES);
+      return op.add.concat(op.remove).reduce((sum, element) => sum + element.length, SMALL_OP_BYTES);
     case "edit-map": {
       const texts = op.set.reduce((sum, [name, json]) => sum + name.length + json.length, SMALL_OP_BYTES);
       const nested = [...op.counters, ...op.sets, ...op.maps];

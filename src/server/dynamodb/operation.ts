@@ -15,7 +15,7 @@ export type Output = object | string | Uint8Array;
 /** One request. Its methods throw a `DynamoError`, or reject with one. */
 export interface OperationCall {
   readonly edge: Edge;
-  readonly exchange: Pick<Exchange, "reserve" | "yielding">;
+  readonly exchange: Pick<Exchange, "reserve" | "asRequester" | "background" | "size">;
   /** When the request began, by `performance.now()`. */
   readonly startedMs: number;
   /** The length of the request's body. */

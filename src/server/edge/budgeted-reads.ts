@@ -18,7 +18,7 @@ import {
 } from "../../core/coordinator/requests.js";
 import { bytesOfView, type Content, type View } from "../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../core/feed/feed-api.js";
-import type { BackgroundRequest } from "../../core/jobs/background-queue.js";
+import type { Requester } from "../../core/jobs/request-queue.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { withFields } from "../../util/with-fields.js";
@@ -41,34 +41,32 @@ export class BudgetedReads {
     >,
   ) {}
 
-  readonly read: NodeApi["read"] = (request, done, background) =>
-    this.fetch(new KeyPlan(this.node, request, background), done);
+  readonly read: NodeApi["read"] = (request, done, requester) =>
+    this.fetch(new KeyPlan(this.node, request, requester), done);
 
-  readonly readTogether: NodeApi["readTogether"] = (request, done, background) =>
-    this.fetch(this.planOf(request, background, this.node.readTogether, sizeOfViews), done);
+  readonly readTogether: NodeApi["readTogether"] = (request, done, requester) =>
+    this.fetch(this.planOf(request, requester, this.node.readTogether, sizeOfViews), done);
 
   /** A transaction that writes cannot be repeated, so it bypasses the budget. */
-  readonly transact: NodeApi["transact"] = (request, done, background) => {
-    if (request.writes.length > 0) this.node.transact(request, done, background);
-    else this.fetch(this.planOf(request, background, this.node.transact, sizeWithoutValues), done);
+  readonly transact: NodeApi["transact"] = (request, done, requester) => {
+    if (request.writes.length > 0) this.node.transact(request, done, requester);
+    else this.fetch(this.planOf(request, requester, this.node.transact, sizeWithoutValues), done);
   };
 
-  readonly range: NodeApi["range"] = (request, done, background) => {
-    const plan = this.planOf(request, background, this.node.range, (page) =>
+  readonly range: NodeApi["range"] = (request, done, requester) => {
+    const plan = this.planOf(request, requester, this.node.range, (page) =>
       page.ok ? bytesOf(page.cells) : undefined,
     );
     this.fetch(plan, done);
   };
 
-  readonly find: NodeApi["find"] = (request, done, background) => {
-    const plan = this.planOf(request, background, this.node.find, (page) =>
-      page.ok ? bytesOf(page.items) : undefined,
-    );
+  readonly find: NodeApi["find"] = (request, done, requester) => {
+    const plan = this.planOf(request, requester, this.node.find, (page) => (page.ok ? bytesOf(page.items) : undefined));
     this.fetchMany(plan, done);
   };
 
-  readonly list: NodeApi["list"] = (request, done, background) => {
-    const plan = this.planOf(request, background, this.node.list, (page) =>
+  readonly list: NodeApi["list"] = (request, done, requester) => {
+    const plan = this.planOf(request, requester, this.node.list, (page) =>
       page.ok ? bytesOf(page.entries ?? []) : undefined,
     );
     this.fetchMany(plan, done);
@@ -93,9 +91,9 @@ export class BudgetedReads {
   };
 
   /** The writes of a batch are made once and at once. Only its reads wait and are repeated. */
-  readonly batch: NodeApi["batch"] = (request, done, background) => {
+  readonly batch: NodeApi["batch"] = (request, done, requester) => {
     const { reads } = request;
-    if (reads[0] === undefined) return this.node.batch(request, done, background);
+    if (reads[0] === undefined) return this.node.batch(request, done, requester);
     const { topologyVersion } = this.node;
     let written: BatchOutcome["writes"] | undefined;
     const plan: FetchPlan<readonly ReadOutcome[]> = {
@@ -108,7 +106,7 @@ export class BudgetedReads {
             written ??= outcome.writes;
             onRead(outcome.reads);
           },
-          background,
+          requester,
         );
       },
       sizeOf: (outcomes) =>
@@ -139,15 +137,14 @@ export class BudgetedReads {
 
   private planOf<Request extends Timed, Outcome>(
     asked: Request,
-    background: BackgroundRequest | undefined,
-    method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void, background?: BackgroundRequest) => void,
+    requester: Requester | undefined,
+    method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void, requester?: Requester) => void,
     sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
   ): FetchPlan<Outcome | Failed> {
     const request = withFields(asked, { checkedAtVersion: asked.checkedAtVersion ?? this.node.topologyVersion });
     return {
       waitMs: request.timeoutMs * WAITING_SHARE,
-      run: (allowance, waitedMs, done) =>
-        method.call(this.node, within(request, allowance, waitedMs), done, background),
+      run: (allowance, waitedMs, done) => method.call(this.node, within(request, allowance, waitedMs), done, requester),
       sizeOf,
       refused: () => noRoom(request.level),
     };
@@ -199,7 +196,7 @@ export class KeyPlan implements FetchPlan<ReadOutcome> {
   constructor(
     protected readonly node: NodeApi,
     protected readonly request: ReadRequest,
-    private readonly background?: BackgroundRequest,
+    private readonly requester?: Requester,
   ) {
     this.topologyVersion = request.checkedAtVersion ?? node.topologyVersion;
   }
@@ -209,7 +206,7 @@ export class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 
   run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.node.read(readWithin(this.request, allowance, waitedMs, this.topologyVersion), done, this.background);
+    this.node.read(readWithin(this.request, allowance, waitedMs, this.topologyVersion), done, this.requester);
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {

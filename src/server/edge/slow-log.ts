@@ -49,7 +49,7 @@ export class SlowLog {
   }
 
   /** Adds a request that ends now. `startedMs` is by `performance.now()`, which is the node's clock too. */
-  add(startedMs: number, scope: RequestScope, request: EndedRequest): void {
+  add(startedMs: number, scope: RequestScope, { queuedMs = 0, ...request }: EndedRequest): void {
     const { node, wallMs } = this.edge;
     const keys = "keys" in scope ? scope.keys : [];
     const buckets = ("keys" in scope ? keys : [scope]).flatMap(({ bucket }) => bucket ?? []);
@@ -64,6 +64,7 @@ export class SlowLog {
       key: shortened(keys[0] && asBuffer(keys[0].key).toString()),
       keys: keys.length,
       waitedFor,
+      ...(queuedMs > 0 && { queuedMs: toTenths(queuedMs) }),
     });
     if (this.requests.length > SLOW_REQUESTS_MAX) this.requests.pop();
   }

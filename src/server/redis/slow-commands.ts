@@ -14,6 +14,7 @@ export function logIfSlow(session: Session, call: CommandCall, reply: Reply, sta
     protocol: "redis",
     operation: call.name,
     result: reply instanceof Refusal ? codeOf(reply) : "OK",
+    queuedMs: call.targets?.reduce((most, { queuedMs }) => Math.max(most, queuedMs), 0),
     client: session.client.socket.remoteAddress,
     clientName: session.name,
   });

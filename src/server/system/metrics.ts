@@ -104,6 +104,8 @@ const REQUESTS: Metrics = {
   }),
   murmur_access_anonymous_total: counter("Requests that were served without a token, because of security.anonymous."),
   murmur_requests_admitted: gauge("Requests in progress, from their first line to the end of their response."),
+  murmur_requests_queued: gauge("Large requests that wait in the request queue."),
+  murmur_queue_wait_seconds_total: counter("The time that large requests have waited in the request queue."),
   murmur_requests_pending: gauge("Requests that wait for replicas. Each item of a batch counts."),
   murmur_body_bytes_pending: gauge("Bytes of request bodies that are being received or stored."),
   murmur_read_bytes_pending: gauge("Bytes of reads that count toward readBytesPendingMax."),
@@ -126,7 +128,7 @@ const REQUESTS: Metrics = {
 
 const OVERLOAD: Metrics = {
   murmur_shed_total: counter("Requests of clients and peers refused by load shedding.", {
-    work: "from clients: read, write, many; from peers: read, write, repair, scan",
+    work: "from clients: read, write, many, or large if the request queue has refused it; from peers: read, write, repair, scan",
     from: "client, peer",
   }),
   murmur_expired_total: counter("Requests of peers that were not executed, because their deadline had passed.", {

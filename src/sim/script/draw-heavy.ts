@@ -62,7 +62,9 @@ export function withHeavyCaller(random: Random, script: Script): Script {
     for (let count = pick(random, BURST_REQUESTS); count > 0; count--)
       steps.push({ atMs, deed: pick(random, REQUESTS)(random, burst) });
   }
-  return { ...script, steps: steps.sort((a, b) => a.atMs - b.atMs) };
+  // An idle node would let the next request begin after a moment, however slow its replicas are.
+  const clocks = script.shape.clocks.map((clock) => ({ ...clock, isNeverIdle: true }));
+  return { ...script, shape: { ...script.shape, clocks }, steps: steps.sort((a, b) => a.atMs - b.atMs) };
 }
 
 function slowLinks(node: number, atMs: number): ScriptStep[] {

@@ -83,6 +83,7 @@ export interface FeedReading {
 export interface NodeTime {
   readonly offsetMs: number;
   readonly driftPpm: number;
+  readonly isNeverIdle?: boolean;
 }
 
 /** A fault, or the end of one. Nodes are numbered from 0. */

@@ -69,12 +69,13 @@ function nameOf(buckets: readonly string[], key: string | undefined): VNode {
   return h(KeyLink, { name: { bucket, key } });
 }
 
-function waitsOf({ waitedFor, result }: SlowRequest): ComponentChildren {
-  if (waitedFor.length === 0) return undefined;
-  return waitedFor.map(
+function waitsOf({ waitedFor, queuedMs, result }: SlowRequest): ComponentChildren {
+  const forReplicas = waitedFor.map(
     ({ node, ms, answered }) =>
       html`<div class="one-line"><b class="mono">${node}</b>: ${msText(ms)}${!answered && `, ${silenceText(result)}`}</div>`,
   );
+  if (queuedMs === undefined) return forReplicas.length === 0 ? undefined : forReplicas;
+  return [html`<div class="one-line">the queue: ${msText(queuedMs)}</div>`, ...forReplicas];
 }
 
 function callerOf({ requestId, traceparent, clientName, client }: SlowRequest): ComponentChildren {

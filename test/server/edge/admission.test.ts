@@ -4,12 +4,20 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
-import { Admission, BEAT_MS, PENDING_LEAST, Refusals, type RequestKind } from "../../../src/server/edge/admission.js";
+import {
+  Admission,
+  BEAT_MS,
+  PENDING_LEAST,
+  Refusals,
+  type RequestKind,
+  type Sender,
+} from "../../../src/server/edge/admission.js";
 import { holdMsOf, requestKindOf } from "../../../src/server/http/server/http-exchange.js";
 import { eventually } from "../../eventually.js";
 import { startEdge } from "../http/harness.js";
 
 const LIMITS = { admissionWaitMs: 100, refusalHoldMsMax: 500, requestDeadlineMs: 2000, requestsPendingMax: 1000 };
+const ANYONE = { socket: {}, bucketName: "b" };
 
 /** A node that finishes `perBeat` requests in each beat, as long as it has any. */
 class Served {
@@ -21,14 +29,19 @@ class Served {
   constructor(private readonly perBeat: number) {}
 
   /** Sends it the `offered` requests in each beat. Returns how many were accepted, by kind. */
-  run(beats: number, offered: Partial<Record<RequestKind, number>>, busyShare = 1): Record<RequestKind, number> {
+  run(
+    beats: number,
+    offered: Partial<Record<RequestKind, number>>,
+    busyShare = 1,
+    senderOf = (_work: RequestKind, _turn: number): Sender => ANYONE,
+  ): Record<RequestKind, number> {
     const taken = { write: 0, read: 0, many: 0 };
     for (let beat = 0; beat < beats; beat++) {
       // The kinds arrive in turn.
       const most = Math.max(...Object.values(offered));
       for (let turn = 0; turn < most; turn++) {
         for (const work of ["many", "read", "write"] as const) {
-          if (turn < (offered[work] ?? 0) && this.admission.enter(work)) taken[work]++;
+          if (turn < (offered[work] ?? 0) && this.admission.enter(work, senderOf(work, turn))) taken[work]++;
         }
       }
       this.credit += this.perBeat;
@@ -59,17 +72,50 @@ describe("admission control", () => {
     });
   }
 
-  test("refuses batches and listings first, then reads, and writes last", () => {
+  test("treats all kinds alike, if one connection sends as many of each", () => {
+    const node = new Served(60);
     const all = { write: 30, read: 30, many: 30 };
-    const [some, more, most] = [70, 50, 20].map((perBeat) => {
-      const node = new Served(perBeat);
-      node.run(200, all);
-      return node.run(100, all);
+    node.run(200, all);
+    const taken = node.run(100, all);
+    assert.ok(
+      Object.values(taken).every((count) => count > 1800 && count < 2200),
+      JSON.stringify(taken),
+    );
+  });
+
+  const light = { socket: {}, bucketName: "b" };
+  const many = Array.from({ length: 900 }, () => ({ socket: {}, bucketName: "b" }));
+  const floods = {
+    "one connection": () => ANYONE,
+    "900 connections": (turn: number) => many[turn] as Sender,
+  };
+  for (const [name, floodSender] of Object.entries(floods)) {
+    test(`a flood of writes from ${name} gets none of another caller's reads refused`, () => {
+      const node = new Served(40);
+      const senderOf = (work: RequestKind, turn: number) => (work === "write" ? floodSender(turn) : light);
+      node.run(200, { write: 900, read: 4 }, 1, senderOf);
+      const taken = node.run(100, { write: 900, read: 4 }, 1, senderOf);
+      assert.equal(taken.read, 400);
+      assert.ok(taken.write < 4000, `${taken.write} writes`);
     });
-    assert.ok(some !== undefined && more !== undefined && most !== undefined);
-    assert.ok(some.write > 2900 && some.read > 2800 && some.many < 1500, JSON.stringify(some));
-    assert.ok(more.write > 2900 && more.read < 2500 && more.many < 100, JSON.stringify(more));
-    assert.ok(most.write > 1500 && most.read < 500 && most.many === 0, JSON.stringify(most));
+  }
+
+  test("light senders together cannot overload the node", () => {
+    const node = new Served(40);
+    const senderOf = (work: RequestKind, turn: number) => (work === "write" ? ANYONE : (many[turn] as Sender));
+    node.run(1500, { write: 500, read: 100 }, 1, senderOf);
+    assert.ok(
+      (node.admission.pending / 40) * BEAT_MS < 2 * LIMITS.admissionWaitMs,
+      `${node.admission.pending} pending`,
+    );
+  });
+
+  test("large requests that wait in the queue neither make the node seem slow, nor keep small ones out", () => {
+    const node = new Served(40);
+    for (let request = 0; request < 500; request++) node.admission.enter("many", ANYONE);
+    node.admission.queued = 500;
+    for (let beat = 0; beat < 100; beat++) node.admission.beat(BEAT_MS, 1);
+    for (let request = 0; request < 200; request++) assert.ok(node.admission.enter("read", ANYONE));
   });
 
   test("accepts everything while the event loop is not busy, however long requests take", () => {
@@ -80,7 +126,7 @@ describe("admission control", () => {
   test("accepts everything after a pause in the middle of its work, and the burst that follows it", () => {
     const node = new Served(20);
     node.run(100, { read: 10 }, 0.5);
-    for (let request = 0; request < 20; request++) node.admission.enter("read");
+    for (let request = 0; request < 20; request++) node.admission.enter("read", ANYONE);
     node.admission.beat(1000, 1);
     assert.equal(node.run(4, { read: 10 }).read + node.run(1, { read: 150 }).read, 190);
     assert.equal(node.run(100, { read: 10 }).read, 1000);
@@ -203,5 +249,5 @@ describe("refusals", () => {
 test("a node that was busy without any pending request takes a burst", () => {
   const admission = new Admission({ admissionWaitMs: 100 });
   for (let beat = 0; beat < 100; beat++) admission.beat(BEAT_MS, 1);
-  for (let request = 0; request < 10 * PENDING_LEAST; request++) assert.ok(admission.enter("write"));
+  for (let request = 0; request < 10 * PENDING_LEAST; request++) assert.ok(admission.enter("write", ANYONE));
 });

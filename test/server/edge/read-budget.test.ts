@@ -84,11 +84,12 @@ test("of requests that fill the budget and all need more, the oldest goes on, an
 test("large reads that wait leave admission to small requests", async () => {
   const { start, budget, answers } = budgetOf();
   const admission = new Admission({ admissionWaitMs: 100 }, budget);
+  const sender = { socket: {}, bucketName: "b" };
   answers.flowingBytes = 8 * MIB;
-  const reads = Array.from({ length: 60 }, () => admission.enter("read") && start(33 * 1024));
+  const reads = Array.from({ length: 60 }, () => admission.enter("read", sender) && start(33 * 1024));
   await nextTurn();
   for (let beats = 0; beats < 5; beats++) admission.beat(20, 1);
-  assert.ok(admission.enter("read"));
+  assert.ok(admission.enter("read", sender));
   answers.flowingBytes = 0;
   await eventually(() => reads.every((read) => read && read.state === "runs"));
 });

@@ -72,7 +72,7 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "call-begins-with-its-repetition",
     defect: "a node takes the arrival of a repeated attempt for the beginning of its call",
     killedBy: [TESTS, "leaves what another client has written since"],
-    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - repeatedMs", replace: "hybridClock.nowMs()" }],
+    edits: [{ file: REPEATED, find: "(arrivedMs - repeatedMs)", replace: "arrivedMs" }],
   },
   {
     name: "made-between-two-clocks",
@@ -91,5 +91,13 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     defect: "owners that have copied a stamp during the call confirm that it was not ahead",
     killedBy: [TESTS, "when the key has moved during the call"],
     edits: [{ file: REPEATED, find: "deps.haveReplicasChangedSince(sinceUs)", replace: "false" }],
+  },
+  {
+    name: "waited-write-is-stamped-anew",
+    defect: "a write that has waited in the request queue is stamped when it begins, above those that have passed it",
+    killedBy: ["core/node/large-requests.test", "loses to the writes that have passed it"],
+    edits: [
+      { file: "core/node/client-requests.js", find: "() => this.arrivalOf(timeoutMs)", replace: "() => undefined" },
+    ],
   },
 ];

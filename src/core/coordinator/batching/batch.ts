@@ -16,7 +16,7 @@ import { timeLeftMs } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
 import { isEmptyContext } from "../../crdt/causal-context.js";
 import { bytesOfView } from "../../crdt/lattice.js";
-import { SLICE_WEIGHT, SLICE_WRITTEN_BYTES, type Slicing, weightOf } from "../../jobs/background-queue.js";
+import { BYTES_PER_WEIGHT, SLICE_WEIGHT, type Slicing, weightOf } from "../../jobs/background-queue.js";
 import type { CoordinatorDeps } from "../deps.js";
 import { sliceFactor } from "../far-slices.js";
 import { storageKeyOf } from "../locate.js";
@@ -155,10 +155,6 @@ export function weightOfRead({ allowance }: ReadRequest): number {
   return allowance?.expectsLargeRecords ? SLICE_WEIGHT / 4 : 1;
 }
 
-export function weightOfWrite({ op }: WriteRequest): number {
-  return weightOf(op.kind === "put" ? op.value.length : 0);
-}
-
 class BatchRun {
   private readonly deps: BatchingDeps;
   private readonly startedMs: number;
@@ -198,7 +194,9 @@ class BatchRun {
     let end = first;
     let weight = 0;
     let bytes = 0;
-    for (; end < this.count && weight < factor * SLICE_WEIGHT && bytes < SLICE_WRITTEN_BYTES; end++) {
+    const { sliceWeight = SLICE_WEIGHT } = this.slicing;
+    // The bytes of a slice do not grow with distance, because a far link may be narrow.
+    for (; end < this.count && weight < factor * sliceWeight && bytes < sliceWeight * BYTES_PER_WEIGHT; end++) {
       weight += this.weightAt(end);
       const op = this.uniqueWrites[end - this.reads.length]?.request.op;
       if (op?.kind === "put") bytes += op.value.length;
@@ -213,8 +211,10 @@ class BatchRun {
 
   private weightAt(index: number): number {
     const read = this.request.reads[index];
-    if (read === undefined) return weightOfWrite((this.uniqueWrites[index - this.reads.length] as BatchWrite).request);
-    return this.readsEnded === 0 ? weightOfRead(read) : weightOf(this.valueBytes / this.readsEnded);
+    const item = read ?? (this.uniqueWrites[index - this.reads.length] as BatchWrite).request;
+    const known = this.slicing?.weightOfItem?.(item) ?? 1;
+    if (read === undefined) return known;
+    return Math.max(known, this.readsEnded === 0 ? weightOfRead(read) : weightOf(this.valueBytes / this.readsEnded));
   }
 
   private startItems(first: number, end: number, onItemEnded: () => void): void {
@@ -225,8 +225,11 @@ class BatchRun {
       if (index < reads.length) this.startRead(index, onItemEnded);
       else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite, onItemEnded);
     }
-    if (turnEnd < end) this.deps.clock.after(0, () => this.startItems(turnEnd, end, onItemEnded));
-    else if (end < this.count) this.deps.clock.after(0, () => this.continueFrom(end));
+    if (turnEnd < end) return void this.deps.clock.after(0, () => this.startItems(turnEnd, end, onItemEnded));
+    if (end === this.count) return;
+    // The next slice joins the queue now, so that no later batch begins before this one has ended.
+    if (this.slicing?.mustYield()) this.continueFrom(end);
+    else this.deps.clock.after(0, () => this.continueFrom(end));
   }
 
   private startRead(index: number, onEnded: () => void): void {

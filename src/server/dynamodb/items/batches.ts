@@ -2,7 +2,9 @@
  * BatchGetItem and BatchWriteItem. A batch is checked as a whole before any of it runs. The items that fail then are
  * returned as unprocessed, unless all have failed.
  */
+
 import type { ReadOutcome } from "../../../core/coordinator/requests.js";
+import { isLarge } from "../../../core/node/request-weights.js";
 import { isObject } from "../../../util/json-value.js";
 import { DynamoError, excerpt, invalid } from "../errors.js";
 import { GET_MEMBERS } from "../expressions/parameters.js";
@@ -134,8 +136,9 @@ function makeAll(
 ): Promise<PromiseSettledResult<readonly Edit[]>[]> {
   const noRoom = exchange.reserve(0, Math.min(actions.length, edge.batchItemsMax) - 1);
   if (noRoom !== undefined) throw throttled(noRoom.detail);
-  const background = exchange.yielding();
-  return Promise.allSettled(actions.map((action) => changes.make(action, background)));
+  if (isLarge(actions.length)) exchange.size = "large";
+  const requester = exchange.asRequester();
+  return Promise.allSettled(actions.map((action) => changes.make(action, requester)));
 }
 
 /** Counts the items before they are looked at. DynamoDB words these refusals unlike those of other constraints. */

@@ -17,7 +17,7 @@ import type { BatchOutcome } from "../../../core/coordinator/batching/batch.js";
 import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
-import type { BackgroundRequest } from "../../../core/jobs/background-queue.js";
+import type { Requester } from "../../../core/jobs/request-queue.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";
@@ -30,6 +30,9 @@ import type { Cell } from "./keys.js";
 /** A request gets `requestDeadlineMs` once more for so many keys, and for so many bytes. */
 const KEYS_PER_TIMEOUT = 25;
 const BYTES_PER_TIMEOUT = 512 * 1024;
+
+/** A write for which the other changes of its item wait does not wait itself. */
+const WITH_OTHERS_WAITING: Requester = { size: "small" };
 
 type Outcome = { readonly ok: true } | Failed;
 export type PageOptions = Pick<ReadRequest, "bucket" | "level" | "hedge" | "timeoutMs">;
@@ -141,7 +144,7 @@ export class Cells {
   async write(
     { bucket, key, sort, op, condition }: TransactionWrite,
     timeoutMs: number,
-    background?: BackgroundRequest,
+    requester: Requester = WITH_OTHERS_WAITING,
   ): Promise<void> {
     this.requireTable(bucket);
     const level: Level = "QUORUM";
@@ -150,8 +153,8 @@ export class Cells {
     const outcome = await new Promise<WriteOutcome>((done, fail) =>
       this.edge.node.write(
         request,
-        this.edge.counting<WriteOutcome>("write", request, { fail, background }, done),
-        background,
+        this.edge.counting<WriteOutcome>("write", request, { fail, background: requester.background }, done),
+        requester,
       ),
     );
     if (!outcome.ok) throw new NodeFailure(outcome.failure);

@@ -66,7 +66,9 @@ export async function writeItem(changes: Changes, kind: WriteKind, input: Input,
   if (wanted !== "NONE") call.requireRole("read", table.name);
   const capacity = capacityFor(request);
   const action = new Action(call, table, kind, request, expressions, wanted !== "NONE" || capacity !== undefined);
-  const edit = (await changes.make(action))[0] as Edit;
+  // Only a batch may run in the background.
+  const requester = call.exchange.background === undefined ? call.exchange.asRequester() : undefined;
+  const edit = (await changes.make(action, requester))[0] as Edit;
   return {
     Attributes: returnedValues(wanted, edit, expressions.update, action.given),
     ConsumedCapacity: capacity?.addWrite(table, edit.before, edit.after).reports()[0],

@@ -64,14 +64,14 @@ export async function readListingPage(
 
   const page = { after, prefix, keysMax: Math.min(keysMax, edge.limits.listKeysMax), wantsValues: true };
   const listed = await new Promise<ListOutcome>((done) =>
-    edge.reads.list({ ...reading, ...page }, done, exchange.yielding()),
+    edge.reads.list({ ...reading, ...page }, done, exchange.asRequester()),
   );
   return listed.ok ? pageOf(listed.entries ?? [], listed.next) : listed;
 }
 
 async function readKey(exchange: Exchange, request: ReadRequest): Promise<Listed | Failed> {
   const outcome = await new Promise<ReadOutcome>((done) =>
-    exchange.edge.reads.read(request, done, exchange.yielding()),
+    exchange.edge.reads.read(request, done, exchange.asRequester()),
   );
   if (!outcome.ok) return outcome;
   const { view } = outcome;
@@ -89,7 +89,7 @@ async function readRow(
   const from = after !== undefined && after.sort.length > 0 && equalBytes(after.key, key) ? after.sort : undefined;
   const page = { from, to: undefined, cellsMax: Math.min(itemsMax, edge.limits.rangeItemsMax) };
   const range = await new Promise<RangeOutcome>((done) =>
-    edge.reads.range({ ...request, ...page }, done, exchange.yielding()),
+    edge.reads.range({ ...request, ...page }, done, exchange.asRequester()),
   );
   if (!range.ok) return range;
 

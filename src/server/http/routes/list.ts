@@ -13,7 +13,7 @@ import { type EntryResponse, KEY_PAGE, type KeyPageResponse } from "../../../api
 import { storedJson, wrappedType } from "../../../api/value-json.js";
 import type { ListOutcome, ListPosition, ListRequest } from "../../../core/coordinator/listing/list.js";
 import type { Failed } from "../../../core/coordinator/requests.js";
-import type { BackgroundRequest } from "../../../core/jobs/background-queue.js";
+import type { Requester } from "../../../core/jobs/request-queue.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
@@ -79,11 +79,7 @@ function listEntries(
   const { bucket, level } = asked;
   const settings = edge.bucket(bucket);
   const arrivedMs = performance.now();
-  const listAndMerge = (
-    request: ListRequest,
-    done: (page: EntryPage | Failed) => void,
-    background?: BackgroundRequest,
-  ) => {
+  const listAndMerge = (request: ListRequest, done: (page: EntryPage | Failed) => void, requester?: Requester) => {
     // The merges leave a part of the time for the response.
     const deadlineMs = performance.now() + request.timeoutMs / 2;
     const onListed = exchange.guarded((page: ListOutcome) => {
@@ -92,7 +88,7 @@ function listEntries(
       if (!query.merge || settings.mergeFile === undefined) return done(page);
       mergePage(edge, bucket, page, deadlineMs).then(done, (thrown) => exchange.fail(thrown));
     });
-    edge.reads.list(request, onListed, background);
+    edge.reads.list(request, onListed, requester);
   };
 
   return exchange.run(listAndMerge, asked, (page, startedMs) => {

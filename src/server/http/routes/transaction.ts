@@ -116,7 +116,7 @@ function run({ exchange, edge, response }: HttpCall<unknown>, transaction: Parse
         if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
         else sendProblem(edge, response, problemOf(outcome.failure, []));
       }),
-      exchange.yielding(),
+      exchange.asRequester(),
     );
   }
   const respond = exchange.ending((outcome: TransactOutcome, startedMs) => {

@@ -1,0 +1,378 @@
+/**
+ * The queue in which large requests wait at their coordinator, while small ones pass.
+ *
+ * Behind the coordinator all work is served in order, so a request takes as long as all that has begun before it (Little
+ * 1961). The queue therefore lets only a few milliseconds of large work be under way. Requests end one after the other
+ * instead of missing their deadlines together, and one that cannot end in time is refused before it begins
+ * (queue-rule.ts). As in CockroachDB's admission control, work is queued only before it begins, and never at a replica.
+ *
+ * Work is measured by *weight* (request-weights.ts), and begins in *pieces*: a slice of a batch, or any other request as
+ * a whole. A piece makes room for the next when its replicas have responded, or when this node has been idle for as
+ * long as their work should take. So far replicas, slow disks and hung peers cost little throughput.
+ *
+ * A background request first yields to all normal ones (background-queue.ts), and then waits here whatever its weight.
+ */
+
+import type { Cancel, Clock, Meter } from "../ports.js";
+import { type BackgroundRequest, type BeginPiece, SLICE_WEIGHT, type Slicing } from "./background-queue.js";
+import { LATELY_MS } from "./client-activity.js";
+import { ALONE, type Pace, paceOf, type QueueVerdict, rankOf, usableMs, verdictOf } from "./queue-rule.js";
+
+/** A piece counts as under way for at most this time, since a node that small requests keep busy is never idle. */
+export const PIECE_MS_MAX = 250;
+/** After a wait of this length the queue counts as contended for `CONTENDED_FOR_MS`, and as overloaded if it was in vain. */
+const LONG_WAIT_MS = 100;
+const CONTENDED_FOR_MS = 1000;
+
+/** What the queue knows of the client of a request, and tells it. */
+export interface Requester {
+  /** Set if the client has said that this request may wait. */
+  readonly background?: BackgroundRequest | undefined;
+  readonly hasLeft?: boolean;
+  /**
+   * Overrides the weight. `small` is for a batch in which a protocol has gathered small requests of many clients. `large`
+   * is for a request that is one item of a client's batch.
+   */
+  readonly size?: "small" | "large" | undefined;
+  /** A pipeline has one coordinator, while a client spreads its batches over all. So it gets larger slices. */
+  readonly isPipeline?: boolean;
+  /**
+   * Called when the request joins the queue. From then on its duration says nothing about the node's load. Returns false
+   * if there is no memory for the request to wait in.
+   */
+  joinQueue?(): boolean;
+  /** Called with the time that the request has waited, when it begins or is refused. */
+  onWaited?(waitedMs: number): void;
+}
+
+/** The work of a request. Both numbers may change while the request waits, because others like it have ended. */
+export interface Work {
+  weight(): number;
+  expectedMs(nowMs: number): number;
+  onBegun(nowMs: number): void;
+  /** Called when the request has ended, with the time since it began. */
+  onEnded(tookMs: number, isSuccess: boolean): void;
+  readonly isRepeated?: boolean;
+  /** Waiting reads with the same name begin together, so that they still share one request to their replicas. */
+  readonly sharedName?: string | undefined;
+  /** The weight of each item, if the request is a batch and begins in slices. */
+  readonly weightOfItem?: Slicing["weightOfItem"];
+}
+
+interface QueuedRequest {
+  readonly work: Work;
+  readonly timeoutMs: number;
+  readonly requester: Requester | undefined;
+  /** Defined if the request first yields as background work. */
+  readonly yielding: Slicing | undefined;
+  /** Called in place of the first piece. */
+  refuse(): void;
+}
+
+interface Piece {
+  readonly ticket: Ticket;
+  readonly weight: number;
+  readonly begin: BeginPiece;
+  cancelDeadline?: Cancel;
+}
+
+interface PieceUnderWay {
+  readonly weight: number;
+  /** What it adds to the weight under way. */
+  readonly room: number;
+  readonly begunMs: number;
+  readonly idleMs: number;
+}
+
+interface QueueDeps {
+  readonly clock: Pick<Clock, "nowMs" | "after" | "idleMs">;
+  readonly meter: Pick<Meter, "count" | "gauge">;
+  readonly hasFarPeers: () => boolean;
+}
+
+/** The place of one request in the queue. All its pieces go through `add`, and `end` must follow its outcome. */
+export class Ticket implements Slicing {
+  readonly arrivedMs: number;
+  private readonly rank: number;
+  readonly weightOfItem: Slicing["weightOfItem"];
+  /** When the first piece began. */
+  begunMs: number | undefined;
+  /** How much of its timeout the request had used by then. */
+  usedMs = 0;
+  /** Makes room, if the request is under way as one piece. */
+  private endWhole: (() => void) | undefined;
+
+  constructor(
+    private readonly queue: RequestQueue,
+    private readonly clock: Pick<Clock, "nowMs">,
+    readonly request: QueuedRequest,
+    private readonly number: number,
+  ) {
+    const { work, timeoutMs, requester } = request;
+    this.arrivedMs = clock.nowMs();
+    this.rank = rankOf({
+      arrivedMs: this.arrivedMs,
+      timeoutMs,
+      weight: work.weight(),
+      isBackground: requester?.background?.mayWait === true,
+      isRepeated: work.isRepeated === true,
+    });
+    this.weightOfItem = work.weightOfItem;
+  }
+
+  precedes(other: Ticket): boolean {
+    return this.rank === other.rank ? this.number < other.number : this.rank < other.rank;
+  }
+
+  get clientRoundTripMs(): number {
+    return this.request.yielding?.clientRoundTripMs ?? 0;
+  }
+
+  get sliceWeight(): number {
+    const { yielding, requester } = this.request;
+    if (yielding?.mustYield()) return SLICE_WEIGHT;
+    return (requester?.isPipeline ? ALONE : this.queue.pace).sliceWeight;
+  }
+
+  /** A batch that has begun must end in time. So the rest of it begins at once when half of its time is over. */
+  mustYield(): boolean {
+    const { yielding, timeoutMs } = this.request;
+    if (yielding?.mustYield()) return true;
+    if (this.weightOfItem === undefined) return false;
+    return this.begunMs === undefined || this.clock.nowMs() - this.begunMs < (timeoutMs - this.usedMs) / 2;
+  }
+
+  add(weight: number, begin: BeginPiece): void {
+    const { yielding, requester } = this.request;
+    if (!yielding?.mustYield()) return this.enqueue(weight, begin);
+    yielding.add(weight, (onEnd) => {
+      // A request that has yielded for as long as it may goes on as a normal one.
+      if (!requester?.background?.mayWait) return this.enqueue(weight, begin);
+      this.markBegun(this.clock.nowMs() - this.arrivedMs);
+      begin(onEnd);
+    });
+  }
+
+  private enqueue(weight: number, begin: BeginPiece): void {
+    if (this.weightOfItem !== undefined) return this.queue.add({ ticket: this, weight, begin });
+    if (this.begunMs !== undefined) return begin(() => {});
+    const beginWhole: BeginPiece = (onEnd) => {
+      this.endWhole = onEnd;
+      begin(() => {});
+    };
+    this.queue.add({ ticket: this, weight, begin: beginWhole });
+  }
+
+  markBegun(usedMs: number): void {
+    if (this.begunMs !== undefined) return;
+    this.begunMs = this.clock.nowMs();
+    this.usedMs = usedMs;
+    if (this.request.yielding === undefined) this.request.work.onBegun(this.begunMs);
+  }
+
+  end(isSuccess: boolean): void {
+    const { work, yielding } = this.request;
+    this.endWhole?.();
+    // The pauses between the slices of background work say nothing about other requests.
+    const hasPaused = yielding !== undefined && this.endWhole === undefined;
+    if (this.begunMs !== undefined && !hasPaused) work.onEnded(this.clock.nowMs() - this.begunMs, isSuccess);
+  }
+}
+
+export class RequestQueue {
+  /** The waiting pieces, by rank. A request has at most one here. */
+  private waiting: Piece[] = [];
+  private readonly underWay = new Set<PieceUnderWay>();
+  private underWayWeight = 0;
+  private tickets = 0;
+  private contendedUntilMs = Number.NEGATIVE_INFINITY;
+  private overloadedUntilMs = Number.NEGATIVE_INFINITY;
+  private timer: { readonly delayMs: number; readonly cancel: Cancel } | undefined;
+  private isClosed = false;
+  private hasNewSmallRequest = false;
+  private smallRequestsUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(private readonly deps: QueueDeps) {}
+
+  /** Notes a normal request that has passed the queue. Only `pace` reads the clock, because that runs far less often. */
+  onSmallRequest(): void {
+    this.hasNewSmallRequest = true;
+  }
+
+  get pace(): Pace {
+    const nowMs = this.deps.clock.nowMs();
+    if (this.hasNewSmallRequest) this.smallRequestsUntilMs = nowMs + LATELY_MS;
+    this.hasNewSmallRequest = false;
+    const next = this.waiting[0]?.ticket;
+    return paceOf({
+      hasSmallRequests: nowMs < this.smallRequestsUntilMs,
+      hasFarPeers: this.deps.hasFarPeers(),
+      isBehind: next !== undefined && nowMs - next.arrivedMs > next.request.timeoutMs / 2,
+      isOverloaded: nowMs < this.overloadedUntilMs,
+    });
+  }
+
+  /** Returns undefined if the request is refused at once. */
+  ticketFor(request: QueuedRequest): Ticket | undefined {
+    if (request.requester?.joinQueue?.() !== false) return new Ticket(this, this.deps.clock, request, this.tickets++);
+    this.refuse(request);
+    return undefined;
+  }
+
+  /** For `Ticket`. */
+  add(piece: Piece): void {
+    const { ticket } = piece;
+    const { timeoutMs } = ticket.request;
+    const isNext = this.waiting[0]?.ticket.precedes(ticket) !== true;
+    const waitedMs = this.waitedMsOf(piece);
+    const verdict = this.verdictOn(piece, isNext && this.hasRoom(), waitedMs, true);
+    if (verdict !== "wait") return this.obey(verdict, piece, waitedMs);
+
+    // A slice of a batch that has begun is never refused. It waits until the batch has to hurry.
+    const untilMs = ticket.begunMs === undefined ? usableMs(timeoutMs) : (timeoutMs + ticket.usedMs) / 2;
+    piece.cancelDeadline = this.deps.clock.after(Math.max(0, untilMs - waitedMs), () => {
+      this.remove(piece);
+      this.obey(ticket.begunMs === undefined ? "refuse" : "begin", piece, this.waitedMsOf(piece));
+    });
+    this.waiting.splice(this.waiting.findLastIndex((other) => other.ticket.precedes(ticket)) + 1, 0, piece);
+    this.deps.meter.gauge("murmur_requests_queued", this.waiting.length);
+    this.beginNextAfter(this.msUntilRoom());
+  }
+
+  /** Begins all that waits, and lets nothing wait any more, because the node stops. */
+  close(): void {
+    this.isClosed = true;
+    this.beginNext();
+  }
+
+  private beginNext(): void {
+    this.timer?.cancel();
+    this.timer = undefined;
+    for (let piece = this.waiting[0]; piece !== undefined; piece = this.waiting[0]) {
+      const waitedMs = this.waitedMsOf(piece);
+      const verdict = this.verdictOn(piece, this.hasRoom(), waitedMs, false);
+      if (verdict === "wait") return this.beginNextAfter(this.msUntilRoom());
+      this.remove(piece);
+      this.obey(verdict, piece, waitedMs);
+    }
+  }
+
+  private beginNextAfter(delayMs: number): void {
+    if (this.timer !== undefined && this.timer.delayMs <= delayMs) return;
+    this.timer?.cancel();
+    this.timer = { delayMs, cancel: this.deps.clock.after(delayMs, () => this.beginNext()) };
+  }
+
+  private verdictOn({ ticket }: Piece, hasRoom: boolean, waitedMs: number, isJoining: boolean): QueueVerdict {
+    if (ticket.begunMs !== undefined) return hasRoom ? "begin" : "wait";
+    const { work, timeoutMs, requester } = ticket.request;
+    const nowMs = this.deps.clock.nowMs();
+    if (waitedMs >= LONG_WAIT_MS && !isJoining) this.contendedUntilMs = nowMs + CONTENDED_FOR_MS;
+    return verdictOf({
+      hasRoom,
+      isContended: nowMs < this.contendedUntilMs,
+      isOverloaded: nowMs < this.overloadedUntilMs,
+      hasClientLeft: requester?.hasLeft === true,
+      isJoining,
+      timeoutMs,
+      waitedMs,
+      expectedMs: work.expectedMs(nowMs),
+    });
+  }
+
+  private refuse(request: QueuedRequest): void {
+    this.deps.meter.count("murmur_shed_total", { work: "large", from: "client" });
+    request.refuse();
+  }
+
+  private obey(verdict: "begin" | "refuse", piece: Piece, waitedMs: number): void {
+    const { ticket } = piece;
+    const { work } = ticket.request;
+    if (ticket.begunMs === undefined) this.countWait(ticket);
+    if (verdict === "refuse") {
+      if (waitedMs >= LONG_WAIT_MS && !ticket.request.requester?.hasLeft) this.onWaitedInVain();
+      return this.refuse(ticket.request);
+    }
+
+    const sharers = work.sharedName === undefined ? [] : this.takeNamed(work.sharedName);
+    ticket.markBegun(waitedMs);
+    piece.begin(this.holdRoom(work.weightOfItem === undefined ? work.weight() : piece.weight));
+    for (const sharer of sharers) {
+      this.countWait(sharer.ticket);
+      // Reads are coalesced only if they have the same time left.
+      sharer.ticket.markBegun(waitedMs);
+      sharer.begin(() => {});
+    }
+  }
+
+  private onWaitedInVain(): void {
+    this.overloadedUntilMs = this.deps.clock.nowMs() + CONTENDED_FOR_MS;
+    this.contendedUntilMs = this.overloadedUntilMs;
+  }
+
+  /** Returns the function that gives the room back. */
+  private holdRoom(weight: number): () => void {
+    // Whole numbers add up to 0 again.
+    const room = Math.min(Math.ceil(weight), this.pace.sliceWeight);
+    const held = { weight, room, begunMs: this.deps.clock.nowMs(), idleMs: this.idleMs() };
+    this.underWay.add(held);
+    this.underWayWeight += held.room;
+    return () => {
+      if (this.release(held) && this.waiting.length > 0) this.beginNextAfter(0);
+    };
+  }
+
+  private release(held: PieceUnderWay): boolean {
+    const wasUnderWay = this.underWay.delete(held);
+    if (wasUnderWay) this.underWayWeight -= held.room;
+    return wasUnderWay;
+  }
+
+  private hasRoom(): boolean {
+    if (this.underWayWeight === 0 || this.isClosed) return true;
+    const { pace } = this;
+    for (const held of this.underWay) if (this.msUntilStale(held, pace) <= 0) this.release(held);
+    return this.underWayWeight < pace.underWayWeight;
+  }
+
+  /** The least time after which a piece no longer counts as under way, unless it ends. */
+  private msUntilStale({ weight, begunMs, idleMs }: PieceUnderWay, { weightPerIdleMs }: Pace): number {
+    const leftIdleMs = idleMs + Math.max(weight, SLICE_WEIGHT) / weightPerIdleMs - this.idleMs();
+    return Math.min(leftIdleMs, begunMs + PIECE_MS_MAX - this.deps.clock.nowMs());
+  }
+
+  private msUntilRoom(): number {
+    if (this.hasRoom()) return 0;
+    const { pace } = this;
+    return Math.max(1, Math.min(...Array.from(this.underWay, (held) => this.msUntilStale(held, pace))));
+  }
+
+  private idleMs(): number {
+    return this.deps.clock.idleMs?.() ?? this.deps.clock.nowMs();
+  }
+
+  /** A request that begins at once keeps its exact timeout, without which reads are not coalesced. */
+  private waitedMsOf({ ticket }: Piece): number {
+    return Math.floor(this.deps.clock.nowMs() - ticket.arrivedMs);
+  }
+
+  private countWait({ request, arrivedMs }: Ticket): void {
+    const { requester } = request;
+    const waitedMs = this.deps.clock.nowMs() - arrivedMs - (requester?.background?.waitedMs ?? 0);
+    if (waitedMs < 1) return;
+    this.deps.meter.count("murmur_queue_wait_seconds_total", undefined, waitedMs / 1000);
+    requester?.onWaited?.(waitedMs);
+  }
+
+  private takeNamed(sharedName: string): Piece[] {
+    const named = this.waiting.filter(({ ticket }) => ticket.request.work.sharedName === sharedName);
+    for (const piece of named) this.remove(piece);
+    return named;
+  }
+
+  private remove(piece: Piece): void {
+    piece.cancelDeadline?.();
+    this.waiting.splice(this.waiting.indexOf(piece), 1);
+    this.deps.meter.gauge("murmur_requests_queued", this.waiting.length);
+  }
+}
