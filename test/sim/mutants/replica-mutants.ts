@@ -194,7 +194,7 @@ export const STAMP_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: MINT,
-        find: "Math.max(this.lastUs + 1, aboveUs + 1, askedUs)",
+        find: "Math.max(this.nextUs(), aboveUs + 1, askedUs)",
         replace: "Math.max(aboveUs + 1, askedUs)",
       },
     ],
