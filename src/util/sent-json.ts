@@ -44,10 +44,12 @@ export function parseSentJson(text: string): unknown {
 /** The JSON text of a member of a parsed object or list: digits as they were sent, without white space. */
 export function sentText(parent: object, name: string | number): string {
   const value = (parent as Members)[name];
-  const noted = notes.get(parent);
-  const isList = Array.isArray(parent);
-  if (noted === undefined && !isList) return JSON.stringify(value);
-  return noted?.numbers?.get(isList ? Number(name) : String(name)) ?? textOf(value);
+  if (!notes.has(parent) && !Array.isArray(parent)) return JSON.stringify(value);
+  return changedNumber(parent, name) ?? textOf(value);
+}
+
+function changedNumber(parent: object, name: string | number): string | undefined {
+  return notes.get(parent)?.numbers?.get(Array.isArray(parent) ? Number(name) : String(name));
 }
 
 function textOf(value: unknown): string {
@@ -64,7 +66,7 @@ function textOf(value: unknown): string {
 export function sentInteger(parent: object, name: string): number | undefined {
   const value = (parent as Members)[name];
   if (!Number.isSafeInteger(value)) return undefined;
-  const text = notes.get(parent)?.numbers?.get(name);
+  const text = changedNumber(parent, name);
   // Adding 0 turns -0 into 0.
   return text === undefined || isWhole(text) ? (value as number) + 0 : undefined;
 }
