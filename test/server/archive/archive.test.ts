@@ -57,7 +57,9 @@ test("at each cut, backup and archive equal the disk", async (context) => {
       if (count === 30 && seconds % 40 === 0) await node.stop().then(() => node.start());
     }
     node.storage.setFull(true);
-    assert.equal((await node.commit(ownRecord(Uint8Array.of(SPACE.hints), Buffer.alloc(MIB))))?.kind, "full");
+    // The value grows, because the trial writes after a failure leave free pages for one of the same size.
+    const tooLarge = ownRecord(Uint8Array.of(SPACE.hints), Buffer.alloc((seconds * MIB) / 32));
+    assert.equal((await node.commit(tooLarge))?.kind, "full");
     node.storage.setFull(false);
     const onDisk = contentOf(node.storage);
     await cluster.runTo(seconds);
