@@ -11,7 +11,6 @@
  */
 
 import { BACKGROUND_WAIT_SHARE } from "../../util/priority.js";
-import type { ReadRequest, WriteRequest } from "../coordinator/requests.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
 import { LAG_KEPT } from "./throttle.js";
 
@@ -56,6 +55,9 @@ export class BackgroundRequest {
   get background(): BackgroundRequest {
     return this;
   }
+
+  /** Nobody reports the wait of a request that has only this mark. */
+  onWaited(): void {}
 }
 
 /** Marks work that does not yield, but does not make the node busy either. */
@@ -64,12 +66,17 @@ export const WITHOUT_WAITING: BackgroundRequest = new BackgroundRequest(undefine
 /** Begins a piece, which calls `onEnd` once when its replicas have responded. */
 export type BeginPiece = (onEnd: () => void) => void;
 
+/** Weighs a read or a write of a batch. This layer knows no more of those than their address. */
+interface ItemScale {
+  weightOf(item: { readonly bucket: string; readonly key: Uint8Array }): number;
+}
+
 /** The queue as one request sees it. */
 export interface Slicing {
   readonly clientRoundTripMs: number;
   /** The most weight of the next slice of a batch. Default: `SLICE_WEIGHT`. */
   readonly sliceWeight?: number;
-  readonly weightOfItem?: ((item: ReadRequest | WriteRequest) => number) | undefined;
+  readonly weightOfItem?: ItemScale["weightOf"] | undefined;
   /** Whether the next piece must be small, and go through `add`. Otherwise it runs as that of a normal request. */
   mustYield(): boolean;
   /** Calls `begin` now or later. If the request is refused instead, it never does. */

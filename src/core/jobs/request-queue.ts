@@ -42,7 +42,7 @@ export interface Requester {
    */
   joinQueue?(): boolean;
   /** Called with the time that the request has waited, when it begins or is refused. */
-  onWaited?(waitedMs: number): void;
+  onWaited(waitedMs: number): void;
 }
 
 /** The work of a request. Both numbers may change while the request waits, because others like it have ended. */
@@ -361,7 +361,7 @@ export class RequestQueue {
     const waitedMs = this.deps.clock.nowMs() - arrivedMs - (requester?.background?.waitedMs ?? 0);
     if (waitedMs < 1) return;
     this.deps.meter.count("murmur_queue_wait_seconds_total", undefined, waitedMs / 1000);
-    requester?.onWaited?.(waitedMs);
+    requester?.onWaited(waitedMs);
   }
 
   private takeNamed(sharedName: string): Piece[] {

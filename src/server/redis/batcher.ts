@@ -19,7 +19,7 @@ interface Item<Request, Outcome> {
 }
 
 /** The lone commands of many connections stay small, however many share a batch. */
-const GATHERED: Requester = { size: "small" };
+const GATHERED: Requester = { size: "small", onWaited() {} };
 
 export class Batcher<Request extends ReadRequest | WriteRequest, Outcome> {
   private waiting: Item<Request, Outcome>[] = [];

@@ -86,8 +86,9 @@ class Scene {
     const sliced: Partial<Work> = slices > 1 ? { weightOfItem: () => 1 } : {};
     const work = this.weights.workOf("kind", () => weight * slices, { ...sliced, ...more });
     const refuse = () => note("refused");
+    const asker = Object.assign(requester, { onWaited() {}, ...requester });
     this.queue.onSmallRequest();
-    const ticket = this.queue.ticketFor({ work, timeoutMs: 2000, requester, yielding: undefined, refuse });
+    const ticket = this.queue.ticketFor({ work, timeoutMs: 2000, requester: asker, yielding: undefined, refuse });
     const addSlice = (left: number) =>
       ticket?.add(weight, (onEnd) => {
         note("begins");

@@ -62,7 +62,11 @@ function seatAt(cluster: SimCluster, id: string) {
   const ask = async (name: string, input: Input) => {
     const output = await (operations[name] as Operation)(
       input,
-      new RequestCall({ edge, request: {} } as HttpExchange, 0, cache),
+      new RequestCall(
+        { edge, request: {}, asRequester: () => ({ onWaited() {} }) } as unknown as HttpExchange,
+        0,
+        cache,
+      ),
     );
     return typeof output === "string" || output instanceof Buffer ? JSON.parse(String(output)) : output;
   };

@@ -32,7 +32,7 @@ const KEYS_PER_TIMEOUT = 25;
 const BYTES_PER_TIMEOUT = 512 * 1024;
 
 /** A write for which the other changes of its item wait does not wait itself. */
-const WITH_OTHERS_WAITING: Requester = { size: "small" };
+const WITH_OTHERS_WAITING: Requester = { size: "small", onWaited() {} };
 
 type Outcome = { readonly ok: true } | Failed;
 export type PageOptions = Pick<ReadRequest, "bucket" | "level" | "hedge" | "timeoutMs">;

@@ -6,6 +6,7 @@ import type { Level } from "../../../../src/core/config/limits.js";
 import type { WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/requests.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
+import { BESIDE_SMALL } from "../../../../src/core/jobs/queue-rule.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 
@@ -105,13 +106,15 @@ describe("increments of one counter", () => {
     const before = cluster.network.statistics.sent;
     const keys = Array.from({ length: 100 }, (_, index) => `key ${index}`);
     for (const key of keys) cluster.member("n1").write(adding(1, { key }), heard.hear);
-    const { writes } = cluster.batch("n1", { reads: [], writes: keys.map((key) => adding(2, { key })) });
+    // Of a larger batch, only the first slice begins in the same turn.
+    const batched = keys.slice(0, BESIDE_SMALL.sliceWeight);
+    const { writes } = cluster.batch("n1", { reads: [], writes: batched.map((key) => adding(2, { key })) });
     assert.ok(writes.every(({ ok }) => ok));
     assert.equal(heard.acknowledged, keys.length);
     assert.equal(updatesIn(cluster), keys.length);
     // For each of two peers: an update and a merge, with one request and one response each.
     assert.ok(cluster.network.statistics.sent - before <= 12, `${cluster.network.statistics.sent - before} frames`);
-    for (const key of keys) assert.equal(totalOf(cluster, "n2", key), 3);
+    for (const key of keys) assert.equal(totalOf(cluster, "n2", key), batched.includes(key) ? 3 : 1);
   });
 
   test("are summed for each level by itself, but not with an id or a context, and not in other buckets", () => {

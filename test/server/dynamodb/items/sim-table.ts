@@ -77,7 +77,12 @@ export class SimTable {
     const body = JSON.stringify({ TableName, ...request });
     const call: OperationCall = {
       edge: this.edges[at] as Edge,
-      exchange: { reserve: () => undefined, asRequester: () => ({}), background: undefined, size: undefined },
+      exchange: {
+        reserve: () => undefined,
+        asRequester: () => ({ onWaited() {} }),
+        background: undefined,
+        size: undefined,
+      },
       startedMs: 0,
       bodyBytes: body.length,
       catalogBucket: "catalog",
