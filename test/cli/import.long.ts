@@ -200,7 +200,7 @@ test("Ctrl-C leaves a checkpoint, and --resume continues after the records that 
   const other = await murmur(["import", file, "--bucket", "other", "--key", "id", "--resume", "--node", node.url]);
   assert.deepEqual([other.code, other.stderr.includes("it is for another bucket")], [2, true]);
   const reshaped = await murmur([...words, "--resume", "--value", "id"]);
-  assert.deepEqual([reshaped.code, reshaped.stderr.includes("--sort, --value")], [2, true]);
+  assert.deepEqual([reshaped.code, reshaped.stderr.includes("--pad-sort, --value")], [2, true]);
   const keys: string[] = [];
   node.onBatchItem = ({ key }) => {
     keys.push(key);
