@@ -55,6 +55,11 @@ function leaf<Type>(
   });
 }
 
+/** The text of a value for a remedy, or "" for a map or a list. The maps of a file have no `toString`. */
+function scalarText(value: unknown): string {
+  return typeof value === "object" ? "" : String(value);
+}
+
 /** The schema of a map with these keys and no others. `remedyOf` may give advice about a value that is no map. */
 function section<Shape extends z.ZodRawShape>(
   expected: string,
@@ -123,7 +128,7 @@ const replication = z.union(
 function strategyRemedy(value: unknown): string | undefined {
   const { class: strategy, ...counts } = Object(value);
   if (strategy === undefined) return undefined;
-  const entries = Object.entries(counts);
+  const entries = Object.entries(counts).map(([key, count]) => [key, scalarText(count) || "3"] as const);
   const factor = entries.find(([key]) => foreignSetting(key)?.ours === "replication");
   const ours = factor?.[1] ?? (entries.length === 0 ? 3 : `{ ${entries.map((each) => each.join(": ")).join(", ")} }`);
   return `it needs no class: write replication: ${ours}`;
@@ -169,7 +174,7 @@ function duration(expected: string, sentence?: (value: unknown) => string | unde
 
 const TTL = "a duration such as 500ms, 60s, 5m or 2h";
 const ttl = duration(TTL, (value) =>
-  /^[1-9]\d*$/.test(String(value)) ? expectation(TTL, value, `if these are seconds, write ${value}s`) : undefined,
+  /^[1-9]\d*$/.test(scalarText(value)) ? expectation(TTL, value, `if these are seconds, write ${value}s`) : undefined,
 );
 
 const HEDGE = 'a map such as { after: "max(p95,2ms)", budgetPercent: 10 }';
@@ -179,7 +184,7 @@ const hedge = section(
     after: leaf<string>(
       HEDGE_EXPECTED,
       (value) => typeof value === "string" && parseHedgePolicy(value) !== undefined,
-      (value) => expectation(HEDGE_EXPECTED, value, hedgeRemedy(String(value))),
+      (value) => expectation(HEDGE_EXPECTED, value, hedgeRemedy(scalarText(value))),
     )
       .optional()
       .describe(
@@ -198,7 +203,7 @@ const hedge = section(
 
 /** The remedy for a policy that stands in the place of the map. */
 function barePolicyRemedy(value: unknown): string | undefined {
-  const policy = meantHedgePolicy(String(value));
+  const policy = meantHedgePolicy(scalarText(value));
   return policy && `write hedge: { after: ${policy.includes(",") ? `"${policy}"` : policy} }`;
 }
 
