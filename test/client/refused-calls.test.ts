@@ -25,6 +25,7 @@ interface Seen extends Asked {
 class BusyNodes {
   readonly scene: Scene;
   room = Number.POSITIVE_INFINITY;
+  workMs = WORK_MS;
   seen: Seen[] = [];
   /** Responds in place of a node, unless it returns undefined. */
   instead: (seen: Seen) => HttpOutcome | "silence" | undefined = () => undefined;
@@ -81,8 +82,8 @@ class BusyNodes {
     if (outcome !== undefined) return world.afterIdle(1, () => done(outcome));
 
     count(1);
-    world.afterIdle(WORK_MS, () => count(-1));
-    return world.afterIdle(WORK_MS, serve);
+    world.afterIdle(this.workMs, () => count(-1));
+    return world.afterIdle(this.workMs, serve);
   }
 }
 
@@ -315,6 +316,29 @@ test("items that are refused to the end keep their error, and the others their r
     );
     assert.deepEqual([...new Set(nodes.seen.slice(1).map(keysOf))], again);
   }
+});
+
+test("a large request gets no copy while others take as long, but one that is lost does", async (context) => {
+  const nodes = await BusyNodes.start(context, { timeoutMs: 4000 });
+  nodes.workMs = 1200;
+  const sendSome = async (count: number) => {
+    for (let index = 0; index < count; index++) {
+      nodes.begin(3, largeBatch);
+      await nodes.pass(300, 20);
+    }
+  };
+  await sendSome(10);
+  nodes.seen = [];
+  await sendSome(10);
+  assert.equal(nodes.seen.length, 30);
+
+  nodes.instead = () => "silence";
+  const ends = nodes.begin(1, CALLS.keys as Call);
+  await nodes.pass(20, 20);
+  nodes.instead = () => undefined;
+  nodes.workMs = 600;
+  await sendSome(13);
+  assert.deepEqual(ends, ["ok"]);
 });
 
 test("large requests that wait at their nodes get copies only from the budget of retries", async (context) => {

@@ -66,6 +66,8 @@ export class Line {
   /** How many calls the results have paid for. Only a fraction is saved, since the room of a node does not keep. */
   private credit = 0;
   private resultAtMs = Number.NEGATIVE_INFINITY;
+  /** How long the latest call of this weight has waited for its node. */
+  lastTookMs = 0;
   private nextProbeMs = Number.NEGATIVE_INFINITY;
   private timerDueMs = Number.POSITIVE_INFINITY;
   private cancelTimer: (() => void) | undefined;
