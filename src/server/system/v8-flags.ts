@@ -18,3 +18,5 @@ setFlagsFromString(`--retain-maps-for-n-gc=${NEARLY_NEVER}`);
 setFlagsFromString("--no-flush-bytecode");
 // A full collection stops the node for some 10 ms. By default a small heap gets one after every 8 MiB.
 setFlagsFromString("--heap-growing-percent=200");
+// When requests wait in a queue, V8 concludes that their objects live long, and makes all later ones in the old space.
+setFlagsFromString("--no-allocation-site-pretenuring");
