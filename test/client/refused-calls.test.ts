@@ -323,7 +323,7 @@ test("a large request gets no copy while others take as long, but one that is lo
   nodes.workMs = 1200;
   const sendSome = async (count: number) => {
     for (let index = 0; index < count; index++) {
-      nodes.begin(3, largeBatch);
+      nodes.begin(3, CALLS.keys as Call);
       await nodes.pass(300, 20);
     }
   };
