@@ -81,9 +81,10 @@ test("in each protocol, large requests join the queue and small ones do not", as
 
   const tickets = context.mock.method(RequestQueue.prototype, "ticketFor");
   const joins = async (call: () => Promise<unknown>) => {
-    const before = tickets.mock.callCount();
+    tickets.mock.resetCalls();
     await call();
-    return tickets.mock.callCount() > before;
+    // The node's own work, such as counting a new table's items, may join at any time.
+    return tickets.mock.calls.some(({ arguments: [{ requester }] }) => requester && !requester.background);
   };
   const pairs: Record<string, (isLarge: boolean) => Promise<unknown>> = {
     batch: (isLarge) => batch(isLarge ? 100 : 10),
