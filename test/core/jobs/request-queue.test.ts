@@ -181,3 +181,28 @@ test("a node that stops begins all that waits", () => {
   scene.queue.close();
   assert.deepEqual(scene.events, ["a begins 0", "b begins 0", "c begins 0"]);
 });
+
+test("a queue that is behind hurries, until a request has waited in vain", () => {
+  const scene = new Scene();
+  const addMany = () => {
+    for (let index = 0; index < 50; index++) scene.add("r", { takesMs: 200 });
+  };
+  addMany();
+  scene.clock.after(550, addMany);
+  scene.clock.runUntil(1100);
+  assert.ok(scene.queue.pace.underWayWeight > BESIDE_SMALL.underWayWeight);
+  scene.clock.runUntil(1850);
+  assert.ok(scene.events.some((event) => event.includes("refused")));
+  assert.equal(scene.queue.pace, BESIDE_SMALL);
+});
+
+test("beside small requests, a pipeline keeps its large slices", () => {
+  const { queue, weights } = new Scene();
+  queue.onSmallRequest();
+  const sliceWeights = [false, true].map((isPipeline) => {
+    const work = weights.workOf("kind", () => 256, { weightOfItem: () => 1 });
+    const requester = { isPipeline, onWaited() {} };
+    return queue.ticketFor({ work, timeoutMs: 2000, requester, yielding: undefined, refuse() {} })?.sliceWeight;
+  });
+  assert.deepEqual(sliceWeights, [BESIDE_SMALL.sliceWeight, ALONE.sliceWeight]);
+});
