@@ -1,4 +1,4 @@
-/** The code samples of docs/client.md, as one program: type-checked as in a user's project, and run against a cluster. */
+/** The TypeScript samples of three guides, as one program: type-checked as in a user's project, and run on a cluster. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -32,14 +32,16 @@ const COMPILER_OPTIONS = {
   types: [],
 };
 
-test("the code samples of docs/client.md type-check without other types, and run", async () => {
+test("the TypeScript samples of the guides type-check without other types, and run", async () => {
   const cluster = await ProcessCluster.create({ nodes: 3, lines: [...TYPED_BUCKETS, ...AGREED_BUCKETS] });
   try {
     const started = cluster.startAll();
     const folder = join(cluster.folder, "project");
     mkdirSync(join(folder, "node_modules"), { recursive: true });
     symlinkSync(root, join(folder, "node_modules", "murmurdb"));
-    const pages = ["client.md", "agreement.md"].map((page) => readFileSync(join(root, "docs", page), "utf8"));
+    const pages = ["client.md", "agreement.md", "types.md"].map((page) =>
+      readFileSync(join(root, "docs", page), "utf8"),
+    );
     const samples = [...pages.join("").matchAll(/```ts\n(.*?)```/gs)];
     assert.ok(samples.length >= 4);
     const program = [HEAD, ...samples.map(([, code]) => code), "await db.close();"].join("\n");
