@@ -307,7 +307,7 @@ test("the walkthrough of the manual runs with a token for one bucket, and its un
     (toMs) => toMs > writtenMs,
   );
 
-  const page = readFileSync(new URL("../../../docs/backup.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../docs/point-in-time.md", import.meta.url), "utf8");
   const section = (/^## Restore one bucket$.*?^##/ms.exec(page)?.[0] ?? "")
     .replaceAll("2026-12-20T14:02:07Z", instantText(cutMs + 7000))
     .replaceAll("2026-12-20T14:02:00Z", instantText(cutMs));
