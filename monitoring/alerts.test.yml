@@ -333,7 +333,7 @@ tests:
           - exp_labels: { severity: critical, job: murmur }
             exp_annotations:
               summary: 'Prometheus finds no node'
-              description: 'Start the nodes or pods, or correct the targets of the job murmur: docs/reference/metrics.md.'
+              description: 'Start the nodes or pods, or correct the targets of the job murmur: docs/monitoring.md.'
 
   - name: a rolling restart fires nothing, but a node that answers and is cut off does
     interval: 1m

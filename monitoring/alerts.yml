@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect a job named murmur that scrapes the nodes: docs/reference/metrics.md.
+# Alert rules for Prometheus. They expect a job named murmur that scrapes the nodes: docs/monitoring.md.
 groups:
   - name: murmurdb
     rules:
@@ -26,7 +26,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Prometheus finds no node'
-          description: 'Start the nodes or pods, or correct the targets of the job murmur: docs/reference/metrics.md.'
+          description: 'Start the nodes or pods, or correct the targets of the job murmur: docs/monitoring.md.'
 
       - alert: MurmurNodeNotReady
         expr: murmur_ready == 0

@@ -2,7 +2,7 @@
 #
 #   npm pack && docker build -t murmurdb -f deploy/docker/Dockerfile .
 #
-# docs/deployment.md tells how to run it.
+# docs/docker.md tells how to run it.
 
 # This stage has a compiler, for processors other than x64 and arm64, for which SQLite comes without a binary.
 FROM node:24 AS install

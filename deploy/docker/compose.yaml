@@ -4,7 +4,7 @@
 #   docker compose up --detach
 #   murmur status --node https://localhost:8101 --ca tls/ca.crt --token-file admin.token
 #
-# On several machines each host runs one container: docs/deployment.md.
+# On several machines each host runs one container: docs/docker.md.
 
 x-node: &node
   image: murmurdb

@@ -4,7 +4,7 @@
 #   murmur token create kubernetes --role metrics --file tokens > metrics.token     # for the preStop hook
 #   kubectl apply -k .
 #
-# docs/deployment.md has the steps.
+# docs/kubernetes.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [murmur.yaml]

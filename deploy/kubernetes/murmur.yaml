@@ -127,5 +127,5 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          # Set this before the first apply. Kubernetes refuses a later change here: see docs/deployment.md.
+          # Set this before the first apply. Kubernetes refuses a later change here: see docs/kubernetes.md.
           requests: { storage: 10Gi }
