@@ -17,6 +17,7 @@ import { constants, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { namesBelow } from "./names-below.js";
+import { beginPhase } from "./phases.js";
 import { leftOutText, quickFiles } from "./quick-run.js";
 import type { FileTime } from "./run-files.js";
 import { filesOfShard, recordedTimes, recordTimes, shardNamed } from "./times.js";
@@ -153,8 +154,10 @@ function compiled(source: string): string {
 }
 
 async function useBundles(): Promise<void> {
+  const endPhase = beginPhase("long tests: writing the bundles");
   const { writeBundles } = await import("./bundles/bundles.js");
   const flag = await writeBundles(join(scratch, "bundles"));
+  endPhase("passed");
   // Some tests run a node as another user.
   chmodSync(scratch, 0o755);
   for (const name of ["NODE_OPTIONS", "MURMUR_TEST_NODE_FLAGS"])
@@ -226,13 +229,19 @@ async function runLong(): Promise<number> {
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${Math.round(seconds)} s)\n`);
     }
   };
-  const inIdleTime = runInTurn(sources.filter((name) => name === IN_IDLE_TIME));
+  const runStage = async (title: string, queue: string[], atOnce: number) => {
+    if (queue.length === 0) return;
+    const names = [...queue];
+    const endPhase = beginPhase(`long tests: ${title}`);
+    await Promise.all(Array.from({ length: atOnce }, () => runInTurn(queue)));
+    if (ending.signal.aborted) return;
+    endPhase(queue.length === 0 && !names.some((name) => failed.includes(name)) ? "passed" : "failed");
+  };
+  const simulations = sources.filter((name) => name === IN_IDLE_TIME);
+  const inIdleTime = runStage("the simulation in idle time", simulations, 1);
   for (const { title, names, atOnce } of stagesOf(sources.filter((name) => name !== IN_IDLE_TIME))) {
-    const startedMs = performance.now();
-    if (names.length === 0) continue;
-    await Promise.all(Array.from({ length: atOnce }, () => runInTurn(names)));
+    await runStage(title, names, atOnce);
     if (names.length > 0) break;
-    process.stderr.write(`the ${title} took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   }
   if (keepsGoing || failed.length === 0) await inIdleTime;
   reportTimes("slowest", times);
