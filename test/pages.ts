@@ -6,6 +6,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
+import { aliasOf } from "../src/core/config/limit-aliases.js";
 import { LIMITS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
 import { manualPages } from "./names-below.js";
@@ -42,17 +43,33 @@ export function pageText(page: string): string {
   return readFileSync(new URL(page, ROOT), "utf8");
 }
 
-/** The limits that people set are those that another page or an alert names, and these. */
-const SIZES = ["keyBytesMax", "valueBytesMax", "batchItemsMax", "batchBytesMax", "listKeysMax", "rangeItemsMax"];
+/** These limits are listed even if no other page names them: the sizes that an application's requests can exceed. */
+const SIZES = [
+  "keyBytesMax",
+  "valueBytesMax",
+  "contentTypeBytesMax",
+  "contextBytesMax",
+  "elementBytesMax",
+  "batchItemsMax",
+  "batchBytesMax",
+  "listKeysMax",
+  "rangeItemsMax",
+];
 
+/** Lists the sizes above, the limits with an alias, and all that another page or an alert names. */
 function limitsTable(): string {
   const pages = manualPages().filter((name) => !/^(reference\/)?(limits|client)/.test(name));
   const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);
   const words = new Set([...SIZES, ...texts.join(" ").split(/\W+/)]);
-  const rows = Object.entries(LIMITS)
-    .filter(([name]) => words.has(name))
-    .map(([name, { value, reason }]) => [`\`${name}\``, withUnit(name, value), reason]);
-  return tableOf(["limit", "default", "why"], rows);
+  const rows = (Object.keys(LIMITS) as (keyof typeof LIMITS)[])
+    .filter((name) => words.has(name) || aliasOf(name) !== undefined)
+    .map((name) => {
+      const { value, reason } = LIMITS[name];
+      const alias = aliasOf(name);
+      const names = alias === undefined ? `\`${name}\`` : `\`${alias}\` (older name: \`${name}\`)`;
+      return [names, withUnit(name, value), reason];
+    });
+  return tableOf(["limit", "default", "meaning"], rows);
 }
 
 function metricsTables(): string {

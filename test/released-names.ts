@@ -14,6 +14,7 @@ import { PROBLEMS } from "../src/api/problem.js";
 import { FORMER_NAMES } from "../src/api/query.js";
 import { buildProgram } from "../src/cli/program.js";
 import * as client from "../src/client/client.js";
+import { LIMIT_ALIASES } from "../src/core/config/limit-aliases.js";
 import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import * as index from "../src/index.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
@@ -33,7 +34,7 @@ export function presentNames(): string[] {
     ...Object.entries(METRICS).flatMap(([name, { labels, formerName = name }]) =>
       [name, formerName].map((each) => `metric ${each} ${Object.keys(labels).join(" ")}`.trimEnd()),
     ),
-    ...Object.keys(DEFAULT_LIMITS).map((name) => `limit ${name}`),
+    ...Object.keys({ ...DEFAULT_LIMITS, ...LIMIT_ALIASES }).map((name) => `limit ${name}`),
     ...keysOf(clusterShape, "").map((key) => `key ${key}`),
     ...Object.entries(PARAMETERS).flatMap(([operation, parameters]) =>
       withFormer([...parameters.keys()].map((name) => `parameter ${operation} ${name}`)),

@@ -55,7 +55,7 @@ test("server/ and sim/ implement the same ports", () => {
 
 test("every limit has a unit, a reason, a default within its range, and code that applies it", () => {
   const users = sources
-    .filter((file) => !/^src\/core\/config\/(core-)?limits\.ts$/.test(file))
+    .filter((file) => !/^src\/core\/config\/((core-)?limits|limit-aliases)\.ts$/.test(file))
     .map(textOf)
     .join("\n");
   for (const [name, { value, least, most, reason }] of Object.entries(LIMITS)) {

@@ -17,7 +17,8 @@ import {
   type NodeConfig,
   tlsFilesOf,
 } from "../core/config/cluster.js";
-import type { Limits } from "../core/config/limits.js";
+import { aliasConflicts, type GivenLimits, LIMIT_ALIASES, withReleasedNames } from "../core/config/limit-aliases.js";
+import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import { PeerSettings } from "../core/membership/peer-settings.js";
 import type { CommonAbilities } from "../core/membership/redis-peers.js";
 import { LiveConfig, peersOf, wishOf } from "../core/node/live-config.js";
@@ -59,7 +60,8 @@ import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js"
 import { TcpTransport } from "./transport/transport.js";
 
 export interface StartOptions {
-  readonly config: ClusterConfig;
+  /** The cluster's settings. A limit may also be given by its alias, as in cluster.yaml. */
+  readonly config: ClusterConfig & { readonly limits: GivenLimits };
   /** The id of this node in the cluster file. */
   readonly id: string;
   /** The data directory of this node alone. */
@@ -107,7 +109,17 @@ export const VERSION: string = JSON.parse(
 ).version;
 
 /** Starts one node. `onOutcome` comes once; the message of a failure is a sentence with a remedy. */
-export function startNode(options: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
+export function startNode(given: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
+  const { limits } = given.config;
+  // A configuration has every released name, so one that has its default value does not count as given.
+  const [conflict] = aliasConflicts(limits).filter(({ alias }) => {
+    const released = LIMIT_ALIASES[alias];
+    return limits[released] !== DEFAULT_LIMITS[released];
+  });
+  if (conflict !== undefined)
+    return onOutcome({ ok: false, message: `limits.${conflict.alias}: ${conflict.sentence}` });
+
+  const options = { ...given, config: { ...given.config, limits: withReleasedNames(limits) as Limits } };
   startRejoining((rejoining, onEnd) => new Starting(options, rejoining, onEnd).begin(), onOutcome);
 }
 

@@ -304,6 +304,17 @@ describe("help and config", () => {
     assert.equal((await murmur(["config", "limits", "xyzzy", "--config", file])).code, 3);
   });
 
+  test("config limits finds a limit by either of its names, and keeps the released one in its JSON", async () => {
+    const file = clusterFile(temporaryFolder(), [8101], PRODUCTION);
+    appendFileSync(file, "limits: { backgroundLagMs: 15 }\n");
+    const { stdout } = await murmur(["config", "limits", "upkeepLagMs", "--config", file]);
+    assert.match(stdout, /^backgroundLagMs: 15 \(default 10; .*its older name upkeepLagMs works too\n$/s);
+    const [found] = JSON.parse(
+      (await murmur(["config", "limits", "backgroundLagMs", "--json", "--config", file])).stdout,
+    );
+    assert.deepEqual([found.name, found.alias, found.value], ["upkeepLagMs", "backgroundLagMs", 15]);
+  });
+
   test("config check prints a summary of the file, or every mistake", async () => {
     const good = await murmur(["config", "check", clusterFile(folder, [8101, 8102])]);
     assert.deepEqual([good.code, good.stderr], [0, ""]);

@@ -31,6 +31,7 @@ import {
   type SecurityConfig,
 } from "../../core/config/cluster.js";
 import { parseHedgePolicy } from "../../core/config/hedge-policy.js";
+import { withReleasedNames } from "../../core/config/limit-aliases.js";
 import { DEFAULT_LIMITS, type Level, type Limits } from "../../core/config/limits.js";
 import { secretsIn, secretTrouble } from "../../core/config/secret.js";
 import { ROW } from "../../core/crdt/registry.js";
@@ -409,7 +410,7 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     nodes: cluster.nodes.map(nodeConfig),
     buckets: new Map(declared.map(([name, shape]) => [name, bucket(shape)])),
     defaults: bucket(cluster.defaults),
-    limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
+    limits: { ...DEFAULT_LIMITS, ...withReleasedNames(cluster.limits ?? {}) } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
     ...(cluster.redis ? { redis: redisOf(cluster.redis) } : {}),
     ...(cluster.archive ? { archive: archiveOf(cluster.archive, dirname(path)) } : {}),

@@ -8,6 +8,7 @@
 import { isIP } from "node:net";
 import { EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET, type Replication } from "../../core/config/cluster.js";
 import { indexesFault } from "../../core/config/index-definition.js";
+import { aliasConflicts, aliasOf } from "../../core/config/limit-aliases.js";
 import { LIMITS } from "../../core/config/limits.js";
 import { latticeNamed, ROW } from "../../core/crdt/registry.js";
 import { PLACEMENTS_MAX } from "../../core/ring/layout.js";
@@ -375,9 +376,17 @@ export const LIMIT_PAIRS: readonly (readonly [keyof typeof LIMITS, keyof typeof 
 ];
 
 function checkLimits(limits: LimitsDraft, refuse: Refuse): void {
-  for (const [smaller, larger, times, why] of LIMIT_PAIRS) {
-    const least = (limits[smaller] ?? LIMITS[smaller].value) * times;
-    const value = limits[larger] ?? LIMITS[larger].value;
+  for (const { alias, sentence } of aliasConflicts(limits)) refuse(["limits", alias], sentence);
+
+  // A mistake names a limit as the file does, so that it points to the right line.
+  const asWritten = (name: keyof typeof LIMITS) => {
+    const alias = aliasOf(name);
+    return alias !== undefined && limits[alias] !== undefined ? alias : name;
+  };
+  for (const [smallerLimit, largerLimit, times, why] of LIMIT_PAIRS) {
+    const [smaller, larger] = [asWritten(smallerLimit), asWritten(largerLimit)];
+    const least = (limits[smaller] ?? LIMITS[smallerLimit].value) * times;
+    const value = limits[larger] ?? LIMITS[largerLimit].value;
     if (value >= least) continue;
     const factor = times === 1 ? "" : `${times} times `;
     const sentence = `expected at least ${least}, ${factor}${smaller}, found ${value}; ${why}`;

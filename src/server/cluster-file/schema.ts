@@ -9,6 +9,7 @@ import { z } from "zod";
 import type { BucketSettings, DynamoDbSettings, RedisSettings } from "../../core/config/bucket-settings.js";
 import type { Durability, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, hedgeRemedy, meantHedgePolicy, parseHedgePolicy } from "../../core/config/hedge-policy.js";
+import { LIMIT_ALIASES, type LimitAlias } from "../../core/config/limit-aliases.js";
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../../core/config/limits.js";
 import { BUILT_TYPES, CELL_TYPES } from "../../core/crdt/registry.js";
 import { PARTITIONS_MAX } from "../../core/ring/layout.js";
@@ -188,7 +189,7 @@ const hedge = section(
     )
       .optional()
       .describe(
-        "When a hedged read asks one more replica. `p999` means `p99.9`, and the highest is `p99.99`. Default: " +
+        "When a slow read is sent to another replica (a hedged read). `p999` means `p99.9`. Default: " +
           "`max(p95,2ms)`.",
       ),
     budgetPercent: leaf<number>(
@@ -196,7 +197,7 @@ const hedge = section(
       (value) => typeof value === "number" && value >= 0 && value <= 100,
     )
       .optional()
-      .describe("How many additional requests hedging may send, in percent of the reads. Default: 10."),
+      .describe("How many additional requests hedging may send, as a percentage of the reads. Default: 10."),
   },
   barePolicyRemedy,
 ).nullish();
@@ -228,13 +229,13 @@ const bucket = section("a map such as { type: register }", {
   ttl: ttl
     .optional()
     .describe(
-      "The time to live of values without their own, up to `ttlMsMax`. Only for values or cells of type " +
+      "The time to live of values that are written without one, up to `ttlMsMax`. Only for values or cells of type " +
         "`register` or `siblings`. Default: none: values do not expire.",
     ),
   merge: text("the path of a JavaScript module")
     .optional()
     .describe(
-      "A merge function, which makes one value of several in each read. Only for `siblings`. See docs/types.md. " +
+      "A merge function, which merges a key's siblings into one value on each read. Only for `siblings`. See docs/types.md. " +
         "Default: none: clients get the siblings.",
     ),
   clientStamps: flag
@@ -253,17 +254,17 @@ const bucket = section("a map such as { type: register }", {
     .optional()
     .describe(
       "A majority of the replicas decides each write by consensus. Only for `register` and rows of registers, and" +
-        " not in `defaults`. See docs/agreement.md.",
+        " not allowed in `defaults`. See docs/agreement.md.",
     ),
   feed: flag
     .optional()
     .describe(
-      "Whether the bucket has a feed of its changes. Not in `defaults`. See docs/feed.md. Default: none: as " +
-        "`murmur bucket set` has left it, at first off.",
+      "Whether the bucket's change feed is enabled. Not allowed in `defaults`. See docs/feed.md. Default: none: as " +
+        "set by `murmur bucket set`, and initially disabled.",
     ),
   indexes: indexes
     .optional()
-    .describe("The secondary indexes, each with its fields. Not in `defaults`. See docs/indexes.md."),
+    .describe("The secondary indexes, each with its fields. Not allowed in `defaults`. See docs/indexes.md."),
 } satisfies Record<keyof BucketSettings, unknown>).nullish();
 
 const partitions = leaf<number>(
@@ -276,15 +277,17 @@ const partitions = leaf<number>(
   },
 );
 
+const aliasedLimits = Object.entries(LIMIT_ALIASES).map(([alias, released]) => [alias, LIMITS[released]] as const);
+
 const limits = Object.fromEntries(
-  Object.entries(LIMITS).map(([key, { least, most, reason }]) => {
+  [...Object.entries(LIMITS), ...aliasedLimits].map(([key, { least, most, reason }]) => {
     const expected = `a whole number from ${least} to ${most}`;
     return [
       key,
       leaf<number>(expected, integer(least, most), (value) => expectation(expected, value, reason)).optional(),
     ];
   }),
-) as { [Name in keyof typeof LIMITS]: z.ZodOptional<z.ZodType<number>> };
+) as { [Name in keyof typeof LIMITS | LimitAlias]: z.ZodOptional<z.ZodType<number>> };
 
 /** An allowed origin is compared literally with the header that a browser sends, so it must have the same form. */
 const origin = leaf<string>(
@@ -301,11 +304,11 @@ const security = section("a map such as { tokensFile: ./tokens }", {
   tokensFile: text(FILE)
     .optional()
     .describe(
-      "The first tokens. Other users must not be able to read this file. Default: none: requests need no token.",
+      "The initial access tokens. Other users must not be able to read this file. Default: none: requests need no token.",
     ),
   tls: section("a map of files: { ca: ./tls/ca.crt, cert: ./tls/node.crt, key: ./tls/node.key }", {
     ca: text(FILE).describe(
-      "The authorities that sign the nodes' certificates, as PEM. Commands and clients use this file too. " +
+      "The certificate authorities that sign the nodes' certificates, as PEM. Commands and clients use this file too. " +
         "Default: required for TLS.",
     ),
     cert: text(FILE).describe("The node's certificate, as PEM. Default: required for TLS."),
@@ -335,7 +338,7 @@ const security = section("a map such as { tokensFile: ./tokens }", {
   allowedHosts: list("a list of host names", text("a host name"))
     .nullish()
     .describe(
-      "Names that the header `Host` may have, besides the node's own and those of loopback. A request with " +
+      "Names that the header `Host` may have, besides the node's own names and the loopback names. A request with " +
         "another name gets 421, unless it has a valid token.",
     ),
   allowedOrigins: list("a list of origins", origin)
@@ -345,7 +348,7 @@ const security = section("a map such as { tokensFile: ./tokens }", {
 
 const node = section("a map such as { id: n1, host: 127.0.0.1, http: 8101, peer: 9101 }", {
   id: name("a node id").describe(
-    "The unique id that you give to `murmur node ID`. It also names the node's folder below `data`.",
+    "The unique id that you give to `murmur node ID`. It also names the node's directory below `data`.",
   ),
   host: host.describe(
     "The address at which clients and other nodes reach the node. `localhost` means both 127.0.0.1 and ::1.",
@@ -353,7 +356,7 @@ const node = section("a map such as { id: n1, host: 127.0.0.1, http: 8101, peer:
   bind: host
     .optional()
     .describe(
-      "The address on which the node listens. `::` means all addresses, including those of IPv4. Default: the " +
+      "The address on which the node listens. `::` means all addresses, including IPv4 addresses. Default: the " +
         "value of `host`, or `::` if `host` is a name.",
     ),
   http: port.describe("The port for clients."),
@@ -397,7 +400,7 @@ const redis = section("a map such as { keys: exact }, or with rules or multi", {
   keys: word("exact (or no such line)", ["exact"])
     .optional()
     .describe(
-      "Makes the cluster behave as one Redis server. Keys lie in the agreed bucket `redis-exact`, and commands on" +
+      "Makes the cluster behave as one Redis server. Keys are stored in the agreed bucket `redis-exact`, and commands on" +
         " several keys are atomic. Default: none: keys are merged.",
     ),
   rules: list("a list of rules", redisRule).nullish(),
@@ -413,22 +416,22 @@ const dynamodb = section("a map such as { standIn: true }", {
   standIn: flag
     .optional()
     .describe(
-      "For tests and development: a table of DynamoDB's API may declare a stream, encryption at rest and " +
+      "For tests and development: a DynamoDB table may declare a stream, encryption at rest and " +
         "point-in-time recovery, which have no effect. See docs/dynamodb.md. Default: `false`.",
     ),
 } satisfies Record<keyof DynamoDbSettings, unknown>).nullish();
 
 const archive = section("a map such as { folder: /backup/archive, keep: 7d }", {
   folder: text("the path of a folder").describe(
-    "Where each node writes its changes every ten seconds. See docs/point-in-time.md. Default: none: no archive.",
+    "The directory to which each node writes its changes every ten seconds, for point-in-time recovery. See docs/point-in-time.md. Default: none: no archive.",
   ),
   keep: duration("a duration such as 36h or 7d")
     .optional()
-    .describe("How far back the archive reaches. Default: `7d`."),
+    .describe("The retention period: how far back the archive reaches. Default: `7d`."),
   backups: flag
     .optional()
     .describe(
-      "Whether each node backs itself up into the folder. Without that, the archive builds only on `murmur backup`. " +
+      "Whether each node backs itself up into that directory. Otherwise the archive needs base backups from `murmur backup`. " +
         "Default: `true`.",
     ),
 }).nullish();
@@ -437,12 +440,12 @@ const NODES = "a list of at least one node";
 
 export const clusterShape = section("a map with at least cluster and nodes", {
   cluster: name("a cluster name").describe(
-    "The name of the cluster. Nodes refuse a node that has another cluster name.",
+    "The name of the cluster. Nodes reject a node that has another cluster name.",
   ),
   replication: replication
     .optional()
     .describe(
-      "The replication factor N: how many nodes store each key, in all or in each datacenter. Default: 3, or the " +
+      "The replication factor N: how many nodes store each key, in total or per datacenter. Default: 3, or the " +
         "number of nodes if that is less.",
     ),
   partitions: partitions
@@ -453,13 +456,13 @@ export const clusterShape = section("a map with at least cluster and nodes", {
   data: text("the path of a folder")
     .optional()
     .describe(
-      "The folder in which each node has its data folder. The option `--data` overrides it. Default: `./data`, " +
+      "The directory in which each node has its data directory. The option `--data` overrides it. Default: `./data`, " +
         "but beside `node_modules` if the cluster file is below that.",
     ),
   durability: word<Durability>("group or os", ["group", "os"])
     .optional()
     .describe(
-      "With `group`, a replica acknowledges a write after fsync. With `os` it acknowledges before, so a power " +
+      "With `group`, a replica acknowledges a write after fsync. With `os` it acknowledges before fsync, so a power " +
         "loss can lose the write. Default: `group`.",
     ),
   consistency,
