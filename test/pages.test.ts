@@ -41,7 +41,9 @@ test("docs/reference/client.md shows a method with the options that it inherits,
   const optionsOf = (method: string): string[] => {
     const section = page.split(/\n###? /).find((each) => each.startsWith(`${method}\n`)) ?? "";
     const named = section.match(/(?<=^\| \[?`|^(Also|Options:).* `|^(Also|Options:) `)\w+/gm) ?? [];
-    const base = section.includes("all [common options]") ? "Common options" : /those of \[(.*?)\]/.exec(section)?.[1];
+    const base = section.includes("all [common options]")
+      ? "Common options"
+      : /everything from \[(.*?)\]/.exec(section)?.[1];
     return [...named, ...(base === undefined ? [] : optionsOf(base))].sort();
   };
   const missing = ["ttl", "fence", "sort", "timeoutMs", "consistency"].filter(

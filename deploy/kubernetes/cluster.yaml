@@ -11,7 +11,7 @@ nodes:
   - { id: murmur-3, host: murmur-3.murmur, http: 8101, peer: 9101 }
   - { id: murmur-4, host: murmur-4.murmur, http: 8101, peer: 9101 }
 
-# All files are in this folder, and in one Secret: kustomization.yaml lists them.
+# All files are in this directory, and in one Secret: kustomization.yaml lists them.
 security:
   tokensFile: ./tokens
   tls: { ca: ./ca.crt, cert: "./{id}.crt", key: "./{id}.key" }
@@ -20,11 +20,11 @@ security:
 # With this line the nodes back themselves up (docs/point-in-time.md). It needs the component in kustomization.yaml.
 # archive: { folder: /backup/archive, keep: 7d }
 
-# For Redis' clients (docs/redis.md), take the comment signs away before their first write. Without this bucket, a first SET
+# For Redis clients (docs/redis.md), uncomment these lines before their first write. Without this bucket, a first SET
 # makes `redis` an ordinary bucket for good, and a node that has rows of it does not start with these lines.
 # buckets:
 #   redis: { type: redis }
 
 # This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
-# Turn it on before Redis' clients write their first key.
+# Uncomment it before Redis clients write their first key.
 # redis: { keys: exact }

@@ -13,7 +13,7 @@ export type OnExit = (exitCode: number) => void;
 export const CONFIG = () =>
   new Option("--config <file>", "the cluster file (default: MURMUR_CONFIG, then the project's cluster.yaml)");
 export const DATA = () =>
-  new Option("--data <dir>", "the folder for the data of all nodes (default: the one in the cluster file)");
+  new Option("--data <dir>", "the directory for the data of all nodes (default: the one in the cluster file)");
 export const NODE = () =>
   new Option("--node <url>", "talk to this node only, such as http://127.0.0.1:8101").conflicts("config");
 export const JSON_OUT = () => new Option("--json", "print JSON for programs");
@@ -21,11 +21,11 @@ export const JSON_VALUES = () => new Option("--json", "print JSON for programs, 
 export const TIMEOUT = () =>
   new Option("--timeout <duration>", "how long to wait for the replicas, such as 500ms or 2s");
 export const PRIORITY = () =>
-  new Option("--priority <class>", "background yields to other clients, and normal does not")
+  new Option("--priority <class>", "background requests yield to other clients, and normal ones do not")
     .choices(PRIORITIES)
     .default("background");
 export const TRACE = () =>
-  new Option("--trace", "draw a timeline: when each replica was called and answered, and which was behind");
+  new Option("--trace", "draw a timeline: when each replica was asked and responded, and which was stale");
 const ID_KEY = () =>
   new Option(
     "--idempotency-key <name>",
@@ -34,17 +34,20 @@ const ID_KEY = () =>
 export const KEY = () => new Argument("<key>").argParser(textOfWord);
 export const SORT = () => new Option("--sort <key>", "in a row bucket: the sort key of the cell").argParser(textOfWord);
 export const SESSION_FILE = () =>
-  new Option("--session-file <file>", "read and write after all that the session in this file has seen of the key");
+  new Option(
+    "--session-file <file>",
+    "keep a session in this file, so that reads and writes follow everything it has seen of the key",
+  );
 const CONTEXT = () =>
   new Option("--context <context>", "the causal context of your last read: the write supersedes what you read");
 export const IF_VERSION = () =>
   new Option(
     "--if-version <context>",
-    "only if the key is still in the version with this context, in a bucket with writes: agreed",
+    "only if the key still has the version that this context names, in a bucket with writes: agreed",
   );
 const LEVELS = "ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM, EACH_QUORUM or a number";
-export const READ_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ${LEVELS}`);
-export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ANY, ${LEVELS}`);
+export const READ_LEVEL = () => new Option("--consistency <level>", `how many replicas must respond: ${LEVELS}`);
+export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must respond: ANY, ${LEVELS}`);
 
 export const AS_OF = () =>
   new Option("--as-of <time>", 'replay the archive up to 2026-12-20T14:02Z, "15 minutes ago" or latest').conflicts(
@@ -53,7 +56,7 @@ export const AS_OF = () =>
 export const SOURCE = () =>
   new Option("--source <cluster>", "the cluster to read, if the archive has several: its name, or NAME/ID");
 export const ARCHIVE = () =>
-  new Option("--archive <dir>", "the folder of the archive (default: that of the backups, or of the cluster file)");
+  new Option("--archive <dir>", "the archive's directory (default: the one that the backups or the cluster file name)");
 
 export const TOKEN_FILE = () =>
   new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");

@@ -348,7 +348,7 @@ export class MurmurClient {
 
   /**
    * Waits until a node serves requests at a quorum, and accepts this client's token. Each call asks again, so it also
-   * suits a health route. When the time is over, it rejects with the last error.
+   * suits a health route. After the timeout, it rejects with the last error.
    *
    *     await db.ready({ timeoutMs: 30_000 })
    */
@@ -387,8 +387,8 @@ export class MurmurClient {
   }
 
   /**
-   * Begins a session, or goes on with those whose tokens these are. Its calls read their own writes, mostly at the price
-   * of `ONE`. With `remember: 'writes'` it is a `WritesSession`. Throws a BadRequestError for a damaged token.
+   * Begins a session, or resumes the sessions of the given tokens. Its calls read their own writes, mostly at the cost
+   * of `ONE`. With `remember: 'writes'` it is a `WritesSession`. Throws a BadRequestError for a corrupt token.
    *
    *     const session = db.session(tokens, { remember: 'writes' })
    *     await session.bucket('users').put('ada', { name: 'Ada' })
@@ -419,7 +419,7 @@ export class MurmurClient {
   }
 
   /**
-   * Creates a bucket, unless it is there with these settings. Rejects with the code `conflict` if it has others.
+   * Creates a bucket, unless it exists with these settings. Rejects with the code `conflict` if it has others.
    *
    *     await db.createBucket('users', { writes: 'agreed', indexes: { byEmail: ['email'] } })
    */
@@ -448,7 +448,7 @@ export class MurmurClient {
   }
 
   /**
-   * Creates a secondary index, unless it is there with these fields, and waits until it is built.
+   * Creates a secondary index, unless it exists with these fields, and waits until it is built.
    *
    *     await db.createIndex('orders', 'byCustomer', ['customer.id', '-createdAt'])
    */
@@ -558,7 +558,8 @@ export class MurmurClient {
   }
 
   /**
-   * Sends a message to all who subscribe to its channel now, at any node. It arrives at most once, and is not stored.
+   * Sends a message to the current subscribers of its channel, on all nodes. It arrives at most once, and is not
+   * stored.
    *
    *     await db.publish('orders:new', JSON.stringify({ id: 7 }))
    */
@@ -582,7 +583,7 @@ export class MurmurClient {
   }
 
   /**
-   * Closes all connections. Later calls reject with a ClosedError, and without `drain` so do those under way.
+   * Closes all connections. Later calls reject with a ClosedError, and without `drain` so do the calls in flight.
    *
    * The signals of this client's locks fire next. Each lock is released when the task of `lead` has ended, or at its
    * `release`. This call waits for that for a second at most; a lock whose task goes on ends by its ttl.

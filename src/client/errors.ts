@@ -66,17 +66,17 @@ export class TimeoutError extends MurmurError {
   override name = "TimeoutError";
 }
 
-/** A node, or a limit of this client, refused the call before any work was done. */
+/** A node, or a limit of this client, rejected the call before any work was done. */
 export class OverloadedError extends MurmurError {
   override name = "OverloadedError";
 }
 
-/** So many replicas failed (full disks, damaged records) that the consistency level was not met. */
+/** So many replicas failed (full disks, corrupt records) that the consistency level was not met. */
 export class FailedError extends MurmurError {
   override name = "FailedError";
 }
 
-/** The request is not valid. Repeating it does not help. */
+/** The request is not valid. Retrying it does not help. */
 export class BadRequestError extends MurmurError {
   override name = "BadRequestError";
 }

@@ -11,10 +11,10 @@ export const CLIENT_LIMITS = {
   timeoutMs: 2 * SECOND_MS,
   /** The node gets this much less time than the call has left, so that its own, detailed error arrives in time. */
   answerMarginMs: 20,
-  /** The longest timeout that is sent to a node. Nodes refuse more than their `requestDeadlineMsMax`. */
+  /** The longest timeout that is sent to a node. Nodes reject more than their `requestDeadlineMsMax`. */
   serverTimeoutMsMax: 30 * SECOND_MS,
   /**
-   * The most calls under way at the same time. One more rejects with an OverloadedError. Feeds and watches may have as
+   * The maximum number of calls in flight. One more rejects with an OverloadedError. Feeds and watches may have as
    * many requests again.
    */
   requestsPendingMax: 4096,
@@ -26,19 +26,19 @@ export const CLIENT_LIMITS = {
   /** An idle connection is closed after this time: before the node closes it, or a request could be lost. */
   idleSocketMs: 30 * SECOND_MS,
   /**
-   * So many requests to a node go over HTTP. Then the client asks it for a connection with frames, which cost a fraction,
-   * and goes on over HTTP if the node does not know them.
+   * This many requests to a node go over HTTP. Then the client asks it for a connection with frames, which cost a
+   * fraction, and goes on over HTTP if the node does not know them.
    */
   framesAfter: 16,
-  /** The largest response. It has room for the largest value of a node. */
+  /** The largest response. It is large enough for a node's largest value. */
   answerBytesMax: 64 * MIB,
 
   /**
-   * The most requests that are sent for one call. A call that is refused as `overloaded` goes on until its timeout, unless
-   * you lower this limit, `retryPercent` or `retryTokensMax`.
+   * The most requests that are sent for one call. A call that is rejected as `overloaded` is retried until its timeout,
+   * unless you lower this limit, `retryPercent` or `retryTokensMax`.
    */
   attemptsMax: 8,
-  /** The first wait before a retry is a random part of this. The bound doubles with each retry. */
+  /** The wait before the first retry is a random time up to this bound. The bound doubles with each retry. */
   backoffMs: 10,
   /** The highest bound of a wait before a retry. */
   backoffMsMax: 500,

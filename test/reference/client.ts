@@ -190,7 +190,7 @@ class ClientPage {
       ([home, names]) => `${codeList(names)} (${linkTo(home, home === COMMON ? "common" : home)})`,
     );
     if (base !== undefined)
-      others.push(base === COMMON ? `all ${linkTo(base, "common options")}` : `those of ${linkTo(base)}`);
+      others.push(base === COMMON ? `all ${linkTo(base, "common options")}` : `everything from ${linkTo(base)}`);
     // A field that only tells alternatives apart has no meaning to explain.
     if (rows.every(([, meaning]) => meaning === "")) others.unshift(...rows.splice(0).map(([code]) => code as string));
     if (rows.length === 0)

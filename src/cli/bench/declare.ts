@@ -7,11 +7,11 @@ import { CONFIG, declare, JSON_OUT, NODE, type OnExit, READ_LEVEL } from "../opt
 import type { WordedOptions } from "../output/terminal.js";
 
 const FAULT =
-  "start a cluster of its own, with the settings of the cluster file, and disturb one replica. " +
-  "stall: it stands still for 150 ms in each second; late: 1.5 % of its messages leave 100 ms late";
+  "start a temporary cluster with the settings of the cluster file, and slow down one replica. " +
+  "stall: it pauses for 150 ms every second; late: 1.5 % of its messages are delayed by 100 ms";
 
 const RATE =
-  "requests a second, sent without waiting for earlier responses (default: 1000; with --compare and --fault, " +
+  "requests per second, sent without waiting for earlier responses (default: 1000; with --compare and --fault, " +
   "fitted to this machine, so that about half of its CPU time stays idle)";
 
 const MIX =
@@ -19,8 +19,9 @@ const MIX =
   "latest keys, 5 % inserts; E: 95 % short scans, 5 % inserts; F: half reads, half read-modify-writes";
 
 const NOTES = `
-Requests go through MurmurClient, or with --node as plain HTTP to that node alone. At most 4,096 are under way; one more
-waits, and its wait counts. The exit code is 1 if more than 1 % of the requests failed, or the run was stopped.`;
+Requests go through MurmurClient, or with --node as plain HTTP to that node alone. At most 4,096 are in flight. Further
+requests wait, and that time counts as latency. The exit code is 1 if more than 1 % of the requests failed, or the run
+was stopped.`;
 
 export function addBenchCommand(program: Command, onExit: OnExit): void {
   declare(program, "bench", "measure the latency of this cluster, or what hedging gains when a replica is slow", [
@@ -29,11 +30,11 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
     "murmur bench --compare --hedge 10ms --rate 500 --seconds 30",
     "murmur bench --mix A --value-bytes 1024 --distribution uniform --consistency ONE",
   ])
-    .option("--compare", "measure reads without hedging and with it, in turns")
+    .option("--compare", "measure reads with and without hedging, alternately")
     .addOption(new Option("--fault <name>", FAULT).choices(["stall", "late", "none"]).conflicts("node"))
     .option(
       "--hedge <policy>",
-      "when a read calls one more replica, such as never or p95 (default: the bucket's policy)",
+      "when a slow read is sent to another replica, such as never or p95 (default: the bucket's policy)",
     )
     .option("--rate <count>", RATE)
     .option("--seconds <count>", "how long to measure each policy (default: 20, or what p99.9 needs at a fitted rate)")
@@ -57,8 +58,8 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
       new Option("--datacenter <name>", "send requests only to the nodes of this datacenter").conflicts("node"),
     )
     .option("--session", "read and write in sessions, at ONE unless a level is named")
-    .option("--html <file>", "write the result as one page, with nothing to fetch")
-    .option("--svg <file>", "write the curves as a picture")
+    .option("--html <file>", "write the result as a self-contained HTML page")
+    .option("--svg <file>", "write the latency curves as an SVG image")
     .addOption(CONFIG())
     .addOption(NODE())
     .addOption(JSON_OUT())

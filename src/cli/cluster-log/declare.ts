@@ -19,7 +19,7 @@ export function addLogCommands(program: Command, onExit: OnExit): void {
     declare(
       log,
       "recover",
-      "begin a new cluster log (Raft) when most of its voters are lost for good; refuses while they answer",
+      "start a new cluster log (Raft) after most of its voters are permanently lost; fails while they respond",
       ["murmur log recover"],
     ),
   ).action(async (options) => onExit(await (await import("./log.js")).recover(options)));

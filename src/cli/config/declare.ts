@@ -9,7 +9,7 @@ export function addConfigCommands(program: Command, onExit: OnExit): void {
   declare(
     config,
     "check",
-    "list the mistakes in a cluster file, also against the stored data (exit code 2 if there are any), and warn of settings that are rarely meant",
+    "validate a cluster file, also against the stored data (exit code 2 on errors), and warn of unusual settings",
     ["murmur config check", "murmur config check /etc/murmur/cluster.yaml"],
   )
     .argument("[file]", "the cluster file (default: --config, then MURMUR_CONFIG, then the project's cluster.yaml)")
@@ -17,11 +17,11 @@ export function addConfigCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (file, options) => onExit(await (await import("./check.js")).configCheck(file, options)));
-  declare(config, "limits", "list the limits: the value of each in the cluster file, its default, range and reason", [
+  declare(config, "limits", "list the limits, each with its configured value, default, range and meaning", [
     "murmur config limits",
     "murmur config limits hint",
   ])
-    .argument("[word]", "only the limits with this word in their name or their reason")
+    .argument("[word]", "only the limits with this word in their name or description")
     .addOption(CONFIG())
     .addOption(JSON_OUT())
     .action(async (word, options) => onExit((await import("./limits.js")).configLimits(word, options)));

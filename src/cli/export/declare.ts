@@ -7,7 +7,7 @@ import { textOfWord } from "../output/one-line.js";
 import { TARGETS } from "./targets.js";
 
 export function addExportCommand(program: Command, onExit: OnExit): void {
-  declare(program, "export", "write all that a bucket has, in lines that import takes back", [
+  declare(program, "export", "export all data of a bucket, in a format that murmur import reads", [
     "murmur export users > users.ndjson",
     "murmur export users --output users.csv.gz --resume",
     "murmur export users --to spreadsheet --columns _key,name,address.city --output users.csv",
@@ -28,22 +28,22 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     )
     .option(
       "--columns <fields>",
-      "write CSV with these fields as columns; _key, _sort and _value are those of the record, and '*' is all",
+      "write CSV with these fields as columns; _key, _sort and _value are the record's key, sort key and value, and '*' is all fields",
     )
     .addOption(
       new Option(
         "--to <reader>",
-        "write a table for this reader, by default with all fields; database is the CSV of PostgreSQL",
+        "write a table for this reader, by default with all fields; database means PostgreSQL's CSV",
       ).choices(Object.keys(TARGETS)),
     )
     .option("--resume", "continue where an earlier run with the same --output ended")
     .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")
     .addOption(
-      new Option("--from-backup <dir>", "read a folder of murmur backup in place of the cluster").conflicts(
+      new Option("--from-backup <dir>", "read a directory of murmur backup instead of the cluster").conflicts(
         "consistency",
       ),
     )
-    .option("--at <time>", "with --from-backup: the last backup until this time in UTC (default: the newest)")
+    .option("--at <time>", "with --from-backup: use the last backup up to this time in UTC (default: the newest)")
     .addOption(AS_OF())
     .addOption(ARCHIVE())
     .addOption(SOURCE())
@@ -52,7 +52,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
         .argParser(textOfWord)
         .conflicts(["resume", "after"]),
     )
-    .option("--force", "with --from-backup or --as-of: write what is there, in spite of gaps or damage")
+    .option("--force", "with --from-backup or --as-of: export what is available, despite gaps or corruption")
     .addOption(PRIORITY())
     .addOption(READ_LEVEL())
     .addOption(CONFIG())

@@ -16,7 +16,7 @@ const KEY_FIELDS = () =>
 const TABLE = () =>
   new Option(
     "--table <table>",
-    "in place of --bucket: a table of DynamoDB's API; the file may be the folder of DynamoDB's export",
+    "instead of --bucket: a DynamoDB table; the file may be the directory of a DynamoDB export",
   ).conflicts([
     ...["bucket", "key", "keySeparator", "value", "sort", "encoding", "columns", "headerLine", "types", "decimal"],
     ...["padSort", "from", "null", "skip", "nest", "ttl", "consistency", "resume", "state"],
@@ -41,24 +41,25 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--bucket <bucket>", "the bucket to store the records in")
     .addOption(TABLE())
     .addOption(KEY_FIELDS())
-    .option("--key-separator <text>", "what stands between the fields of a key", ":")
+    .option("--key-separator <text>", "the separator between the fields of a key", ":")
     .option("--value <field>", "the field that is the value (default: the whole record)")
     .option("--sort <field>", "in a row bucket: the field that is the sort key")
     .option(
       "--pad-sort <digits>",
-      "with --sort: pad its numbers with zeros to so many digits, so that 9 comes before 10",
+      "with --sort: pad its numbers with zeros to this many digits, so that 9 comes before 10",
     )
     .addOption(
-      new Option("--from <writer>", "what wrote the file, whose escapes and nulls are then read").choices(
-        Object.keys(DIALECTS),
-      ),
+      new Option(
+        "--from <writer>",
+        "the program that wrote the file, so that its escapes and nulls are understood",
+      ).choices(Object.keys(DIALECTS)),
     )
-    .option("--encoding <name>", "the encoding of a text that is not UTF-8, such as windows-1252")
-    .option("--columns <names>", "names of the columns of a CSV file, in place of its own: id,name,city")
+    .option("--encoding <name>", "the file's encoding, if it is not UTF-8, such as windows-1252")
+    .option("--columns <names>", "names of the columns of a CSV file, instead of its header: id,name,city")
     .option("--header-line <number>", "the line of a CSV file that names the columns; 0: there is none")
     .option(
       "--types <types>",
-      "types of the columns of a CSV file: auto, or price:number,stock:int,sold:boolean,tags:json,zip:text, or both (default: all are text)",
+      "types of the columns of a CSV file: auto, or price:number,stock:int,sold:boolean,tags:json,zip:text, or both (default: all are strings)",
       (types: string, before: string | undefined) => (before === undefined ? types : `${before},${types}`),
     )
     .option("--decimal <mark>", "with --types: the decimal mark of the file, . or , (needed where 1,234 is ambiguous)")

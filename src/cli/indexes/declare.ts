@@ -8,17 +8,20 @@ export function addIndexCommands(program: Command, onExit: OnExit): void {
   const find = declare(program, "find", "find keys by the fields of their values, through an index", [
     "murmur find users byEmail ada@example.org",
     "murmur find orders byCustomer ada --from 2026-12 --limit 20",
-    "murmur find users byZip '\"12345\"'          # the text 12345, and not the number",
+    "murmur find users byZip '\"12345\"'          # the string 12345, and not the number",
   ])
     .argument("<bucket>")
     .argument("<index>")
-    .argument("[values...]", "the values of the first fields: numbers, true, false and null as in JSON, or else texts")
-    .option("--from <value>", "the least value of the next field")
-    .option("--to <value>", "the value below which the next field lies")
-    .option("--prefix <text>", "the text with which the next field begins")
-    .option("--reverse", "go through the index in the opposite order")
-    .option("--limit <count>", "print at most so many keys")
-    .option("--after <token>", "go on where an earlier run of the same query has ended");
+    .argument(
+      "[values...]",
+      "the values of the first fields: numbers, true, false and null as in JSON, or else strings",
+    )
+    .option("--from <value>", "the lower bound of the next field (inclusive)")
+    .option("--to <value>", "the upper bound of the next field (exclusive)")
+    .option("--prefix <text>", "the prefix of the next field")
+    .option("--reverse", "read the index in reverse order")
+    .option("--limit <count>", "print at most this many keys")
+    .option("--after <token>", "continue where an earlier run of the same query ended");
   withListOptions(find, JSON_VALUES()).action(async (bucket, index, values, options) =>
     onExit(await (await import("./find.js")).find(bucket, index, values, options)),
   );
@@ -34,7 +37,7 @@ export function addIndexCommands(program: Command, onExit: OnExit): void {
   ])
     .argument("<bucket>")
     .argument("<name>")
-    .argument("<fields...>", "one to four fields of the JSON values; a minus orders a field downwards")
+    .argument("<fields...>", "one to four fields of the JSON values; a leading minus sorts a field in descending order")
     .option("--wait", "wait until all nodes that are up have built it (the default)")
     .option("--no-wait", "exit as soon as the nodes have begun to build it")
     // A descending field looks like an option. A misspelt option is refused as a field, for its two dashes.
@@ -42,7 +45,7 @@ export function addIndexCommands(program: Command, onExit: OnExit): void {
   withClusterOptions(create).action(async (bucket, name, fields, options) =>
     onExit(await (await import("./indexes.js")).createIndex(bucket, name, fields, options)),
   );
-  const list = declare(index, "list", "show the indexes, how far they are built, and the values without an entry", [
+  const list = declare(index, "list", "show the indexes, their build progress, and how many values are not indexed", [
     "murmur index list",
     "murmur index list users",
   ]).argument("[bucket]");

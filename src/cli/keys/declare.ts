@@ -27,7 +27,7 @@ import { textOfWord } from "../output/one-line.js";
 
 const CONTENT_TYPE = "the type of the value (default: JSON for a JSON object or list, otherwise text or bytes)";
 const AS_JSON = () =>
-  new Option("-j, --as-json", "store the value as JSON, so that 100 is a number and not a text").conflicts(
+  new Option("-j, --as-json", "store the value as JSON, so that 100 is a number and not a string").conflicts(
     "contentType",
   );
 const KEYS_FORMAT = `
@@ -46,13 +46,13 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     .argument("<bucket>")
     .argument(
       "<keys...>",
-      "one key prints its value alone, several print a line KEY, tab, VALUE each; - reads keys from stdin, in the format of murmur keys",
+      "for one key, only the value is printed; for several, each line has the key, a tab and the value; - reads keys from stdin, in the format of murmur keys",
     )
     .addOption(READ_LEVEL())
     .addOption(TIMEOUT())
     .option(
       "--hedge <policy>",
-      "when to call one more replica, such as p95, 10ms, tied or never (default: the bucket's policy)",
+      "when a slow read is sent to another replica, such as p95, 10ms, tied or never (default: the bucket's policy)",
     )
     .addOption(SORT());
   withPassedOptions(get, "read")
@@ -76,7 +76,7 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
 }
 
 function addListCommands(program: Command, onExit: OnExit): void {
-  const keys = declare(program, "keys", "list the keys of a bucket, one a line", [
+  const keys = declare(program, "keys", "list the keys of a bucket, one per line", [
     "murmur keys users",
     "murmur keys users --prefix tmp: --limit 10 --json",
     "murmur keys users | murmur get users -",
@@ -84,7 +84,7 @@ function addListCommands(program: Command, onExit: OnExit): void {
   ])
     .addHelpText("after", KEYS_FORMAT)
     .argument("<bucket>")
-    .option("--prefix <text>", "only keys that begin with this text", textOfWord)
+    .option("--prefix <text>", "only keys with this prefix", textOfWord)
     .option("--limit <count>", "print at most this many keys (default: all)")
     .addOption(PRIORITY())
     .option("--after <token>", "continue a listing that ended with this token")
@@ -109,7 +109,7 @@ function addListCommands(program: Command, onExit: OnExit): void {
         .conflicts(["from", "reverse"]),
     )
     .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
-    .option("--prefix <text>", "only cells whose sort keys begin with this text", textOfWord)
+    .option("--prefix <text>", "only cells whose sort keys have this prefix", textOfWord)
     .option("--reverse", "begin with the last cell; --from stays the lower bound, and --to the upper one")
     .addOption(new Option("--count", "print only how many cells there are").conflicts(["limit", "reverse"]))
     .option("--limit <count>", "print at most this many cells (default: all)");
@@ -190,7 +190,7 @@ function withCellOptions(command: Command): Command {
   return command
     .option("--from <sort>", "the first sort key (default: the first of the key)", textOfWord)
     .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
-    .option("--prefix <text>", "only cells whose sort keys begin with this text", textOfWord);
+    .option("--prefix <text>", "only cells whose sort keys have this prefix", textOfWord);
 }
 
 function addClearCommand(program: Command, onExit: OnExit): void {
@@ -246,7 +246,7 @@ function addSetCommands(program: Command, onExit: OnExit): void {
   set.showHelpAfterError("(to store a value, use murmur put)\n(murmur set --help shows examples and options)");
   for (const [change, description] of [
     ["add", "add elements to a set"],
-    ["remove", "remove elements from a set; with --context, one that was added again after that read stays"],
+    ["remove", "remove elements from a set; with --context, an element that was added again after that read is kept"],
   ] as const) {
     const lines = [`murmur set ${change} tags ada new`, `murmur set ${change} tags ada red blue`];
     const command = declare(set, change, description, lines)
@@ -271,7 +271,7 @@ function addSetCommands(program: Command, onExit: OnExit): void {
 }
 
 function addMapCommands(program: Command, onExit: OnExit): void {
-  const map = declare(program, "map", "change fields of a map, all or none, or read one", [
+  const map = declare(program, "map", "change fields of a map atomically, or read one", [
     "murmur map set profiles ada name=Ada age=36",
     "murmur map add profiles ada logins=1",
     "murmur map remove profiles ada age",
@@ -280,8 +280,8 @@ function addMapCommands(program: Command, onExit: OnExit): void {
     declare(map, name, description, lines).argument("<bucket>").addArgument(KEY());
   const set = declareEdit("set", "set fields", "murmur map set profiles ada name=Ada age=36 'langs=[\"en\"]'").argument(
     "<pairs...>",
-    "FIELD=VALUE; a VALUE that is valid JSON, such as 36, 1.10 or true, is stored as JSON, and any other as text; " +
-      "so are 2e73600 and '\"36\"'",
+    "FIELD=VALUE; a VALUE that is valid JSON, such as 36, 1.10 or true, is stored as JSON, and any other as a string; " +
+      "2e73600 and '\"36\"' are stored as strings too",
   );
   withEditOptions(set).action(async (bucket, key, pairs, options) =>
     onExit(await (await import("./add-set-map.js")).setFields(bucket, key, pairs, options)),

@@ -5,34 +5,38 @@ import type { Command } from "commander";
 import { declare, KEY, type OnExit, withClusterOptions } from "../options.js";
 
 const WEIGHT = "with twice the weight, a node owns twice the partitions";
-const WAIT = "return when the change is done, and those who leave have handed everything over";
-const TIMEOUT = "with --wait: fail after this time, such as 2h; the change goes on (default: never)";
+const WAIT = "wait until the change is complete, and leaving nodes have handed over all their data";
+const TIMEOUT = "with --wait: fail after this time, such as 2h; the change continues (default: never)";
 
 const load = () => import("./layout.js");
 
 export function addLayoutCommands(program: Command, onExit: OnExit): void {
   addRingCommands(program, onExit);
-  const layout = declare(
-    program,
-    "layout",
-    "add, remove and replace nodes, or change replication, while the cluster serves",
-    ["murmur layout add n4 n5", "murmur layout plan", "murmur layout commit --wait"],
-  ).helpCommand(false);
+  const layout = declare(program, "layout", "add, remove and replace nodes, or change replication, without downtime", [
+    "murmur layout add n4 n5",
+    "murmur layout plan",
+    "murmur layout commit --wait",
+  ]).helpCommand(false);
   addStagingCommands(layout, onExit);
   withClusterOptions(
-    declare(layout, "plan", "show who gains and loses what by the staged changes: exit code 1 if they cannot be made", [
-      "murmur layout plan",
-      "murmur layout plan --from-file",
-    ]).option("--from-file", "first stage the nodes, racks and replication of the cluster file, and nothing else"),
+    declare(
+      layout,
+      "plan",
+      "show what each node would gain and lose by the staged changes: exit code 1 if they cannot be applied",
+      ["murmur layout plan", "murmur layout plan --from-file"],
+    ).option("--from-file", "first stage the nodes, racks and replication of the cluster file, and nothing else"),
   ).action(async (options) => onExit(await (await load()).plan(options)));
   withClusterOptions(
-    declare(layout, "commit", "make the staged changes", ["murmur layout commit 482913", "murmur layout commit --wait"])
-      .argument("[plan]", "the number that plan has printed: refuse if the plan is another by now")
+    declare(layout, "commit", "apply the staged changes", [
+      "murmur layout commit 482913",
+      "murmur layout commit --wait",
+    ])
+      .argument("[plan]", "the number that layout plan printed; the commit fails if the plan has changed since")
       .option("--wait", WAIT)
       .option("--timeout <duration>", TIMEOUT),
   ).action(async (plan, options) => onExit(await (await load()).commit(plan, options)));
   withClusterOptions(
-    declare(layout, "status", "show the members, how far a change has come, and whom it waits for", [
+    declare(layout, "status", "show the members, the progress of a change, and the nodes that it is waiting for", [
       "murmur layout status",
       "murmur layout status --wait --timeout 2h",
     ])
@@ -40,7 +44,7 @@ export function addLayoutCommands(program: Command, onExit: OnExit): void {
       .option("--timeout <duration>", TIMEOUT),
   ).action(async (options) => onExit(await (await load()).status(options)));
   withClusterOptions(
-    declare(layout, "cancel", "drop what is staged, or cancel the change under way while it still copies", [
+    declare(layout, "cancel", "discard the staged changes, or cancel a running change that is still copying data", [
       "murmur layout cancel",
     ]),
   ).action(async (options) => onExit(await (await load()).cancel(options)));
@@ -63,29 +67,29 @@ function addRingCommands(program: Command, onExit: OnExit): void {
 function addStagingCommands(layout: Command, onExit: OnExit): void {
   const withTraits = (command: Command) =>
     command
-      .option("--rack <name>", "what fails together, such as its host")
+      .option("--rack <name>", "its failure domain, such as its host")
       .option("--datacenter <name>", "its datacenter")
       .option("--weight <number>", WEIGHT);
   const add = declare(layout, "add", "stage new members, with the rack and datacenter of their cluster files", [
     "murmur layout add n4 n5",
     "murmur layout add n6 --weight 2",
-  ]).argument("<node...>", "ids of nodes that run, and wait to be added");
+  ]).argument("<node...>", "ids of running nodes that are waiting to be added");
   withClusterOptions(withTraits(add)).action(async (nodes, options) =>
     onExit(await (await load()).add(nodes, options)),
   );
-  const remove = declare(layout, "remove", "stage that members leave, running or dead", [
+  const remove = declare(layout, "remove", "stage the removal of members, running or dead", [
     "murmur layout remove n4 n5",
   ]).argument("<node...>", "ids of members");
   withClusterOptions(remove).action(async (nodes, options) => onExit(await (await load()).remove(nodes, options)));
-  const replace = declare(layout, "replace", "stage that a new node takes the place of a member, running or dead", [
+  const replace = declare(layout, "replace", "stage the replacement of a member, running or dead, by a new node", [
     "murmur layout replace n3 n7",
   ])
-    .argument("<member>", "the id of the one that leaves")
-    .argument("<node>", "the id of a node that runs, and waits to be added");
+    .argument("<member>", "the id of the member to replace")
+    .argument("<node>", "the id of a running node that is waiting to be added");
   withClusterOptions(withTraits(replace)).action(async (member, node, options) =>
     onExit(await (await load()).replace(member, node, options)),
   );
-  const set = declare(layout, "set", "stage another rack or weight for members, or another replication", [
+  const set = declare(layout, "set", "stage a new rack or weight for members, or a new replication factor", [
     "murmur layout set n2 --weight 2",
     "murmur layout set --replication 3",
     "murmur layout set --replication dc1:3,dc2:2 --bucket users",
@@ -93,6 +97,9 @@ function addStagingCommands(layout: Command, onExit: OnExit): void {
   withClusterOptions(
     withTraits(set)
       .option("--replication <replicas>", "a number, or one for each datacenter, such as dc1:3,dc2:2")
-      .option("--bucket <bucket>", "the replication of this bucket and those that share it (default: of the defaults)"),
+      .option(
+        "--bucket <bucket>",
+        "change the replication of this bucket and all that share it (default: of undeclared buckets)",
+      ),
   ).action(async (nodes, options) => onExit(await (await load()).set(nodes, options)));
 }

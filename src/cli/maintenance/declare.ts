@@ -12,7 +12,7 @@ export function addMaintenanceCommands(program: Command, onExit: OnExit): void {
 }
 
 function addStoppingCommands(program: Command, onExit: OnExit): void {
-  const drain = declare(program, "drain", "stop a node gracefully: it finishes its requests, and refuses new ones", [
+  const drain = declare(program, "drain", "stop a node gracefully: it finishes its requests, and rejects new ones", [
     "murmur drain n2",
     "murmur ok-to-stop n2 && murmur drain n2",
   ]).argument("<node>", "the id of a node");
@@ -26,7 +26,10 @@ function addStoppingCommands(program: Command, onExit: OnExit): void {
     ["murmur ok-to-stop n2 && systemctl restart murmur@n2", "murmur ok-to-stop n2 --disk"],
   )
     .argument("<node...>", "ids of nodes, to be stopped at the same time")
-    .option("--disk", "check that no data are lost with their disks (default: that QUORUM requests go on)");
+    .option(
+      "--disk",
+      "check that losing their disks would lose no data (default: check that QUORUM requests keep working)",
+    );
   withClusterOptions(okToStop).action(async (nodes, options) =>
     onExit(await (await import("./stopping.js")).okToStop(nodes, options)),
   );
@@ -42,12 +45,12 @@ function addStoppingCommands(program: Command, onExit: OnExit): void {
 }
 
 function addUpkeepCommands(program: Command, onExit: OnExit): void {
-  const logLevel = declare(program, "log-level", "show or set what nodes log, while they run", [
+  const logLevel = declare(program, "log-level", "show or set the log level of running nodes", [
     "murmur log-level",
     "murmur log-level debug",
     "murmur log-level info n2",
   ])
-    .addArgument(new Argument("[level]", "from the most lines to none").choices(LOG_LEVELS))
+    .addArgument(new Argument("[level]", "from most verbose to silent").choices(LOG_LEVELS))
     .argument("[node...]", "ids of nodes (default: all)");
   withClusterOptions(logLevel).action(async (level, nodes, options) =>
     onExit(await (await import("./log-level.js")).logLevel(level, nodes, options)),
@@ -68,21 +71,22 @@ function addUpkeepCommands(program: Command, onExit: OnExit): void {
     "murmur repair --check",
     "murmur repair --node http://127.0.0.1:8103 --bucket users",
   ])
-    .option("--check", "only report what differs or is damaged, and repair nothing")
+    .option("--check", "only report what differs or is corrupt, and repair nothing")
     .option("--bucket <bucket>", "only the records in this bucket");
   withClusterOptions(repair).action(async (options) => onExit(await (await import("./repair.js")).repair(options)));
 }
 
 function addShelfCommands(program: Command, onExit: OnExit): void {
-  const shelf = declare(program, "shelf", "list, export or discard records that nodes have taken out of service", [
-    "murmur shelf list",
-    "murmur shelf export carts > carts.ndjson",
-    "murmur shelf discard carts",
-  ]).helpCommand(false);
+  const shelf = declare(
+    program,
+    "shelf",
+    "list, export or discard records that nodes have quarantined on their shelf",
+    ["murmur shelf list", "murmur shelf export carts > carts.ndjson", "murmur shelf discard carts"],
+  ).helpCommand(false);
   const list = declare(shelf, "list", "count the shelved records of each node and bucket", ["murmur shelf list"]);
   withClusterOptions(list).action(async (options) => onExit(await (await import("./shelf.js")).listShelves(options)));
 
-  declare(shelf, "export", "write the shelved records of a bucket, in lines that import takes back", [
+  declare(shelf, "export", "export the shelved records of a bucket, in a format that murmur import reads", [
     "murmur shelf export carts > carts.ndjson",
     "murmur shelf export carts --output carts.ndjson.gz",
   ])
@@ -96,13 +100,13 @@ function addShelfCommands(program: Command, onExit: OnExit): void {
       onExit(await (await import("../export/export.js")).exportBucket(bucket, { ...options, fromShelf: true })),
     );
 
-  const discard = declare(shelf, "discard", "delete the shelved records of a bucket or of one key, for good", [
+  const discard = declare(shelf, "discard", "permanently delete the shelved records of a bucket or of one key", [
     "murmur shelf discard carts",
     "murmur shelf discard carts ada --yes",
   ])
     .argument("<bucket>")
     .argument("[key]")
-    .option("--yes", "do not ask");
+    .option("--yes", "do not ask for confirmation");
   withClusterOptions(discard).action(async (bucket, key, options) =>
     onExit(await (await import("./shelf.js")).discardShelved(bucket, key, options)),
   );

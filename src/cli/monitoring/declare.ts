@@ -14,7 +14,7 @@ function addHealthCommands(program: Command, onExit: OnExit): void {
   const health = declare(
     program,
     "health",
-    "ask each node whether it is ready: exit code 0 (all are), 1 (some) or 5 (none answers)",
+    "ask each node whether it is ready: exit code 0 (all are), 1 (some) or 5 (none responds)",
     ["murmur health", "murmur health --node http://127.0.0.1:8103", "until murmur health; do sleep 1; done"],
   );
   withClusterOptions(health).action(async (options) =>
@@ -23,7 +23,7 @@ function addHealthCommands(program: Command, onExit: OnExit): void {
   const info = declare(
     program,
     "info",
-    "show version, uptime, process, memory and data folder of each node, or of one",
+    "show version, uptime, process, memory and data directory of each node, or of one",
     ["murmur info", "murmur info n2", "murmur info --json | jq '.[].pid'"],
   ).argument("[node]", "the id of a node (default: all nodes)");
   withClusterOptions(info).action(async (node, options) =>
@@ -49,7 +49,7 @@ function addTrafficCommands(program: Command, onExit: OnExit): void {
   const watch = declare(
     program,
     "watch",
-    "show load, latency and events of all nodes live, one line a second (for keys, see changes)",
+    "show load, latency and events of all nodes live, one line per second (for keys, see changes)",
     ["murmur watch", "murmur watch --node http://127.0.0.1:8103", "murmur watch --json --count 10"],
   ).option("--count <lines>", "stop after this many lines of figures (default: at Ctrl-C)");
   withClusterOptions(watch).action(async (options) => onExit(await (await import("./watch.js")).watch(options)));
@@ -65,7 +65,7 @@ function addTrafficCommands(program: Command, onExit: OnExit): void {
     ["murmur slow", "murmur slow --bucket users --limit 100", "murmur slow --id checkout-17 --json"],
   )
     .option("--bucket <bucket>", "only those for this bucket")
-    .option("--id <text>", "only those with this in their traceparent, X-Request-Id or Redis client name")
+    .option("--id <text>", "only requests with this string in their traceparent, X-Request-Id or Redis client name")
     .option("--limit <count>", "show at most this many (default: 20)");
   withClusterOptions(slow).action(async (options) => onExit(await (await import("./slow.js")).slow(options)));
   const top = declare(program, "top", "show the keys with the most requests, live", [

@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import { declare, JSON_OUT, type OnExit } from "../options.js";
 
 export function addLessonCommand(program: Command, onExit: OnExit): void {
-  declare(program, "lesson", "guess what a cluster does in trouble, and see it happen on five nodes of its own", [
+  declare(program, "lesson", "predict how a cluster handles a fault, and watch it happen on five temporary nodes", [
     "murmur lesson",
     "murmur lesson quorums",
   ])

@@ -14,7 +14,7 @@ export function addRunCommands(program: Command, onExit: OnExit): void {
     .addOption(CONFIG())
     .addOption(DATA())
     .option("--playground <port>", "the port of the playground, on loopback (default: 8100; none with --json)")
-    .option("--no-playground", "start the nodes alone")
+    .option("--no-playground", "start only the nodes")
     .addOption(JSON_OUT())
     .action(async (options) => onExit(await (await import("./up.js")).up(options)));
   declare(program, "node", "run one node in the foreground", ["murmur node n1 --config /etc/murmur/cluster.yaml"])

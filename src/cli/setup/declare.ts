@@ -9,7 +9,7 @@ export function addSetupCommands(program: Command, onExit: OnExit): void {
   declare(
     program,
     "init",
-    "write a cluster.yaml: for this machine, or with all that a cluster on several hosts needs",
+    "write a cluster.yaml: for this machine, or with everything that a cluster on several hosts needs",
     ["murmur init", "murmur init --hosts a.example,b.example,c.example --cluster shop"],
   )
     .option(
@@ -27,7 +27,7 @@ export function addSetupCommands(program: Command, onExit: OnExit): void {
   declare(
     program,
     "certs",
-    "make the certificates and tokens that a cluster file names and that are missing, renew old ones, and tell until when they are valid",
+    "create the missing certificates and tokens of a cluster file, renew old ones, and show when they expire",
     ["murmur certs", "murmur certs --new-ca"],
   )
     .addOption(CONFIG())

@@ -53,29 +53,31 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
 
 function clusterText(cluster: string, hosts: readonly string[]): string {
   const nodes = hosts.map((host, index) => `  - { id: n${index + 1}, host: ${stringify(host).trim()}, ${PORTS} }\n`);
-  return `# A cluster on several hosts. hosts/ has a folder for each of them, with a copy of this file.
-# After a change here, \`murmur certs\` brings the copies up to date, and \`murmur config check\` tells whether it makes sense.
-# Every key there is: docs/reference/configuration.md of the package.
+  return `# A cluster on several hosts. hosts/ has a directory for each of them, with a copy of this file.
+# After a change here, \`murmur certs\` updates the copies, and \`murmur config check\` validates the file.
+# All settings are listed in docs/reference/configuration.md of the package.
 
 cluster: ${stringify(cluster).trim()}
-replication: ${defaultReplication(hosts.length)}                # on how many nodes each key is kept
+replication: ${defaultReplication(hosts.length)}                # the replication factor N: how many nodes store each key
 
-# host: the name or address that clients and other nodes dial. http: the port for clients. peer: for the other nodes.
-# rack: what fails together, if several hosts do; the replicas of a key go to different racks.
+# host: the name or address that clients and other nodes connect to.
+# http: the port for clients. peer: the port for other nodes.
+# rack (optional): a group of hosts that may fail together. The replicas of a key are placed in different racks.
 nodes:
 ${nodes.join("")}
 security:
-  tokensFile: ./tokens        # the first tokens; \`murmur token\` makes more
+  tokensFile: ./tokens        # the initial access tokens; \`murmur token create\` adds more
   tls: { ca: ./tls/ca.crt, cert: ./tls/node.crt, key: ./tls/node.key }
 
-# A bucket that is not named here is a register: the last write wins. For other types, name it before its first write:
+# A bucket that is not declared here holds registers: the last write wins.
+# To give a bucket another type, declare it before its first write.
 buckets:
-  redis: { type: redis }      # the keys of Redis' clients (docs/redis.md)
+  redis: { type: redis }      # the keys of Redis clients (docs/redis.md)
   # carts: { type: siblings }
   # visits: { type: counter }
 
 # This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
-# Turn it on before Redis' clients write their first key.
+# Uncomment it before Redis clients write their first key.
 # redis: { keys: exact }
 `;
 }

@@ -12,7 +12,7 @@ export function addSimulateCommand(program: Command, onExit: OnExit): void {
   ])
     .option("--seed <first>", "the seed, or the first one with --seeds", "1")
     .option("--seeds <count>", "how many seeds to run, each of them twice", "1")
-    .option("--once", "run each seed once: twice as fast, but does not show that it repeats")
+    .option("--once", "run each seed once: twice as fast, but does not check that the run is reproducible")
     .option("--trace", "print every event of one seed")
     .option("--shrink", "after a failure, find fewer steps that still fail, and print them")
     .addOption(JSON_OUT())

@@ -11,13 +11,16 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     "murmur backup /backup/shop --list",
     "murmur backup --list",
   ])
-    .argument("[dir]", "the folder of all backups of this cluster; without it, --list shows the nodes' own backups")
+    .argument("[dir]", "the directory of all backups of this cluster; without it, --list shows the nodes' own backups")
     .argument("[node...]", "ids of nodes (default: those of this machine)")
-    .option("--list", "list the backups in the folder and the periods that can be restored, and make none")
+    .option("--list", "only list the backups in the directory, and the periods that can be restored")
     .addOption(ARCHIVE())
     .addOption(SOURCE())
-    .option("--timeout <duration>", "wait at most this long for other backups into the folder (default: 6h)")
-    .option("--together", "all hosts run this command now: hold transactions until each has opened its snapshots")
+    .option("--timeout <duration>", "wait at most this long for other backups into the directory (default: 6h)")
+    .option(
+      "--together",
+      "for a backup that all hosts start now: pause transactions until each host has opened its snapshots",
+    )
     .addOption(TOKEN_FILE())
     .addOption(CONFIG())
     .addOption(DATA())
@@ -37,19 +40,19 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (nodes, options) => onExit((await import("./buckets.js")).buckets(nodes, options)));
-  declare(program, "restore", "write the data of stopped nodes anew from a backup", [
+  declare(program, "restore", "restore the data of stopped nodes from a backup", [
     "murmur restore /backup/shop",
     "murmur restore /backup/shop --at 2026-12-20T13:57 --replace",
     "murmur restore --as-of latest --replace",
   ])
-    .argument("[dir]", "the folder of the backups; with --as-of, the nodes' own backups serve without it")
+    .argument("[dir]", "the backup directory; with --as-of it is optional, and the nodes' own backups are used")
     .argument("[node...]", "ids of nodes (default: all of the cluster file)")
-    .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
+    .option("--at <time>", "use the last backup up to this time in UTC (default: the newest)")
     .addOption(AS_OF())
     .addOption(ARCHIVE())
     .addOption(SOURCE())
-    .option("--replace", "move data that are there aside, and say where (default: refuse)")
-    .option("--force", "restore although records may be missing: the layout has changed, or the archive has gaps")
+    .option("--replace", "move existing data aside, and print where it is (default: fail if there is any)")
+    .option("--force", "restore even if records may be missing because the layout has changed or the archive has gaps")
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

@@ -32,9 +32,9 @@ export function addTokenCommands(program: Command, onExit: OnExit): void {
     "murmur token list --json",
   ]);
   withClusterOptions(list).action(async (options) => onExit(await (await import("./token.js")).listTokens(options)));
-  const revoke = declare(token, "revoke", "revoke a token for ever, on all nodes", ["murmur token revoke shop"])
+  const revoke = declare(token, "revoke", "revoke a token permanently, on all nodes", ["murmur token revoke shop"])
     .argument("<name>")
-    .option("--force", "also if it is the last token of an administrator");
+    .option("--force", "revoke it even if it is the last administrator token");
   withClusterOptions(revoke).action(async (name, options) =>
     onExit(await (await import("./token.js")).revokeToken(name, options)),
   );

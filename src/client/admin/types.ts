@@ -16,11 +16,11 @@ export interface AdminOptions {
 export interface ChangeableSettings extends AdminOptions {
   /** The default level of reads and writes, or one for each. */
   readonly consistency?: Consistency | BucketLevels | undefined;
-  /** When a slow read goes to one more replica, such as `p95` or `never`. */
+  /** When a slow read is sent to another replica, such as `p95` or `never`. */
   readonly hedge?: string | BucketHedge | undefined;
-  /** How long the values of later writes live: milliseconds, a duration such as `30m`, or `none`. */
+  /** The time to live of later writes: milliseconds, a duration such as `30m`, or `none`. */
   readonly ttl?: string | number | undefined;
-  /** Whether the bucket has a feed of its changes. */
+  /** Whether the bucket's change feed is enabled. */
   readonly feed?: boolean | undefined;
 }
 
@@ -34,9 +34,9 @@ export interface BucketLevels {
 
 /** The hedging of a bucket's reads. */
 export interface BucketHedge {
-  /** When a slow read goes to one more replica, such as `p95` or `never`. */
+  /** When a slow read is sent to another replica, such as `p95` or `never`. */
   readonly after?: string | undefined;
-  /** The most additional reads, in percent of all reads. */
+  /** The maximum of hedged reads, as a percentage of all reads. */
   readonly budgetPercent?: number | undefined;
 }
 
@@ -46,11 +46,11 @@ export interface CreateBucketOptions extends ChangeableSettings {
   readonly type?: BucketType | (string & {}) | undefined;
   /** The type of the cells, in a bucket of type `row`. */
   readonly cells?: CellType | (string & {}) | undefined;
-  /** With `agreed`, each write is decided by consensus, as conditions, locks and transactions need it. */
+  /** With `agreed`, each write is decided by consensus, which conditions, locks and transactions require. */
   readonly writes?: WritesMode | (string & {}) | undefined;
   /** The number of replicas, or one for each datacenter. Another bucket must have this replication already. */
   readonly replication?: number | Readonly<Record<string, number>> | undefined;
-  /** How long increments of counters wait for others: milliseconds, or a duration such as `5ms`. */
+  /** How long increments wait to be written together: milliseconds, or a duration such as `5ms`. */
   readonly coalesce?: string | number | undefined;
   /** Whether clients may set the timestamps of their writes. */
   readonly clientStamps?: boolean | undefined;
@@ -60,7 +60,7 @@ export interface CreateBucketOptions extends ChangeableSettings {
 
 /** Options of `alterBucket`. Settings that are left out stay as they are. */
 export interface AlterBucketOptions extends ChangeableSettings {
-  /** The settings that get back their values from cluster.yaml, or from the bucket's creation. */
+  /** The settings to reset to their values from cluster.yaml, or from the bucket's creation. */
   readonly reset?: "all" | readonly ("read" | "write" | "hedge" | "hedgeBudget" | "ttl")[] | undefined;
 }
 
@@ -72,7 +72,7 @@ export interface CreateIndexOptions extends AdminOptions {
 
 /** The result of a call that creates, changes or drops something. */
 export interface AdminResult {
-  /** False if all was as asked for already. */
+  /** False if there was nothing to change. */
   readonly changed: boolean;
 }
 
@@ -80,7 +80,7 @@ export interface AdminResult {
 export interface ListedBucket {
   /** The name of the bucket. */
   readonly name: string;
-  /** Where the bucket is declared. With `default` it is not, and a write has made it. */
+  /** Where the bucket is declared. With `default` it is not declared, and a write has created it. */
   readonly origin: "default" | "file" | "created";
   /** The settings by name: `type`, `replication`, `read`, `write`, `hedge`, `hedgeBudget`, `ttl`, and others that are in use. */
   readonly settings: Readonly<Record<string, BucketSetting>>;

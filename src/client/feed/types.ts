@@ -26,11 +26,13 @@ export interface ChangesOptions extends FollowOptions {
    * `now`, at the changes from now on. Default: `start`.
    */
   readonly after?: "start" | "now" | (string & {}) | undefined;
-  /** Yield only the changes of keys that begin with this text. Use a cursor again only with the same prefix. */
+  /** Yield only the changes of keys with this prefix. Use a cursor again only with the same prefix. */
   readonly prefix?: string | undefined;
   /** Yield only the changes of this key, or of its cells. */
   readonly key?: string | undefined;
-  /** The most changes that one request fetches. The first requests of a loop fetch fewer. Default: 1000. */
+  /**
+   * The maximum number of changes that one request fetches. The first requests of a loop fetch fewer. Default: 1000.
+   */
   readonly limit?: number | undefined;
   /** With `false`, an expired cursor rejects with the code `cursor-expired`. Default: begin again, as with `start`. */
   readonly reset?: boolean | undefined;
@@ -71,7 +73,7 @@ export interface DeleteChange extends ChangedKey {
   readonly sort?: string;
   /** There is no value. */
   readonly value?: undefined;
-  /** Opaque text, as from a read. */
+  /** An opaque string, as from a read. */
   readonly context: string;
 }
 
@@ -105,7 +107,7 @@ export interface FeedPosition {
   /** Opaque text. Keep it when this change is applied, and give it as `after` to go on later. It is valid at any node. */
   readonly cursor: string;
   /**
-   * How far the reader is behind: when this change was fetched, all writes older than so many milliseconds had been. The
+   * How far the reader is behind: all writes more than this many milliseconds older than the fetch were delivered. The
    * figure also grows while a node is down, because that node may have writes that no other has.
    */
   readonly lagMs: number;

@@ -22,7 +22,7 @@ export type MessageListener = (message: Uint8Array, channel: string) => void;
 export interface SubscribeOptions {
   /** With true, the channel's name is a glob pattern, such as `orders:*`. */
   readonly pattern?: boolean | undefined;
-  /** Called when messages may have been missed, as after a move to another node: read what they are about again. */
+  /** Called when messages may have been missed, as after a move to another node: read the current state again. */
   readonly onGap?: (() => void) | undefined;
   /** Called at each failed attempt to move to another node. The client goes on trying. */
   readonly onError?: ((error: MurmurError) => void) | undefined;

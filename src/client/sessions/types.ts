@@ -64,7 +64,7 @@ export interface SessionOptions extends LevelOptions {
   readonly onReset?: ((address: { bucket: string; key: string; sort: string | undefined }) => void) | undefined;
 }
 
-/** A series of calls in which each key is read and written after all that earlier calls have seen of it. */
+/** A series of calls that read their own writes, and never see an older state of a key than before. */
 export interface Session {
   /** Returns a bucket whose calls belong to this session. It takes a type or a schema, as `db.bucket` does. */
   bucket<Value, Input = Value>(

@@ -58,7 +58,7 @@ export interface TransactionDelete extends TransactionCheck, TransactionDeleteOp
 
 /** What `transact` does. Both lists together have up to 100 keys or cells, and each of them only once. */
 export interface TransactItems {
-  /** The puts and deletes, of which all are made or none. */
+  /** The puts and deletes, which are applied atomically. */
   readonly writes?: readonly (TransactionPut | TransactionDelete)[] | undefined;
   /** The conditions on keys that are not written. */
   readonly checks?: readonly TransactionCheck[] | undefined;
@@ -78,7 +78,7 @@ export interface TransactOptions {
   readonly timeoutMs?: number | undefined;
   /** An AbortSignal that ends the call. The transaction may have committed. */
   readonly signal?: Abort | undefined;
-  /** Names the transaction, so that you can repeat it with the same items and it counts once. Default: a random name. */
+  /** Names the transaction, so that a retry with the same items is applied only once. Default: a random name. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
@@ -167,13 +167,13 @@ export interface Transaction {
     bucket: BucketOrName<Value>,
     keys: Keys,
   ): Promise<ForEachKey<Keys, NarrowedRead<Value>>>;
-  /** Notes a value, which is stored when the transaction commits. */
+  /** Buffers a value, which is stored when the transaction commits. */
   put<Value = unknown, Input = Value>(
     bucket: string | Bucket<Value, Input>,
     key: string,
     value: NotInferred<Input>,
     options?: TransactionPutOptions,
   ): void;
-  /** Notes that the key is deleted when the transaction commits. */
+  /** Buffers a delete, which is applied when the transaction commits. */
   delete(bucket: BucketOrName<unknown>, key: string, options?: TransactionDeleteOptions): void;
 }

@@ -36,7 +36,7 @@ export interface BatchPut extends BatchRead, Expiring {
   readonly ttl?: "none" | (string & {}) | number | undefined;
   /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
-  /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
+  /** Makes this write idempotent, as for `put`: it is applied once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
   /** The timestamp of this write in microseconds since 1970, in a bucket with `clientStamps`. */
   readonly stamp?: number | undefined;
@@ -56,7 +56,7 @@ export interface BatchDelete extends BatchRead {
   readonly delete: true;
   /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
-  /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
+  /** Makes this write idempotent, as for `put`: it is applied once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
   /** The timestamp of this write in microseconds since 1970, in a bucket with `clientStamps`. */
   readonly stamp?: number | undefined;
@@ -74,7 +74,7 @@ export interface BatchChange extends BatchRead {
   readonly op: { readonly add: number } | SetEdit | MapEdit;
   /** The `context` of an earlier response: this write replaces or removes what that response has seen. */
   readonly context?: string | undefined;
-  /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
+  /** Makes this write idempotent, as for `put`: it is applied once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
 }
 

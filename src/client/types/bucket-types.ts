@@ -75,7 +75,7 @@ export interface Bucket<Value = unknown, Input = Value> {
   get<Read extends Value = Value>(key: string, options?: GetOptions): Promise<GetResult<Read>>;
   /**
    * Reads any number of keys, or cells such as `{ key, sort }`, in few requests. The results are in the same order, but are
-   * not of one moment. The call rejects if one of the keys cannot be read.
+   * not a snapshot. The call rejects if one of the keys cannot be read.
    *
    *     const [ada, eve] = await users.getMany(['ada', 'eve'])
    */
@@ -192,7 +192,7 @@ export interface Bucket<Value = unknown, Input = Value> {
   editSet(key: string, edit: SetEdit, options?: WithValue): Promise<ChangeResult<string[]>>;
   editSet(key: string, edit: SetEdit, options: EditOptions): Promise<WriteResult>;
   /**
-   * Changes several fields of a map, all or none.
+   * Changes several fields of a map atomically.
    *
    *     await profiles.editMap('ada', { set: { name: 'Ada' }, counters: { logins: 1 }, remove: ['draft'] })
    */

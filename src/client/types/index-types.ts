@@ -32,15 +32,15 @@ export type FieldValue = string | number | boolean | null;
 export interface FindOptions extends CallOptions {
   /** The values of the first fields of the index, in their order. */
   readonly equal?: readonly FieldValue[] | undefined;
-  /** The least value of the next field, also if the index orders that field downwards. */
+  /** The lower bound of the next field (inclusive), even if the index sorts it in descending order. */
   readonly from?: string | number | undefined;
-  /** The end: values whose next field is this or more are left out. */
+  /** The upper bound of the next field (exclusive). */
   readonly to?: string | number | undefined;
-  /** Find only values whose next field is a text that begins with this one. */
+  /** Find only values whose next field is a string with this prefix. */
   readonly prefix?: string | undefined;
-  /** Go through the index in the opposite order. `from` stays the lower bound, and `to` the upper one. */
+  /** Read the index in reverse order. `from` stays the lower bound, and `to` the upper one. */
   readonly reverse?: boolean | undefined;
-  /** The most items of one page. Default: 100. The node has its own limit, 1000 by default. */
+  /** The maximum number of items on one page. Default: 100. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
   /** The `next` of the previous page of the same query. `null` and undefined ask for the first page. */
   readonly after?: string | null | undefined;

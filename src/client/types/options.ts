@@ -42,7 +42,9 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly token?: string | (() => string | undefined) | undefined;
   /** Send the token over `http://` to other machines too, where anybody on the way can read it. Default: false. */
   readonly allowPlainToken?: boolean | undefined;
-  /** With `background`, this client's requests yield to those of other clients, as bulk work should. Default: `normal`. */
+  /**
+   * With `background`, this client's requests yield to other clients' requests, as bulk work should. Default: `normal`.
+   */
   readonly priority?: "normal" | "background" | undefined;
   /** Milliseconds for a whole call, retries included. Default: 2000, or 10000 with the priority `background`. */
   readonly timeoutMs?: number | undefined;
@@ -54,7 +56,7 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly coalesceMs?: number | undefined;
   /** Other limits of the client by name, such as `{ socketsMax: 16 }`. */
   readonly limits?: { readonly [Name in keyof ClientLimits]?: number | undefined } | undefined;
-  /** Send requests to `nodes` alone, and to no address that they name, as ports for administration need it. */
+  /** Send requests to `nodes` alone, and to no address that they name, which admin ports require. */
   readonly onlyGivenNodes?: boolean | undefined;
   /** @internal For the command `murmur`: further headers of each request to the node at this address. */
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
@@ -72,7 +74,7 @@ export interface ReadyOptions {
 
 /** The options of `client.close()`. */
 export interface CloseOptions {
-  /** Refuse new calls, and let those under way finish first. Default: false. */
+  /** Reject new calls, and let the calls in flight finish first. Default: false. */
   readonly drain?: boolean | undefined;
   /** Milliseconds after which a drain rejects the calls that are left. Default: 8000. */
   readonly timeoutMs?: number | undefined;
@@ -94,7 +96,9 @@ export interface ClientStats {
 
 /** The options of `client.bucket()`. They are the defaults of the calls on the bucket that it returns. */
 export interface BucketOptions extends LevelOptions {
-  /** Collect increments of a counter for this many milliseconds, and send only their sum. Default: that of the client. */
+  /**
+   * Collect increments of a counter for this many milliseconds, and send only their sum. Default: the client's setting.
+   */
   readonly coalesceMs?: number | undefined;
 }
 
@@ -188,9 +192,9 @@ export interface DeleteOptions extends CellOptions {
   /** The `context` of an earlier response: this write replaces what that response has seen. */
   readonly context?: string | undefined;
   /**
-   * Makes this write idempotent: give a text that identifies it, or `true` for a random one. The write then counts once,
-   * however often it is sent, and the client repeats it when its outcome is unknown. Such a write first reads a quorum,
-   * and makes the stored record some tens of bytes larger for as long as the idempotency key is kept.
+   * Makes this write idempotent: give a string that identifies it, or `true` for a random one. The write then counts
+   * once, however often it is sent, and the client repeats it when its outcome is unknown. Such a write first reads a
+   * quorum, and makes the stored record some tens of bytes larger for as long as the idempotency key is kept.
    */
   readonly idempotencyKey?: string | true | undefined;
   /**
@@ -219,8 +223,9 @@ export interface DeleteOptions extends CellOptions {
 /** The option of each write that takes a `ttl`. */
 export interface Expiring {
   /**
-   * In place of `ttl`, when the value expires: a Date, its ISO text, or milliseconds since 1970. If this machine's clock
-   * is wrong, the value lives for the time that is left by that clock. A time that has passed lets the value expire at once.
+   * Instead of `ttl`, when the value expires: a Date, an ISO string, or milliseconds since 1970. If this machine's
+   * clock is wrong, the value lives for the time that is left by that clock. A time that has passed lets the value
+   * expire at once.
    */
   readonly expiresAt?: Date | string | number | undefined;
 }
@@ -237,7 +242,7 @@ export interface UpdateOptions extends CellOptions, Expiring {
 
 /** Options of `create`. */
 export interface CreateOptions extends UpdateOptions {
-  /** The idempotency key of this write, as for `put`. Default: a random one, so that the client can repeat the write. */
+  /** The idempotency key of this write, as for `put`. Default: a random one, so that the client can retry the write. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
@@ -270,7 +275,8 @@ export interface LockOptions {
   readonly ttl: string | number;
   /**
    * How many milliseconds to wait while another client has it; then the call rejects with the code `locked`. 0: try once.
-   * Default: wait for ever. The call also waits through an outage; if the time ends during one, it rejects with that error.
+   * Default: wait forever. The call also waits through an outage; if the time ends during one, it rejects with that
+   * error.
    */
   readonly waitMs?: number | undefined;
   /** An AbortSignal that ends the waiting. */
@@ -327,7 +333,7 @@ export interface ChangeOptions extends CellOptions {
    * ignore the context.
    */
   readonly context?: string | undefined;
-  /** Makes this change idempotent, as for `put`: it counts once, however often it is sent. */
+  /** Makes this change idempotent, as for `put`: it is applied once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
@@ -387,11 +393,11 @@ export interface Paged {
 
 /** Options of `keys` and `eachKey`. */
 export interface KeysOptions extends CallOptions, Pick<GetOptions, "hedge"> {
-  /** The most keys of one page. The node has its own limit, 1000 by default. */
+  /** The maximum number of keys on one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
   /** The `next` of the previous page. `null` and undefined ask for the first page. */
   readonly after?: string | null | undefined;
-  /** List only keys that begin with this text. The nodes still go through all keys of the bucket. */
+  /** List only keys with this prefix. The nodes still go through all keys of the bucket. */
   readonly prefix?: string | undefined;
 }
 
@@ -404,7 +410,7 @@ export interface CellSelection extends CallOptions {
   readonly from?: string | undefined;
   /** The end: cells with this sort key or a later one are left out. */
   readonly to?: string | undefined;
-  /** Select only cells whose sort keys begin with this text. */
+  /** Select only cells whose sort keys have this prefix. */
   readonly prefix?: string | undefined;
 }
 
@@ -415,7 +421,7 @@ export interface CountCellsOptions extends CellSelection, Pick<GetOptions, "hedg
 export interface DeleteCellsOptions extends CellSelection {
   /** The `next` of the previous page, and not a sort key. `null` and undefined ask for the first page. */
   readonly after?: string | null | undefined;
-  /** The most cells of one page. The node has its own limit, 1000 by default. */
+  /** The maximum number of cells on one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
 }
 

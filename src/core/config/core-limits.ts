@@ -1,6 +1,6 @@
 /**
- * The limits between nodes, and between a node and its disk. limits.ts joins them with all others, and explains the
- * words in their names.
+ * The limits between nodes, and between a node and its disk. limits.ts joins them with all others, and
+ * limit-aliases.ts has plain names for some of them.
  */
 import { HOUR_MS, KIB, type Limit, limit, MIB, MINUTE_MS, SECOND_MS } from "./limit.js";
 
@@ -16,14 +16,14 @@ export const CORE_LIMITS = {
     64 * MIB,
     MIB,
     1024 * MIB,
-    "the most data that waits to be sent to one peer, in each of the two lanes for small and for bulk messages; more is dropped",
+    "the maximum amount of data that waits to be sent to one peer, in each of the two lanes for small and for bulk messages; more is dropped",
   ),
   // This queue is small, because the next ping repeats what a dropped one would have said.
   controlQueueBytesMax: limit(
     MIB,
     64 * KIB,
     64 * MIB,
-    "the most data of failure detection that waits to be sent to one peer; more is dropped",
+    "the maximum amount of failure detection data that waits to be sent to one peer; more is dropped",
   ),
   breakerPatienceMs: limit(
     250,
@@ -66,13 +66,13 @@ export const CORE_LIMITS = {
     0,
     0,
     10 * SECOND_MS,
-    "how old a cached answer may be that a read of a hot key gets at the consistency level ONE; 0 turns the cache off",
+    "the maximum age of a cached response to a read of a hot key at the consistency level ONE; 0 disables the cache",
   ),
   shedLagMs: limit(
     200,
     10,
     MINUTE_MS,
-    "the lag of its event loop at which a node refuses its peers' scans; it refuses repairs at twice this lag, reads at three times, and writes at four times",
+    "the lag of its event loop at which a node rejects its peers' scans; it rejects repairs at twice this lag, reads at three times, and writes at four times",
   ),
   dialRetryMsMin: limit(50, 1, MINUTE_MS, "the first wait before a node tries again to connect to a peer"),
   // This wait is short, so that a returning peer is found soon.
@@ -87,9 +87,14 @@ export const CORE_LIMITS = {
     3 * SECOND_MS,
     10,
     MINUTE_MS,
-    "a starting node that a peer refuses, and that no peer accepts, stops after this time",
+    "a starting node that a peer rejects, and that no peer accepts, stops after this time",
   ),
-  handshakesPendingMax: limit(64, 1, 4096, "the most connections between nodes that may be in their handshake at once"),
+  handshakesPendingMax: limit(
+    64,
+    1,
+    4096,
+    "the maximum number of connections between nodes that may be in their handshake at once",
+  ),
   // Strangers can use this much memory for each connection in its handshake.
   handshakeBytesMax: limit(8 * KIB, 4 * KIB, 64 * KIB, "the largest message of the handshake between two nodes"),
 
@@ -104,11 +109,11 @@ export const CORE_LIMITS = {
     1600,
     30,
     10 * MINUTE_MS,
-    "how long a peer may answer nothing, not even a ping, before it counts as down",
+    "how long a peer may stay silent, even to pings, before it counts as down",
   ),
   // The default covers all other nodes of a cluster of five. In a larger one the load of a node does not grow.
   probedPeersMax: limit(4, 1, 64, "how many peers a node pings in each pingIntervalMs"),
-  helpingPeersMax: limit(3, 0, 16, "how many peers are asked to ping a node that did not answer its own ping"),
+  helpingPeersMax: limit(3, 0, 16, "how many peers are asked to ping a node that did not respond to a direct ping"),
   // Gossip takes about log(n) intervals to reach the suspect, and as many to bring its refutation back.
   suspicionFactor: limit(
     5,
@@ -127,7 +132,7 @@ export const CORE_LIMITS = {
     8,
     0,
     64,
-    "how much more patient a node gets when it misses answers and may itself be the slow one: it waits up to this many times the usual time in addition",
+    "how much more patient a node gets when it misses replies and may itself be the slow one: it waits up to this many times the usual time in addition",
   ),
   // After so many transmissions, all nodes very probably know an update.
   gossipFactor: limit(
@@ -141,7 +146,7 @@ export const CORE_LIMITS = {
     512,
     512,
     64 * KIB,
-    "the most gossip about members in one message; 512 bytes hold about twenty updates",
+    "the maximum amount of gossip about members in one message; 512 bytes hold about twenty updates",
   ),
   pushPullIntervalMs: limit(
     30 * SECOND_MS,
@@ -160,7 +165,7 @@ export const CORE_LIMITS = {
     180 * MINUTE_MS,
     30,
     60_000 * MINUTE_MS,
-    "how long a write may be on its way to a replica before it is refused; tombstones are kept for longer, so that no late write brings a deleted value back",
+    "how long a write may be in flight to a replica before it is rejected; tombstones are kept for longer (compare Cassandra's gc_grace_seconds), so that no late write brings a deleted value back",
   ),
 
   // Tombstone collection.
@@ -168,13 +173,13 @@ export const CORE_LIMITS = {
     SECOND_MS,
     10,
     60 * MINUTE_MS,
-    "how often a node looks for tombstones and expired values that have become due; while any are left, it goes on sooner",
+    "how often a node looks for tombstones and expired values that have become due; while any are left, it continues sooner",
   ),
   reapRowsMax: limit(
     1_600_000,
     16,
     100_000_000,
-    "the most tombstones that a node remembers for a moment after it has removed them, so that anti-entropy does not bring them back",
+    "the maximum number of tombstones that a node remembers for a moment after it has removed them, so that anti-entropy does not bring them back",
   ),
 
   // Feeds.
@@ -188,13 +193,13 @@ export const CORE_LIMITS = {
     8192 * MIB,
     KIB,
     1024 * 1024 * MIB,
-    "the largest journal of one feed on one node, at about 50 bytes and the key for each write; beyond it the oldest entries go before `feedKeptMs`",
+    "the largest journal of one feed on one node, at about 50 bytes and the key for each write; beyond it the oldest entries are deleted before `feedKeptMs`",
   ),
   feedReadersPendingMax: limit(
     256,
     1,
     10_000,
-    "the most requests for changes that a node lets wait at once, and the most without `wait` that it serves; further ones are refused",
+    "the maximum number of requests for changes that a node lets wait at once, and the most without `wait` that it serves; further ones are rejected",
   ),
 
   // Timestamps.
@@ -206,12 +211,17 @@ export const CORE_LIMITS = {
   ),
 
   // Storage.
-  commitRowsMax: limit(1024, 1, 1_000_000, "the most records that are written to the disk in one group commit"),
+  commitRowsMax: limit(
+    1024,
+    1,
+    1_000_000,
+    "the maximum number of records that are written to the disk in one group commit",
+  ),
   pendingCommitBytesMax: limit(
     64 * MIB,
     MIB,
     1024 * MIB,
-    "the total of values that wait for the disk; further writes are refused",
+    "the total size of values that wait for the disk; further writes are rejected",
   ),
   walBytesMax: limit(
     32 * MIB,
@@ -229,25 +239,25 @@ export const CORE_LIMITS = {
     8,
     0,
     64,
-    "the most threads that wait for a slow disk in place of the event loop, at about 15 MB each while they are needed; 0 turns them off",
+    "the maximum number of threads that wait for a slow disk instead of the event loop, at about 15 MB each while they are needed; 0 disables them",
   ),
   diskReadsPendingMax: limit(
     2048,
     1,
     1_000_000,
-    "the most records that requests wait for from a slow disk; further requests are refused",
+    "the maximum number of records that requests wait for from a slow disk; further requests are rejected",
   ),
   scanRowsMax: limit(
     1024,
     16,
     100_000,
-    "the most records that a scan reads in one go, so that it does not hold up requests",
+    "the maximum number of records that a scan reads in one step, so that it does not hold up requests",
   ),
   scanBytesMax: limit(
     4 * MIB,
     64 * KIB,
     256 * MIB,
-    "the most bytes of values that a scan reads in one go, so that it does not hold up requests",
+    "the maximum number of bytes of values that a scan reads in one step, so that it does not hold up requests",
   ),
 
   // Reads and writes.
@@ -265,7 +275,7 @@ export const CORE_LIMITS = {
     10 * SECOND_MS,
     100,
     60 * MINUTE_MS,
-    "the age at which a measured latency counts half in the estimate of a replica's speed",
+    "the age at which a measured latency counts half in the estimate of a replica's latency",
   ),
   peerProbeIntervalMs: limit(
     100,
@@ -277,7 +287,7 @@ export const CORE_LIMITS = {
     1000,
     0,
     100_000,
-    "how many lost updates a node keeps for `murmur conflicts`; it keeps as many again of writes without a context",
+    "how many lost updates a node keeps for `murmur conflicts`; it also keeps this many overwrites that had no context",
   ),
   mendSpareAfterMs: limit(
     50,
@@ -297,9 +307,9 @@ export const CORE_LIMITS = {
     100_000,
     0,
     10_000_000,
-    "the most hints that are kept for one replica, at about 200 bytes of memory each; 0 turns hinted handoff off",
+    "the maximum number of hints that are kept for one replica, at about 200 bytes of memory each; 0 disables hinted handoff",
   ),
-  hintBytesMax: limit(256 * MIB, 0, 64 * 1024 * MIB, "the most disk space for the hints for one replica"),
+  hintBytesMax: limit(256 * MIB, 0, 64 * 1024 * MIB, "the maximum amount of disk space for the hints for one replica"),
   hintsOwedBytesMax: limit(
     64 * MIB,
     0,
@@ -310,7 +320,7 @@ export const CORE_LIMITS = {
     16 * MIB,
     64 * KIB,
     1024 * MIB,
-    "the total of hints that wait for the disk; further ones are refused",
+    "the total size of hints that wait for the disk; further ones are rejected",
   ),
   hintAnyAfterMs: limit(
     100,
@@ -318,12 +328,12 @@ export const CORE_LIMITS = {
     MINUTE_MS,
     "how long a write at the consistency level ANY waits for an acknowledgement before it is kept as hints",
   ),
-  hintBatchRows: limit(128, 1, 10_000, "the most hints that are delivered in one message"),
+  hintBatchRows: limit(128, 1, 10_000, "the maximum number of hints that are delivered in one message"),
   hintBatchBytes: limit(
     MIB / 4,
     KIB,
     16 * MIB,
-    "the most bytes of hints that are delivered in one message; a larger hint is sent alone",
+    "the maximum number of bytes of hints that are delivered in one message; a larger hint is sent alone",
   ),
   // The rate is limited because a replica that is back has clients to serve.
   hintSecondBytes: limit(8 * MIB, KIB, 1024 * MIB, "the rate at which hints are delivered, in bytes per second"),
@@ -333,7 +343,7 @@ export const CORE_LIMITS = {
     10 * MINUTE_MS,
     "the wait before hints are sent again to a replica that did not take them",
   ),
-  hintFlushesPendingMax: limit(64, 1, 10_000, "the most requests that may wait until hints are delivered"),
+  hintFlushesPendingMax: limit(64, 1, 10_000, "the maximum number of requests that may wait until hints are delivered"),
 
   // Anti-entropy.
   syncIntervalMs: limit(
@@ -346,43 +356,53 @@ export const CORE_LIMITS = {
     32,
     8,
     65_536,
-    "the most records of a block that anti-entropy compares one by one; a larger block is split",
+    "the maximum number of records of a block that anti-entropy compares one by one; a larger block is split",
   ),
-  syncBlocksMax: limit(64, 4, 4096, "the most blocks of records that anti-entropy compares in one message"),
-  syncBatchRowsMax: limit(256, 8, 65_536, "the most records in one message of anti-entropy"),
-  syncBatchBytesMax: limit(MIB, 64 * KIB, 16 * MIB, "the most bytes of records in one message of anti-entropy"),
+  syncBlocksMax: limit(
+    64,
+    4,
+    4096,
+    "the maximum number of blocks of records that anti-entropy compares in one message",
+  ),
+  syncBatchRowsMax: limit(256, 8, 65_536, "the maximum number of records in one message of anti-entropy"),
+  syncBatchBytesMax: limit(
+    MIB,
+    64 * KIB,
+    16 * MIB,
+    "the maximum number of bytes of records in one message of anti-entropy",
+  ),
   syncFetchRowsMin: limit(
     64,
     1,
     1_000_000_000,
-    "the fewest records of a block that anti-entropy fetches whole, without comparing them one by one, when the node lacks most of them",
+    "the minimum number of records of a block that anti-entropy fetches whole, without comparing them one by one, when the node lacks most of them",
   ),
   syncSegmentRows: limit(
     256,
     1,
     65_536,
-    "how many cells of a wide row anti-entropy compares by one sum; one that differs costs a list of so many",
+    "how many cells of a wide row anti-entropy compares by one checksum; if a cell differs, this many cells are listed",
   ),
   // The default is enough for about 30 million cells.
   syncSegmentItemsMax: limit(
     131_072,
     8,
     16_777_216,
-    "the most such sums that a node keeps for wide rows that it is not comparing, at about 500 bytes of memory each",
+    "the maximum number of checksums of cells that a node keeps for wide rows that it is not comparing, at about 500 bytes of memory each",
   ),
   syncDeadlineMs: limit(5 * SECOND_MS, 10, 10 * MINUTE_MS, "the timeout of one request of anti-entropy"),
   storedBucketsMax: limit(
     10_000,
     1,
     1_000_000,
-    "the most undeclared buckets whose names a node records; further ones work, but are not listed",
+    "the maximum number of undeclared buckets whose names a node records; further ones work, but are not listed",
   ),
-  listedBucketsMax: limit(1000, 1, 10_000, "the most stored buckets that a node lists in a report"),
+  listedBucketsMax: limit(1000, 1, 10_000, "the maximum number of stored buckets that a node lists in a report"),
   healRowsPendingMax: limit(
     1024,
     1,
     100_000,
-    "the most damaged records that wait to be repaired; further ones are repaired when they are read again",
+    "the maximum number of corrupt records that wait to be repaired; further ones are repaired when they are read again",
   ),
   // A record that the disk cannot store fails the whole group commit, so it is not tried again at once.
   healRetryMs: limit(
@@ -407,19 +427,19 @@ export const CORE_LIMITS = {
     MIB,
     KIB,
     64 * MIB,
-    "the most bytes of values that the scrubber checks in one go; 1 MiB takes about two milliseconds",
+    "the maximum number of bytes of values that the scrubber checks in one step; 1 MiB takes about two milliseconds",
   ),
   salvageIntervalMs: limit(
     HOUR_MS,
     SECOND_MS,
     7 * 24 * HOUR_MS,
-    "the least time between two rebuilds of a damaged store; if it is damaged again sooner, its disk counts as broken",
+    "the minimum time between two rebuilds of a corrupt store; if it becomes corrupt again sooner, its disk counts as broken",
   ),
   repairPatienceMs: limit(
     MINUTE_MS,
     SECOND_MS,
     24 * HOUR_MS,
-    "how long `murmur repair` waits for a busy peer, and for damaged records to be repaired",
+    "how long `murmur repair` waits for a busy peer, and for corrupt records to be repaired",
   ),
   syncLeaseMs: limit(
     500,
@@ -428,12 +448,17 @@ export const CORE_LIMITS = {
     "how long a node waits for a peer's next request of anti-entropy before it ends their exchange; during a long transfer it waits for syncDeadlineMs",
   ),
   // The default takes 1.3 MB, and gives each leaf 150 records at 10 million records.
-  treeLeavesMax: limit(65_536, 1, 4_194_304, "the most leaves of a node's Merkle trees, at 20 bytes of memory each"),
+  treeLeavesMax: limit(
+    65_536,
+    1,
+    4_194_304,
+    "the maximum number of leaves of a node's Merkle trees, at 20 bytes of memory each",
+  ),
   treeNoteIntervalMs: limit(
     10 * MINUTE_MS,
     SECOND_MS,
     24 * 60 * MINUTE_MS,
-    "the longest time between two saves of changed Merkle trees; a start after a kill reads the log of their changes since the last one",
+    "the longest time between two saves of changed Merkle trees; after a crash, a node replays the changes since the last save",
   ),
   upkeepIdlePercent: limit(
     50,
@@ -445,7 +470,7 @@ export const CORE_LIMITS = {
     25,
     1,
     100,
-    "the share of the event loop's time for background jobs while this node or a peer has lately served normal requests",
+    "the share of the event loop's time for background jobs while this node or a peer has recently served normal requests",
   ),
   upkeepLagMs: limit(10, 1, MINUTE_MS, "the lag of the event loop above which background work gets less time"),
   upkeepRestMsMax: limit(250, 1, MINUTE_MS, "the longest pause of background work"),
@@ -459,6 +484,6 @@ export const CORE_LIMITS = {
     2 * SECOND_MS,
     0,
     10 * MINUTE_MS,
-    "how old a difference between replicas must be before anti-entropy repairs it; a younger one is most likely a write on its way",
+    "how old a difference between replicas must be before anti-entropy repairs it; a younger one is most likely a write in flight",
   ),
 } as const satisfies Record<string, Limit>;

@@ -7,7 +7,7 @@ import { parseFractionalMs } from "../../util/text.js";
 import type { HedgePolicy } from "./cluster.js";
 
 export const HEDGE_EXPECTED =
-  "p50 to p999, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
+  "p50 to p99.99, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
 
 /**
  * The quantile that stands for a quick response. The quickest responses found no queue, so their time is that of the

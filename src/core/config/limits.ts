@@ -5,18 +5,8 @@
  * its name under `limits:`. A full queue refuses early and never grows. The reasons are in docs/reference/limits.md,
  * which is made from `LIMITS`, and in the messages about wrong values.
  *
- * The names are released and stay. Some have words that the code no longer uses:
- *
- * | in a name | means |
- * |---|---|
- * | carrier | a state on its way between nodes |
- * | heal | record repair, of one damaged record |
- * | mend | read repair |
- * | mint | an update of a counter, a set, a map or siblings |
- * | overwrite | a lost update |
- * | reap | tombstone collection |
- * | salvage | store rebuild |
- * | upkeep | background repair |
+ * The names are released and stay. Some have words that the code no longer uses, and limit-aliases.ts gives those
+ * limits plain names.
  */
 
 import { CORE_LIMITS } from "./core-limits.js";
@@ -46,7 +36,7 @@ const EDGE_LIMITS = {
     100,
     1,
     1000,
-    "the most siblings of one key; at this number a write must replace at least one, but merges between replicas are never refused",
+    "the maximum number of siblings of one key; at this number a write must replace at least one, but merges between replicas are never rejected",
   ),
   siblingsWarn: limit(
     25,
@@ -70,7 +60,7 @@ const EDGE_LIMITS = {
     10_000,
     5,
     50_000,
-    "how many idempotency keys one key remembers, at about 30 to 44 bytes each; more for a while",
+    "how many idempotency keys one key remembers, at about 30 to 44 bytes each; it may briefly hold more",
   ),
   pageIdsMin: limit(
     16,
@@ -82,7 +72,7 @@ const EDGE_LIMITS = {
     64,
     1,
     256,
-    "the most separate cleared ranges of one key of a row bucket, until they are collected like tombstones",
+    "the maximum number of separate cleared ranges of one key of a row bucket, until they are collected like tombstones",
   ),
   mintRepeatAfterMs: limit(
     200,
@@ -94,80 +84,90 @@ const EDGE_LIMITS = {
     200,
     1,
     MINUTE_MS,
-    "how long a replica's first change of a key waits to read all other replicas; after that, as many as the consistency level needs are enough",
+    "how long a replica waits to read all other replicas before its first update of a key; after that it needs only as many as the consistency level requires",
   ),
   idKeptMs: limit(
     24 * HOUR_MS,
     10,
     30 * 24 * HOUR_MS,
-    "how long an idempotency key is remembered; a write that is repeated later counts again",
+    "how long an idempotency key is remembered; a write that is retried later is applied again",
   ),
-  requestDeadlineMs: limit(2 * SECOND_MS, 1, 5 * MINUTE_MS, "the deadline of a request without a timeout"),
+  requestDeadlineMs: limit(2 * SECOND_MS, 1, 5 * MINUTE_MS, "the timeout of a request that does not set one"),
   requestDeadlineMsMax: limit(30 * SECOND_MS, 1, 10 * MINUTE_MS, "the longest timeout that a client may choose"),
-  slowRequestMs: limit(100, 1, 10 * MINUTE_MS, "the time from which a request is kept for `murmur slow`"),
+  slowRequestMs: limit(
+    100,
+    1,
+    10 * MINUTE_MS,
+    "the duration from which a request counts as slow, and is kept for `murmur slow`",
+  ),
   backupHoldMsMax: limit(
     10 * SECOND_MS,
     1,
     10 * MINUTE_MS,
-    "how long transactions wait at most for a backup to open its snapshots",
+    "the longest time for which transactions wait for a backup to open its snapshots",
   ),
   requestsPendingMax: limit(
     4096,
     1,
     1_000_000,
-    "the most requests that a node coordinates at once; further ones get 503 overloaded",
+    "the maximum number of requests that a node coordinates at once; further ones get 503 overloaded",
   ),
 
   // Batches and listings.
-  batchItemsMax: limit(1000, 1, 10_000, "the most items of one batch; each counts as a request in requestsPendingMax"),
+  batchItemsMax: limit(
+    1000,
+    1,
+    10_000,
+    "the maximum number of items of one batch; each counts as a request in requestsPendingMax",
+  ),
   // A batch is parsed in one go, which blocks the event loop. A value of valueBytesMax fits in base64.
   batchBytesMax: limit(4 * MIB, 64 * KIB, 64 * MIB, "the largest request body of one batch"),
   batchAnswerBytesMax: limit(
     16 * MIB,
     MIB,
     256 * MIB,
-    "the total of the values in the response to one batch; each further item gets 413 and can be read alone",
+    "the total size of values in the response to one batch; each further item gets 413 and can be read alone",
   ),
   batchTurnItemsMax: limit(
     128,
     1,
     10_000,
-    "the most items of a batch that begin in one go; other requests are served before the next ones begin",
+    "the maximum number of items of a batch that start at once; other requests are served before the next items start",
   ),
-  gatherItemsMax: limit(128, 1, 10_000, "the most items of a batch in one message to a peer"),
+  gatherItemsMax: limit(128, 1, 10_000, "the maximum number of items of a batch in one message to a peer"),
   gatherBytesMax: limit(
     MIB,
     64 * KIB,
     16 * MIB,
-    "the most bytes of a batch's items in one message to a peer; a larger value is sent alone",
+    "the maximum number of bytes of a batch's items in one message to a peer; a larger value is sent alone",
   ),
   sumsPendingMax: limit(
     2,
     1,
     1000,
-    "the most sums of coalesced increments of one counter that are written at once; meanwhile the next sum grows, for at most 20 times the bucket's `coalesce`",
+    "the maximum number of sums of coalesced increments of one counter that are written concurrently; meanwhile the next sum grows, for at most 20 times the bucket's `coalesce`",
   ),
   // The default keeps a response to about a megabyte at most.
-  listKeysMax: limit(1000, 1, 10_000, "the most keys on one page of a list"),
+  listKeysMax: limit(1000, 1, 10_000, "the maximum number of keys on one page of a list"),
   listRowsMax: limit(
     65_536,
     1024,
     10_000_000,
-    "the most records that the replicas read for one page of a list; a bucket with few keys gets a short page, and the list goes on from there",
+    "the maximum number of records that the replicas read for one page of a list; a bucket with few keys gets a short page, and the listing continues from there",
   ),
   listRangesMax: limit(
     64,
     1,
     1024,
-    "the most partitions that one list reads at once; a slow list reads 16 times as many if they are nearly empty",
+    "the maximum number of partitions that one list reads at once; a slow list reads 16 times as many if they are nearly empty",
   ),
 
-  rangeItemsMax: limit(1000, 1, 10_000, "the most cells on one page of a range read"),
+  rangeItemsMax: limit(1000, 1, 10_000, "the maximum number of cells on one page of a range read"),
   rangeBytesMax: limit(
     MIB,
     64 * KIB,
     16 * MIB,
-    "the most bytes of values on one page of a range read; a larger cell is sent alone",
+    "the maximum number of bytes of values on one page of a range read; a larger cell is sent alone",
   ),
 
   // The HTTP server.
@@ -175,39 +175,44 @@ const EDGE_LIMITS = {
     100,
     1,
     MINUTE_MS,
-    "when requests take longer than this and the node is never idle, it refuses some of them",
+    "when requests take longer than this and the node is never idle, it rejects some of them",
   ),
   refusalHoldMsMax: limit(
     SECOND_MS,
     0,
     10 * SECOND_MS,
-    "the longest time for which a node delays a refusal, so that clients do not try again at once",
+    "the longest time for which a node delays a rejection, so that clients do not try again at once",
   ),
   // The node accepts one connection in each turn of the event loop. A client further back in the queue would give up.
-  connectionsPendingMax: limit(128, 1, 65_535, "the most client connections that wait in the kernel to be accepted"),
+  connectionsPendingMax: limit(
+    128,
+    1,
+    65_535,
+    "the maximum number of client connections that wait in the kernel to be accepted",
+  ),
   connectionsMax: limit(
     10_000,
     1,
     1_000_000,
-    "the most client connections of one node; fewer if the process may not open so many files (`ulimit -n`) and 256 more",
+    "the maximum number of client connections of one node; fewer if the process may not open so many files (`ulimit -n`) and 256 more",
   ),
   bodyBytesPendingMax: limit(
     128 * MIB,
     MIB,
     4096 * MIB,
-    "the total of request bodies that are being received or stored; further ones get 503 overloaded",
+    "the total size of request bodies that are being received or stored; further ones get 503 overloaded",
   ),
   readBytesPendingMax: limit(
     128 * MIB,
     MIB,
     4096 * MIB,
-    "the total of values that reads have fetched and clients have yet to receive; beyond it reads of more than 32 KiB wait, and are then refused; keep it at half of answerBytesPendingMax or less",
+    "the total size of values that reads have fetched and clients have yet to receive; beyond it reads of more than 32 KiB wait, and are then rejected; keep it at half of answerBytesPendingMax or less",
   ),
   answerBytesPendingMax: limit(
     256 * MIB,
     MIB,
     4096 * MIB,
-    "the total of responses that clients have not read yet; beyond it the slowest client is disconnected",
+    "the total size of responses that clients have not read yet; beyond it the slowest client is disconnected",
   ),
   headersDeadlineMs: limit(
     10 * SECOND_MS,
@@ -219,7 +224,7 @@ const EDGE_LIMITS = {
     60 * SECOND_MS,
     100,
     60 * MINUTE_MS,
-    "the time in which a client must send a whole request; the default is enough for 1 MiB over a slow line",
+    "the time in which a client must send a whole request; the default is enough for 1 MiB over a slow link",
   ),
   // The default is longer than that of usual clients and proxies.
   keepAliveMs: limit(
@@ -232,7 +237,7 @@ const EDGE_LIMITS = {
     2 * SECOND_MS,
     10,
     MINUTE_MS,
-    "how long the rest of a refused body is read and dropped, so that its sender sees the response",
+    "how long the rest of a rejected body is read and dropped, so that its sender sees the response",
   ),
   targetBytesMax: limit(
     8 * KIB,
@@ -242,13 +247,13 @@ const EDGE_LIMITS = {
   ),
   // The time of expiry must stay a safe integer.
   ttlMsMax: limit(1000 * YEAR_MS, SECOND_MS, 10_000 * YEAR_MS, "the longest time to live of a value"),
-  headerBytesMax: limit(16 * KIB, KIB, MIB, "the total of all headers of one request"),
-  eventListenersMax: limit(64, 0, 10_000, "the most open streams of /v1/events at one node"),
+  headerBytesMax: limit(16 * KIB, KIB, MIB, "the total size of all headers of one request"),
+  eventListenersMax: limit(64, 0, 10_000, "the maximum number of open streams of /v1/events at one node"),
   eventBytesPendingMax: limit(
     256 * KIB,
     KIB,
     16 * MIB,
-    "the total of events that wait for one listener of /v1/events; a slower listener is disconnected",
+    "the total size of events that wait for one listener of /v1/events; a slower listener is disconnected",
   ),
   // The default is shorter than the time after which usual proxies close idle connections.
   eventHeartbeatMs: limit(
@@ -262,7 +267,7 @@ const EDGE_LIMITS = {
     1500,
     0,
     MINUTE_MS,
-    "how long a starting node waits for its peers: for their clocks, and with --new-cluster for their objection",
+    "how long a starting node waits for its peers: for their clocks, and with --new-cluster in case one of them objects",
   ),
   drainNoticeMs: limit(
     250,
@@ -270,7 +275,7 @@ const EDGE_LIMITS = {
     MINUTE_MS,
     "how long a stopping node still accepts connections, for clients that do not know yet that it stops",
   ),
-  drainMsMax: limit(5 * SECOND_MS, 10, 10 * MINUTE_MS, "how long a stopping node goes on to finish requests"),
+  drainMsMax: limit(5 * SECOND_MS, 10, 10 * MINUTE_MS, "how long a stopping node keeps running to finish its requests"),
 } as const satisfies Record<string, Limit>;
 
 /** Limits of users' merge functions; see server/merge-function/runner.ts. */
@@ -285,7 +290,7 @@ const MERGE_LIMITS = {
     256,
     1,
     100_000,
-    "the most reads that wait for one merge function; further ones get the siblings at once",
+    "the maximum number of reads that wait for one merge function; further ones get the siblings at once",
   ),
   mergeHeapBytesMax: limit(64 * MIB, 8 * MIB, 4096 * MIB, "the memory of one merge function"),
 } as const;
@@ -312,14 +317,14 @@ const RELAY_LIMITS = {
     2,
     2,
     1000,
-    "the number of replicas of a key in another datacenter from which a write is sent to only one of them, the relay, which forwards it to the others; 1000 turns relays off",
+    "the number of replicas of a key in another datacenter from which a write is sent to only one of them, the relay, which forwards it to the others; 1000 disables relays",
   ),
   // One slow write to a relay's disk must not make it count as late.
   relayPatienceMsMin: limit(
     20,
     1,
     MINUTE_MS,
-    "the least time that a coordinator waits for a relay in another datacenter before it sends a write to the replicas there directly",
+    "the minimum time that a coordinator waits for a relay in another datacenter before it sends a write to the replicas there directly",
   ),
   relayRestMs: limit(
     2 * SECOND_MS,
@@ -341,7 +346,7 @@ const PUBSUB_LIMITS = {
     100_000,
     0,
     10_000_000,
-    "the most subscriptions to channels and patterns at one node, including their streams",
+    "the maximum number of subscriptions to channels and patterns at one node, including their streams",
   ),
   patternBytesMax: limit(
     32 * KIB,
@@ -353,7 +358,7 @@ const PUBSUB_LIMITS = {
     4 * MIB,
     64 * KIB,
     256 * MIB,
-    "the total of messages that wait for one subscriber; further ones are dropped",
+    "the total size of messages that wait for one subscriber; further ones are dropped",
   ),
   subscriberHeartbeatMs: limit(
     SECOND_MS,

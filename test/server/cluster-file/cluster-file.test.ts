@@ -25,7 +25,7 @@ nodes:
   - { id: n3, host: localhost, http: 8103, peer: 9103 }
 `;
 
-const HEDGE = "p50 to p999, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
+const HEDGE = "p50 to p99.99, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
 const NAME = "1 to 64 characters out of A-Z a-z 0-9 _ . -, not dots alone";
 const LEVELS = "one of ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM, EACH_QUORUM or a number of replicas";
 const BEYOND_LOOPBACK =

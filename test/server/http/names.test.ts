@@ -221,7 +221,7 @@ test("an unknown or wrong parameter is refused by name", async () => {
     ["GET", "readRepair=always", /readRepair takes only never/],
     ["GET", "readRepair=never&mend=never", /readRepair is given twice/],
     ["GET", "merge=always", /merge takes only never/],
-    ["GET", "hedge=p101", /hedge takes p50 to p999, a duration such as 10ms, .* not "p101"/],
+    ["GET", "hedge=p101", /hedge takes p50 to p99.99, a duration such as 10ms, .* not "p101"/],
     ["GET", "r=ONE#x", /not "ONE#x"/],
     ["GET", "r=ONE;readRepair=never", /not "ONE;readRepair=never"/],
   ];

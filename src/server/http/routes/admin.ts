@@ -110,7 +110,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/latency",
     role: "metrics",
     name: "getLatency",
-    summary: "How long peers take to answer this node's reads, and after how long a read is hedged.",
+    summary: "How long peers take to respond to this node's reads, and after how long a read is hedged.",
     response: { schema: reports.LATENCY },
     handle: ({ edge }) => edge.reports.latency(),
   }),
@@ -185,7 +185,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/log-level",
     role: "metrics",
     name: "getLogLevel",
-    summary: "What this node logs.",
+    summary: "The log level of this node.",
     response: { schema: reports.LOG_LEVEL },
     handle: ({ edge, log }) => ({ node: edge.node.self, level: log.level ?? null }),
   }),
@@ -194,7 +194,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/log-level",
     role: "admin",
     name: "setLogLevel",
-    summary: "Sets what this node logs, until its process exits.",
+    summary: "Sets the log level of this node, until its process exits.",
     parameters: {
       level: {
         description: "The lowest level that is logged.",
@@ -215,7 +215,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/top",
     role: "read",
     name: "getTop",
-    summary: "The hot keys of this node, with their rates and how far those may be off.",
+    summary: "The hot keys of this node, with their request rates and the error bounds of those rates.",
     response: { schema: reports.TOP },
     handle: ({ edge }) => edge.reports.top(),
   }),
@@ -264,7 +264,7 @@ export const ROUTES: readonly Route[] = [
     name: "acceptDataLoss",
     destroys: true,
     summary:
-      "Accepts that data are lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
+      "Accepts that data are lost because too many disks were replaced at once. Reads of lost keys then return 404.",
     response: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
     problems: ["bad-request", "forbidden", "unavailable"],
     handle: ({ edge: { node } }) => ({ node: node.self, accepted: node.acceptLoss() }),
@@ -274,7 +274,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/drain",
     role: "admin",
     name: "drain",
-    summary: "Stops this node gracefully: it finishes its requests, refuses new ones, and its process exits.",
+    summary: "Stops this node gracefully: it finishes its requests, rejects new ones, and its process exits.",
     response: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
     problems: ["forbidden"],
     handle({ edge, response }) {

@@ -31,7 +31,8 @@ export const BACKUP_HOLD_ROUTES: readonly Route[] = [
     ...COMMON,
     method: "PUT",
     name: "takeBackupHold",
-    summary: "Lets transactions wait at all members, until the hold is released or backupHoldMsMax has passed.",
+    summary:
+      "Pauses transactions on all members for a backup, until the hold is released or backupHoldMsMax has passed.",
     parameters: {
       holder: HOLDER,
       together: flagParameter("together", "true: hold until releases have reported the snapshots of all members."),

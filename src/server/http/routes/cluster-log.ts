@@ -59,7 +59,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     role: "admin",
     name: "recoverLog",
     destroys: true,
-    summary: "Begins a new cluster log from the newest that survives. Refused while most voters answer.",
+    summary: "Starts a new cluster log from the newest surviving copy. It is rejected while most voters respond.",
     response: { schema: CLUSTER_LOG, description: "The new cluster log." },
     problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
@@ -75,7 +75,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     role: "admin",
     name: "createBucket",
     summary: "Creates a bucket. The parameters are the settings of a bucket in cluster.yaml.",
-    description: "In the levels and the hedging that are not given, the bucket follows the cluster.",
+    description: "Consistency levels and hedging that are not given follow the cluster's settings.",
     subject: "a bucket",
     parameters: {
       name: BUCKET_NAME,

@@ -23,7 +23,8 @@ export const DROP_BUCKET_ROUTE: Route = route({
   path: "/v1/buckets/{bucket}",
   role: "admin",
   name: "dropBucket",
-  summary: "Drops a bucket with its keys, its feed and its indexes. One that cluster.yaml declares goes on, empty.",
+  summary:
+    "Drops a bucket with its keys, its feed and its indexes. A bucket that cluster.yaml declares remains, but is empty.",
   subject: "the drop of a whole bucket",
   parameters: DROP_PARAMETERS,
   destroys: true,

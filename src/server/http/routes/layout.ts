@@ -48,7 +48,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout",
     role: "metrics",
     name: "getLayout",
-    summary: "The members, what is staged, how far a change has come, and whom it waits for.",
+    summary: "The members, the staged changes, the progress of a change, and the nodes that it is waiting for.",
     response: { schema: LAYOUT },
     problems: ["unavailable"],
     handle: (call) => reported(localViewOf(call)),
@@ -69,7 +69,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/remove",
     name: "removeMembers",
     destroys: true,
-    summary: "Stages that members leave. One that has died while it was leaving is given up at once.",
+    summary: "Stages the removal of members. A member that has died while it was leaving is removed at once.",
     parameters: { node: NODES },
     async handle(call) {
       const ids = new Set(call.query.node);
@@ -96,7 +96,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/replace",
     name: "replaceMember",
     destroys: true,
-    summary: "Stages that a new node takes the place of a member, with its weight.",
+    summary: "Stages the replacement of a member by a new node, which gets its weight.",
     parameters: {
       member: requiredName("member", "The one that leaves."),
       node: requiredName("node", "The one that comes."),
@@ -119,7 +119,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/set",
     name: "setLayout",
     destroys: true,
-    summary: "Stages another rack, datacenter or weight for members, or another replication.",
+    summary: "Stages a new rack, datacenter or weight for members, or a new replication factor.",
     parameters: {
       node: SOME_NODES,
       ...TRAITS,
@@ -147,7 +147,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/plan",
     role: "metrics",
     name: "getPlan",
-    summary: "Who would gain and lose what by the staged changes, and why they cannot be committed.",
+    summary: "What each node would gain and lose by the staged changes, and any reason why they cannot be committed.",
     response: { schema: PLAN },
     problems: ["unavailable"],
     async handle(call) {
@@ -162,7 +162,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/plan",
     name: "dropPlan",
     destroys: true,
-    summary: "Drops what is staged.",
+    summary: "Discards the staged changes.",
     handle: (call) => reported(decide(call, ({ state }) => state.staged && UNSTAGE)),
   }),
   route({
@@ -170,7 +170,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/commit",
     name: "commitPlan",
     destroys: true,
-    summary: "Begins the staged changes. The data move afterwards, while the cluster serves.",
+    summary: "Applies the staged changes. The data moves afterwards, without downtime.",
     parameters: {
       plan: {
         description: "The number of the plan: refuse if it is another by now.",
@@ -191,7 +191,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     path: "/v1/layout/cancel",
     name: "cancelChange",
     destroys: true,
-    summary: "Drops what is staged, or cancels the change under way as long as that still copies.",
+    summary: "Discards the staged changes, or cancels a running change that is still copying data.",
     handle: (call) => reported(decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" }))),
   }),
 ];

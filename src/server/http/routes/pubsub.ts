@@ -80,7 +80,7 @@ export const PUBSUB_ROUTES: readonly Route[] = [
     path: "/v1/publish",
     role: "token",
     name: "publish",
-    summary: "Sends the body to all who subscribe to a channel now, at any node. It needs the role write.",
+    summary: "Sends the body to the current subscribers of a channel, on all nodes. It needs the role write.",
     parameters: {
       channel: {
         description: "The name of the channel.",

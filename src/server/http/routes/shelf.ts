@@ -29,7 +29,7 @@ export const SHELF_ROUTES: readonly Route[] = [
     path: "/v1/shelf",
     role: "metrics",
     name: "getShelf",
-    summary: "How many records of each bucket this node has taken out of service and kept on its shelf.",
+    summary: "How many records of each bucket this node has quarantined on its shelf.",
     response: { schema: SHELF },
     handle: ({ edge: { node } }) => ({
       node: node.self,

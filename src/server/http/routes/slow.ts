@@ -26,7 +26,8 @@ export const SLOW_ROUTE: Route = route({
   role: "token",
   name: "getSlowRequests",
   summary: "The latest slow requests of all nodes.",
-  description: "The role metrics shows all requests, without their keys. The role read shows those of its buckets.",
+  description:
+    "The role metrics shows all requests, without their keys. The role read shows the requests for its buckets.",
   parameters: { bucket: bucketParameter("Only requests for this bucket."), id: ID, limit: LIMIT },
   response: { schema: SLOW },
   problems: ["bad-request"],

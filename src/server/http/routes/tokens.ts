@@ -98,7 +98,7 @@ export const TOKEN_ROUTES: readonly Route[] = [
     path: "/v1/tokens/{id}",
     name: "revokeToken",
     destroys: true,
-    summary: "Revokes an access token for ever.",
+    summary: "Revokes an access token permanently.",
     response: { schema: REVOKED_TOKEN, description: "Revoked." },
     handle({ edge, path }) {
       const id = path.slice(path.lastIndexOf("/") + 1);

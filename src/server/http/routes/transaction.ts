@@ -39,7 +39,7 @@ const US_PER_MS = 1000;
 export const TRANSACT: DataRoute<true> = {
   method: "POST",
   name: "transact",
-  summary: "Writes several keys of agreed buckets, all or none, or reads several at one moment.",
+  summary: "Writes several keys of agreed buckets atomically, or reads a snapshot of several.",
   headers: [
     headerParameter(
       "Idempotency-Key",
