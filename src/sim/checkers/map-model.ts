@@ -217,7 +217,7 @@ export class MapModel extends ModelByKey<KeyModel> implements Model {
   /**
    * Checks the response to a change, which must show the value that it set. There is one exception: a change with an id
    * may have been made before, at an earlier try or by a replica that never responded, and the value may have been
-   * replaced since. A retry "answers with the current value" (docs/idempotency.md).
+   * replaced since. A retry "returns the current value" (docs/idempotency.md).
    */
   private onResponded(
     asked: ClientOperation,
