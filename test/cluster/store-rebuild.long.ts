@@ -13,6 +13,12 @@ import { eachOf, ProcessCluster } from "../process-cluster.js";
 const KEYS = Array.from({ length: 1500 }, (_, index) => `key-${index}`);
 const BUCKET = "b";
 
+/**
+ * The scrubber would find the damage too, and rebuild the store before the command can report it. It takes its first step
+ * after `scrubIntervalMs` divided by the number of leaves: by default after nine seconds, and here after half an hour.
+ */
+const IDLE_SCRUBBER = ["limits: { scrubIntervalMs: 2000000000, treeLeavesMax: 1024 }"];
+
 /** Small and large values lie in different tables. */
 const textOf = (key: string) => `value of ${key}`.padEnd(Number(key.slice(4)) % 3 === 0 ? 1000 : 0, ".");
 
@@ -39,7 +45,7 @@ function flipIds(file: string): void {
 }
 
 test("`murmur repair` rebuilds a store with keys out of order, and then every owner has every row", async () => {
-  const cluster = await ProcessCluster.create({ nodes: 3 });
+  const cluster = await ProcessCluster.create({ nodes: 3, lines: IDLE_SCRUBBER });
   try {
     await cluster.startAll();
     await eachOf(KEYS, 32, async (key) => {
