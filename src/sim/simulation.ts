@@ -132,7 +132,7 @@ class Simulation {
       onFatal: (node, message) => this.onFatal(node, message),
     });
     for (const node of this.cluster.ids.slice(0, shape.nodesWithoutDigests ?? 0))
-      this.cluster.network.lacking.set(node, ["same-state"]);
+      this.cluster.network.lacking.set(node, ["same-state", "same-page", "fast-forward"]);
     this.faults = new Faults(
       this.cluster,
       script.seed,

@@ -10,7 +10,9 @@ import { type OneNode, startOneNode } from "../one-node.js";
 
 let node: OneNode;
 before(async () => {
-  node = await startOneNode("buckets: { short: { ttl: 1h } }");
+  node = await startOneNode(
+    "buckets: { short: { ttl: 1h }, visits: { type: counter }, tags: { type: set }, profiles: { type: map }, chat: { type: row } }",
+  );
 });
 after(() => node.stop());
 
@@ -49,6 +51,20 @@ test("puts, gets and deletes are direct at any level, with a ttl, for a missing 
   CALL_END.subscribe(onEnd);
   await becomeDirect(6, calls).finally(() => CALL_END.unsubscribe(onEnd));
   assert.ok(traced >= 6);
+});
+
+test("cells, and changes of counters, sets and maps, are direct too", async () => {
+  const { db } = node;
+  let count = 0;
+  await becomeDirect(6, async () => {
+    assert.equal((await db.bucket("visits").add("ada", 1)).value, ++count);
+    assert.deepEqual((await db.bucket("tags").addTo("ada", ["a", "b"])).value, ["a", "b"]);
+    assert.ok(!("value" in (await db.bucket("tags").addTo("ada", "a", { return: "minimal" }))));
+    assert.deepEqual((await db.bucket("profiles").editMap("ada", { set: { count } })).value, { count });
+    const { context } = await db.bucket("chat").put("ada", count, { sort: "ä" });
+    const found = await db.bucket("chat").get("ada", { sort: "ä" });
+    assert.deepEqual([found.value, found.context], [count, context]);
+  });
 });
 
 test("a plain get is refused like any other, and the bucket that follows a drop is direct again", async () => {

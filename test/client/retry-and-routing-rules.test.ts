@@ -1,7 +1,7 @@
 /** The decisions of the client, as tables: the choice of a node, retries, waits and circuit breakers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { choose } from "../../src/client/cluster/nodes.js";
+import { choose, leastBusyFirst } from "../../src/client/cluster/nodes.js";
 import { CircuitBreaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
 import { failureOfResponse } from "../../src/client/requests/attempt-failure.js";
 import { backoffMs, backoffMsAfter, retryRuleFor } from "../../src/client/requests/retry.js";
@@ -165,4 +165,15 @@ test("among healthy nodes, the one with the fewest pending calls is chosen", () 
   });
   const all = [named("a", ready, 4000), named("b", ready, 3999), named("c", overdue, 0), named("d", ready, 4000)];
   for (const start of all.keys()) assert.equal(choose([], all, start, [], 0)?.name, "b");
+});
+
+test("a range goes to the preferred replica, unless another one in its datacenter has fewer pending calls", () => {
+  const orderOf = (...pending: number[]) => {
+    const replicas = pending.map((callsPending, index) => ({ index, callsPending, datacenter: index < 3 ? "a" : "b" }));
+    return leastBusyFirst(replicas).map(({ index }) => index);
+  };
+  assert.deepEqual(orderOf(), []);
+  assert.deepEqual(orderOf(0, 0, 0, 0), [0, 1, 2, 3]);
+  assert.deepEqual(orderOf(2, 2, 1, 0), [2, 0, 1, 3]);
+  assert.deepEqual(orderOf(1, 1, 1, 0), [0, 1, 2, 3]);
 });

@@ -28,7 +28,7 @@ export interface CallTraits {
   readonly isBrief?: boolean | undefined;
   /** The kind of page that a `bulk` request reads. */
   readonly page?: PageKind | undefined;
-  /** Whether a `bulk` request joins a queue that its first replica keeps. */
+  /** Whether a `bulk` request is best served by a replica: it reads a row, or joins a queue that the first replica keeps. */
   readonly beginsAtReplica?: boolean | undefined;
   /** Whether a reader of a feed or a watch sends it. */
   readonly isForFeed?: boolean | undefined;

@@ -42,7 +42,7 @@ export interface Shape {
   readonly feeds?: FeedReading;
   /** Set if clients read single elements of sets and maps. */
   readonly cacheBounds?: CacheBounds;
-  /** How many nodes, the first ones, are of a release without conditional reads. */
+  /** How many nodes, the first ones, are of a release without conditional reads, conditional ranges and fast-forwards. */
   readonly nodesWithoutDigests?: number;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */

@@ -193,6 +193,13 @@ export function latticeLaws<State>(lattice: Lattice<State>, arbitraries: Lattice
     fc.property(state, (a) => a === bottom || encode(a)[0] === lattice.tag),
   );
   law(
+    "a state whose first bytes show it alive is never dead",
+    fc.property(state, (a) => {
+      const isPlainlyAlive = a !== bottom && lattice.isPlainlyAlive?.(encode(a)) === true;
+      return !isPlainlyAlive || !lattice.isDead(a, Number.MAX_SAFE_INTEGER);
+    }),
+  );
+  law(
     "a view depends on state and time alone, and dead states show nothing",
     fc.property(state, fc.nat(), (a, nowMs) => {
       assert.deepEqual(lattice.view(a, nowMs), lattice.view(a, nowMs));

@@ -90,7 +90,32 @@ const REQUEST = fc.record({
   event: mostly([""], ["cut", "cut", "heal", "wait", "step"]),
 });
 
-type Request = typeof REQUEST extends fc.Arbitrary<infer Value> ? Value : never;
+type Request = (typeof REQUEST extends fc.Arbitrary<infer Value> ? Value : never) & { readonly json?: string };
+
+/** The bodies of a POST by its bucket, valid ones first. */
+const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
+  visits: ['{"add":2}', '{"add":-1}', '{"add":"x"}'],
+  "rows-of-counters": ['{"add":2}', '{"add":-1}', "{"],
+  tags: ['{"add":["a"]}', '{"remove":["a"]}', '{"add":2}'],
+  profiles: ['{"set":{"a":1}}', '{"counters":{"n":1}}', ""],
+};
+
+/** Requests for cells, and changes of counters, sets and maps. */
+const TYPED_REQUEST = fc
+  .record({
+    request: REQUEST,
+    bucket: fc.constantFrom("row", ...Object.keys(OPERATIONS)),
+    operation: mostly([0, 1], [2]),
+    isMinimal: fc.boolean(),
+  })
+  .map(({ request, bucket, operation, isMinimal }): Request => {
+    const more = bucket.startsWith("row") && request.bodyBytes > 0 ? `sort=c${request.bodyBytes}` : request.more;
+    const json = request.method === "PUT" ? OPERATIONS[bucket]?.[operation] : undefined;
+    if (json === undefined) return { ...request, bucket, more };
+    const type = request.header.includes("Content-Type") ? [] : ["Content-Type", "application/json"];
+    const header = [...request.header, ...type, ...(isMinimal ? ["Prefer", "return=minimal"] : [])];
+    return { ...request, method: "POST", bucket, more, header, json };
+  });
 
 /** Sends the requests one after the other, and returns all that a client or an operator could notice. */
 async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[number], requests: readonly Request[]) {
@@ -103,7 +128,7 @@ async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[num
   const framed = await connectWith(protocol, edge.server.port, headers);
   const contexts = new Map<string, string>();
   const answers = [];
-  for (const { method, bucket, key, level, more, header, hasContext, bodyBytes, event } of requests) {
+  for (const { method, bucket, key, level, more, header, hasContext, bodyBytes, event, json } of requests) {
     if (event === "cut") cluster.network.partition([["n1"], ["n2", "n3"]]);
     if (event === "heal") cluster.network.heal();
     if (event === "wait") cluster.run(6000);
@@ -113,7 +138,8 @@ async function traceOf(protocol: string, [changes, headers]: (typeof SETUPS)[num
     const sent = context === undefined ? header : [...header, "Murmur-Context", context];
     // A keyed request says this by itself.
     const accept = protocol === DIRECT_FRAMES || sent.includes("Accept") ? [] : ["Accept", "application/json"];
-    const body = Buffer.alloc(method === "PUT" || bodyBytes > 100 ? bodyBytes : 0, answers.length);
+    const filler = Buffer.alloc(method === "PUT" || bodyBytes > 100 ? bodyBytes : 0, answers.length);
+    const body = json === undefined ? filler : Buffer.from(json);
     const target = `${path}?${level && `consistency=${level}&`}${more}`;
     const answer = await framed.answerTo(framed.send(method, target, [...accept, ...sent], body));
     if (answer.headers["murmur-context"] !== undefined) contexts.set(path, answer.headers["murmur-context"]);
@@ -161,6 +187,13 @@ test("the same requests get the same answers, and leave the same rows and metric
       `${direct.direct} direct answers in setup ${index}`,
     );
   }
+});
+
+test("the same holds for cells, and for changes of counters, sets and maps", async () => {
+  const requests = fc.sample(TYPED_REQUEST, { numRuns: 300, unbiased: true });
+  const direct = await traceOf(DIRECT_FRAMES, [{}, {}], requests);
+  assert.deepEqual(direct.trace, (await traceOf(REQUEST_FRAMES, [{}, {}], requests)).trace);
+  assert.ok(direct.direct > 10, `${direct.direct} direct answers`);
 });
 
 test("a token that has expired, or that nobody knows, is refused and counted once", async () => {

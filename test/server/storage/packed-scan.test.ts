@@ -65,6 +65,20 @@ for (const format of [1, 3]) {
     assert.deepEqual(outcomeOf(table, 100, 257), ENTRIES.slice(0, 3));
   });
 
+  test(`format ${format}: the digests of a scan are returned only if all its values are short records`, (t) => {
+    const connection = connectReader(storeOf("digests", format));
+    t.after(() => connection.close());
+    const table = new Table(connection);
+    const digestsOf = (...indexes: number[]) =>
+      Buffer.concat(indexes.map((index) => (ENTRIES[index] as StoreEntry).value.subarray(0, 16)));
+    // The values 9 and 10 have 21 and 34 bytes. The one before them is too short, and the one behind them too long.
+    assert.deepEqual(table.scanDigests(keyOf(9), keyOf(11), 100), digestsOf(9, 10));
+    assert.deepEqual(table.scanDigests(keyOf(9), keyOf(ROWS), 2), digestsOf(9, 10));
+    assert.deepEqual(table.scanDigests(keyOf(0), keyOf(11), 2, "descending"), digestsOf(10, 9));
+    assert.equal(table.scanDigests(keyOf(8), keyOf(11), 100), undefined);
+    assert.equal(table.scanDigests(keyOf(9), keyOf(12), 100), undefined);
+  });
+
   test(`format ${format}: a flipped bit has the same effect on both kinds of scans`, () => {
     const file = storeOf("flipped", format);
     const sound = readFileSync(file);

@@ -36,8 +36,8 @@ export const DIRECTED_CLEAR_MUTANTS: readonly DirectedMutant[] = [
       { file: "core/replica/listing/scan.js", find: "[{ sort: NO_BYTES, state: mark.encode() }, ...", replace: "[..." },
       {
         file: "core/replica/listing/scan.js",
-        find: "next: isAtEnd ? undefined : next,",
-        replace: "next: isAtEnd || sent.length === 0 ? undefined : next,",
+        find: "return { isReady, state: undefined, next: end };",
+        replace: "return { isReady, state: undefined, next: undefined };",
       },
     ],
   },

@@ -25,6 +25,7 @@ import {
   traitsOf,
   withItems,
 } from "../../rpc/messages.js";
+import { bytesOfPage } from "../../rpc/own-replies.js";
 import type { CancelRequest, RpcCall } from "../../rpc/rpc.js";
 
 type Item = Uint8Array | Entry | KeyChange | Span | ConditionalRecord;
@@ -52,9 +53,9 @@ function bytesOfItem(item: Item): number {
 
 /** The size of all states in a reply. */
 function stateBytesOf(reply: Reply | undefined): number {
+  if (reply?.kind === "range-reply") return reply.pages.reduce((sum, page) => sum + bytesOfPage(page), 0);
   const isOfRecords = reply?.kind === "read-reply" || reply?.kind === "conditional-read-reply";
-  const responses = isOfRecords ? reply.responses : reply?.kind === "range-reply" ? reply.pages : [];
-  return responses.reduce((sum, { state }) => sum + (state?.length ?? 0), 0);
+  return isOfRecords ? reply.responses.reduce((sum, { state }) => sum + (state?.length ?? 0), 0) : 0;
 }
 
 /** One reply for each item that got a response, in order. */

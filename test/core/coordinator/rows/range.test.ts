@@ -451,3 +451,80 @@ test("a replica does not name unsettled cells to a coordinator of an earlier rel
   page(cluster, "n2", { level: "ALL" });
   assert.deepEqual(named, [false, false]);
 });
+
+/** For each reply of a peer to a range from now on, whether it has a page or says that the peer has the same cells. */
+function repliesIn(cluster: SimCluster): ("page" | "same")[] {
+  const replies: ("page" | "same")[] = [];
+  const depart = cluster.network.depart.bind(cluster.network);
+  cluster.network.depart = (from, to, frames) => {
+    for (const { message } of frames.map((frame) => messageIn({ frame })))
+      if (message.kind === "range-reply") replies.push(message.pages.length === 0 ? "same" : "page");
+    depart(from, to, frames);
+  };
+  return replies;
+}
+
+for (const hasStoredDigests of [true, false]) {
+  const way = hasStoredDigests ? "by its stored digests" : "by reading its records";
+
+  test(`a peer that finds the coordinator's cells ${way} sends no page, unless it is of an earlier release`, () => {
+    const cluster = clusterOf({ nodes: 3 });
+    const sorts = sortsNamed(6);
+    put(cluster, "n1", sorts, { level: "ALL" });
+    if (!hasStoredDigests) for (const id of cluster.ids) cluster.storage(id).scanDigests = () => undefined;
+    const replies = repliesIn(cluster);
+    assert.deepEqual(page(cluster, "n1", { level: "ALL" }), asCells(sorts));
+    assert.deepEqual(page(cluster, "n1", { cellsMax: 2, isReverse: true }), asCells(["s005", "s004"]));
+    assert.deepEqual(replies.splice(0), ["same", "same", "same"]);
+
+    cluster.network.lacking.set("n2", ["same-page"]);
+    assert.deepEqual(page(cluster, "n1", { level: "ALL" }), asCells(sorts));
+    assert.deepEqual(replies.sort(), ["page", "same"]);
+  });
+
+  test(`a peer that compares ${way} shows a newer cell, and one behind the coordinator's last`, () => {
+    for (const [sort, expected] of [
+      ["a", ["a=new", "b=b"]],
+      ["c", ["a=a", "b=b", "c=new"]],
+    ] as const) {
+      const cluster = clusterOf({ nodes: 3, limits: { hintAgeMsMax: 1000 } });
+      put(cluster, "n1", ["a", "b"], { level: "ALL" });
+      cluster.network.partition([["n1"], ["n2", "n3"]]);
+      write(cluster, "n2", sort, putOf("new"));
+      cluster.network.heal();
+      if (!hasStoredDigests) for (const id of cluster.ids) cluster.storage(id).scanDigests = () => undefined;
+      const outcome = pageOf(cluster.range("n1", requestOf({})));
+      assert.deepEqual([cellsOf(outcome), outcome.repaired], [expected, ["n1"]]);
+    }
+  });
+}
+
+test("a peer's page that damage has cut short is not taken for the coordinator's whole row", () => {
+  const cluster = clusterOf({ nodes: 3 });
+  put(cluster, "n1", ["a", "b"], { level: "ALL" });
+  cluster.network.partition([["n1"], ["n2", "n3"]]);
+  put(cluster, "n2", ["c", "d"]);
+  cluster.network.heal();
+  for (const id of ["n2", "n3"]) cluster.disk(id).damage(rowOfCell(cluster, "d"));
+  const first = pageOf(cluster.range("n1", requestOf({ cellsMax: 4 })));
+  assert.deepEqual(cellsOf(first), asCells(["a", "b", "c"]));
+});
+
+test("a coordinator's corrupt value is not returned, although its peers have the same stored digest", () => {
+  const cluster = clusterOf({ nodes: 3 });
+  const sorts = sortsNamed(6);
+  put(cluster, "n1", sorts, { level: "ALL" });
+  cluster.disk("n1").flip(rowOfCell(cluster, "s003"), 200);
+  assert.deepEqual(rangeAll(cluster, "n1", {}), asCells(sorts));
+});
+
+test("a range whose peer is silent is hedged, and the spare compares digests too", () => {
+  const cluster = clusterOf({ nodes: 3 });
+  put(cluster, "n1", ["a", "b"], { level: "ALL" });
+  const asked = pageOf(cluster.range("n1", requestOf({}))).replicas.find(({ role }) => role === "first");
+  cluster.network.cut("n1", asked?.node as string);
+  const replies = repliesIn(cluster);
+  const outcome = pageOf(cluster.range("n1", requestOf({})));
+  assert.deepEqual(cellsOf(outcome), asCells(["a", "b"]));
+  assert.deepEqual([outcome.replicas.at(-1)?.role, replies], ["hedge", ["same"]]);
+});
