@@ -24,6 +24,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "requests a second, YCSB and the tail, beside Cassandra, Redis and etcd where they are installed",
       load: () => import("./other-stores/side-by-side.js"),
     },
+    calls: {
+      purpose: "ranges, queries, counters, sets, maps and the other everyday calls, beside Cassandra",
+      load: () => import("./calls/everyday-calls.js"),
+    },
     size: {
       purpose: "requests, bytes written and memory as the keys grow to a million, beside Cassandra",
       load: () => import("./size/size.js"),

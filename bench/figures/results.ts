@@ -13,6 +13,7 @@ export const PUBLISHED = {
   neighbours: "--rounds 3",
   peers:
     "--stores cassandra --rows read-one/16,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,stall",
+  calls: "--stores cassandra",
   release: "--rounds 2",
   size: "--stores cassandra --from 1000000",
   agreed: "--stores etcd --rows cas-new,put-sustained",

@@ -2,6 +2,7 @@
 
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { counted } from "../../src/cli/output/terminal.js";
+import { CALLS } from "../calls/calls.js";
 import { USUAL } from "../chores/cases.js";
 import { BUSY_CORES, IMPORT } from "../chores/work.js";
 import { FAULTS } from "../limping/cases.js";
@@ -33,6 +34,7 @@ const LOADS: Readonly<Record<string, string>> = {
   "create-10": "transactions that create ten keys",
   "shared-2": "transfers among 2 of 20 keys",
   "shared-10": "transfers among 10 of 20 keys",
+  ...Object.fromEntries(CALLS.map(({ name, text }) => [name, text])),
 };
 /** The words for the setups of the bench `release`, with which the names of its rows begin. */
 const SETUPS: Readonly<Record<string, string>> = { os: "", tokens: ", with tokens", synced: ", with fsync" };
@@ -69,6 +71,10 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
   peers: {
     ...sectionOf("peers", (peers) => `${comparison(CASSANDRA, ratesOf(peers, CASSANDRA))}\n${stallTable(peers)}`),
     headline: ({ peers }) => headlinePeers(peers),
+  },
+  calls: {
+    ...sectionOf("calls", (calls) => comparison(CASSANDRA, ratesOf(calls, CASSANDRA))),
+    headline: ({ calls }) => headlineCalls(calls),
   },
   "mild-faults": sectionOf("mild-faults", tailTable),
   limping: sectionOf("limping", limpingTable),
@@ -222,6 +228,17 @@ function worstLossText(peers: Saved): string {
   const [worst] = losses.sort((one, other) => one.share - other.share);
   if (worst === undefined || worst.name in HEADLINE_LOADS) return "";
   return ` It is behind for ${loadText(worst.name)}, with ${roughly(worst.share)} times Cassandra's throughput.`;
+}
+
+/** The README has the lowest and the highest ratio among the everyday calls. */
+export function headlineCalls(calls: Saved): string {
+  const rates = ratesOf(calls, CASSANDRA).sort((one, other) => one.ratio.median - other.ratio.median);
+  const [lowest, highest] = [rates[0], rates.at(-1)];
+  if (lowest === undefined || highest === undefined) throw new Unfit("calls: no row counts");
+  return (
+    `Among [${rates.length} everyday calls](docs/speed.md#everyday-calls), its throughput ranges from ` +
+    `${roughly(lowest.ratio)} times Cassandra's, for ${lowest.load}, to ${roughly(highest.ratio)} times, for ${highest.load}.\n`
+  );
 }
 
 /** Two digits are as many as repeated runs agree on. */

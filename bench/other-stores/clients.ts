@@ -30,7 +30,7 @@ export interface CassandraDriver {
 interface CassandraClient {
   execute(
     query: string,
-    values?: readonly (string | number)[],
+    values?: readonly unknown[],
     options?: object,
   ): Promise<{ readonly rows: readonly Readonly<Record<string, string>>[] }>;
   batch(statements: readonly object[], options: object): Promise<unknown>;

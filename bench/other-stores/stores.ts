@@ -1,4 +1,5 @@
 /** MurmurDB, and the stores that it is compared with. */
+import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 import type { Build } from "../release/builds.js";
 import type { Keep } from "../shared/closing.js";
 import { benchCluster, NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
@@ -22,11 +23,12 @@ const ABOUT = {
 export interface Setup {
   readonly durability: "group" | "os";
   readonly hasTokens?: boolean;
+  readonly buckets?: ClusterOptions["buckets"];
 }
 
-export async function startMurmur(keep: Keep, build: Build, { durability, hasTokens }: Setup): Promise<Store> {
+export async function startMurmur(keep: Keep, build: Build, { durability, hasTokens, buckets }: Setup): Promise<Store> {
   const tokens = hasTokens ? { bench: ["read:values", "write:values"] } : undefined;
-  const cluster = await benchCluster(keep, { nodes: NODES, durability, tokens }, build);
+  const cluster = await benchCluster(keep, { nodes: NODES, durability, tokens, buckets }, build);
   return {
     about: ABOUT[durability],
     warmUpMs: NODE_WARM_UP_MS,

@@ -18,6 +18,7 @@ const NO_STORE = "none";
 export const COMPARISONS: readonly string[] = [
   "release",
   "peers",
+  "calls",
   "size",
   "agreed",
   "transactions",
