@@ -79,3 +79,15 @@ export function replicaCountsText(replication: unknown): string {
     .map(([datacenter, count]) => `${datacenter}: ${count}`)
     .join(", ");
 }
+
+/**
+ * The dot of a write, or an entry of a version vector, such as `n2@2026-12-25T10:00:07.000312Z`. A dot names only a
+ * store, whose id stands in for a node that is not known.
+ */
+export function dotText(dot: {
+  readonly node?: string | undefined;
+  readonly actor: string;
+  readonly time: string;
+}): string {
+  return `${dot.node ?? dot.actor}@${dot.time}`;
+}

@@ -40,9 +40,19 @@ test("the read repair of docs/concepts.md happens as that page shows it", async 
   );
 });
 
+test("the lesson about the ring prints the rows of the table, and what has moved", async () => {
+  const running = start(["lesson", "ring"]);
+  running.process.stdin?.end();
+  const { code, stdout, stderr } = await running.ended;
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /^ +\d+ {2}n\d, n\d, n\d +<- zoe$/m);
+  assert.match(stdout, /★ n6 stores 32 partitions, and had 0\n/);
+  assert.match(stdout, /^ +\d+ {2}.*n6.* moved from n[1-5] {2}<- zoe/m);
+});
+
 test("without a name the lessons are listed, and a wrong name is corrected", async () => {
   assert.match((await murmur(["lesson"])).stdout, /^quorums +How many must answer\?/);
-  assert.equal(JSON.parse((await murmur(["lesson", "--json"])).stdout).length, 13);
+  assert.equal(JSON.parse((await murmur(["lesson", "--json"])).stdout).length, 14);
   const { code, stderr } = await murmur(["lesson", "quorum"]);
   assert.deepEqual([code, stderr], [2, 'murmur: there is no lesson "quorum"; did you mean quorums?\n']);
 });

@@ -83,7 +83,10 @@ test("get --replicas shows the copies of every type", async () => {
     const { stdout } = await eventually(look, ({ stderr, stdout }) => {
       return stderr.endsWith("all replicas hold the same\n") && !stdout.includes("(nothing)");
     });
-    const rows = stdout.trim().split("\n").slice(1);
+    const [replicas = "", clocks = ""] = stdout.trim().split("\n\n");
+    const clock = /^on n\d, n\d and n\d:\n {2}sibling with dot {2}(n\d@\S+Z) {2}book\n {2}vector clock +\1$/;
+    assert.match(clocks, read.startsWith("carts") ? clock : /^$/);
+    const rows = replicas.split("\n").slice(1);
     const copies = rows.map((row) => /^n\d +same +\d{4}-\S+Z +n\d +(.*)$/.exec(row)?.[1]);
     assert.deepEqual(copies, [value, value, value], stdout);
   }

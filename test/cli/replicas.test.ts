@@ -75,3 +75,83 @@ test("the table has a line for each owner and each sibling, and a sentence says 
   node.instead = (_asked, response) => problem(response, 404, "not-found");
   assert.match((await get()).stderr, /cannot show replicas: name a node of release 0\.2\.0 or later/);
 });
+
+test("siblings have their dots, and each replica has the vector clock of what it has seen", () => {
+  const cluster = new SimCluster({
+    seed: "dots",
+    types: ["siblings"],
+    limits: { syncIntervalMs: 3_000_000, settleMs: 0, hintRowsMax: 0 },
+  });
+  cluster.startAll();
+  const put = (at: string, bucket: string, value: string) => {
+    const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
+    const request = { bucket, key: utf8("ada"), timeoutMs: 200, op, context: EMPTY_CONTEXT, level: "QUORUM" } as const;
+    assert.ok(cluster.write(at, request).ok);
+    cluster.run(100);
+  };
+  const look = (bucket: string) => {
+    let copies: readonly ReplicaCopy[] = [];
+    cluster.member("n1").replicas({ bucket, key: utf8("ada"), timeoutMs: 200 }, (found) => {
+      copies = found;
+    });
+    cluster.run(250);
+    return copies.toSorted((one, other) => one.node.localeCompare(other.node));
+  };
+  put("n1", "b", "a register");
+  for (const bucket of ["siblings", "b"]) assert.ok(look(bucket).every((copy) => copy.vectorClock === undefined));
+
+  put("n1", "siblings", "book");
+  cluster.network.partition([["n1", "n2"], ["n3"]]);
+  put("n2", "siblings", "pen");
+  cluster.network.heal();
+  const lines = look("siblings").map(({ node, contents, dots = [], vectorClock }) => {
+    const siblings = contents.map(({ value }, index) => `${textOf(value)} by ${dots[index]?.node}`);
+    const entries = (stamps: typeof dots) => stamps.map(({ node, stamp }) => `${node} ${stamp.timeUs}`).sort();
+    assert.deepEqual(entries(vectorClock?.vector ?? []), entries(dots));
+    return `${node}: ${siblings.join(", ")}`;
+  });
+  assert.deepEqual(lines, ["n1: book by n1, pen by n2", "n2: book by n1, pen by n2", "n3: book by n1"]);
+});
+
+test("replicas with the same siblings share a table of dots, which an earlier release cannot give", async (context) => {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  const book = { time: "2026-12-25T10:00:00.000001Z", actor: "00000000000000ab", node: "n2" };
+  const pen = { time: "2026-12-25T10:00:00.000002Z", actor: "00000000000000cd" };
+  const value = (text: string, dot: object) => ({ contentType: "text/plain", value: btoa(text), dot });
+  const both = {
+    state: "same",
+    values: [value("book", book), value("pen\x1b", pen)],
+    written: pen,
+    vectorClock: { vector: [book, pen], dots: [] },
+  };
+  const replicas = [
+    { node: "n1", ...both },
+    { node: "n2", state: "behind", values: [], written: pen, vectorClock: { vector: [book], dots: [pen] } },
+    { node: "n3", ...both },
+    { node: "n4", state: "behind", values: [] },
+    { node: "n5", state: "down", values: [] },
+  ];
+  const get = () => murmur(["get", "carts", "ada", "--replicas", "--node", node.url]);
+  node.instead = (_asked, response) => reply(response, 200, { type: "siblings", replicas });
+  const { stdout, stderr } = await get();
+  const [ofReplicas, ...ofClocks] = stdout.split("\n\n");
+  assert.deepEqual(ofClocks.join("\n").split("\n"), [
+    "on n1 and n3:",
+    "  sibling with dot  n2@2026-12-25T10:00:00.000001Z                book",
+    '  sibling with dot  00000000000000cd@2026-12-25T10:00:00.000002Z  "pen\\u001b"',
+    "  vector clock      00000000000000cd@2026-12-25T10:00:00.000002Z",
+    "                    n2@2026-12-25T10:00:00.000001Z",
+    "on n2:",
+    "  vector clock  n2@2026-12-25T10:00:00.000001Z",
+    "                00000000000000cd@2026-12-25T10:00:00.000002Z  (this write alone)",
+    "",
+  ]);
+  assert.match(stderr, /^the siblings are concurrent: .*\ncarts\/ada: n2, n4 are behind/);
+
+  const former = replicas.map((replica) => ({ ...replica, vectorClock: undefined }));
+  node.instead = (_asked, response) => reply(response, 200, { type: "siblings", replicas: former });
+  const earlier = await get();
+  assert.equal(earlier.stdout, `${ofReplicas}\n`);
+  assert.match(earlier.stderr, /cannot show dots and vector clocks: name a node of release 0\.10\.0 or later/);
+});

@@ -2,10 +2,14 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
+import type { OwnersStatus } from "../../src/api/reports/reports.js";
 import type { Overview } from "../../src/api/reports/survey-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
+import { computeLayout, isRefusal, partitionOf, replicasIn } from "../../src/core/ring/layout.js";
 import { commandName } from "../../src/server/http/web-files.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
+import { tokenOf } from "../../src/util/hash.js";
+import { list } from "../../src/util/words.js";
 import { Deadline, eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
@@ -314,22 +318,35 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await go("keys", "carts");
     await sees(/eve(\["tea","(lemon|milk)"\]){2}/);
     await go("keys", "carts", "ada");
-    await sees("Two values, and both may be right.");
+    await sees("Two siblings, and both may be right.");
     const { siblings } = await carts.get("ada", { written: true });
     for (const [index, { written }] of siblings.entries()) {
       const text = await page.locator(".sibling").nth(index).innerText();
-      assert.match(text, new RegExp(`ago through ${written?.node}\\n.* ${written?.time.slice(11, 23)} UTC`));
+      assert.ok(text.includes(`ago through ${written?.node}\ndot ${written?.node}@${written?.time}`), text);
       assert.equal(text.includes("newest"), text.includes("milk"));
     }
+    const latest = new Map(siblings.map(({ written }) => [written?.node, `${written?.node}@${written?.time}`]));
+    const entries = await page.getByRole("region", { name: "Vector clock" }).locator("li code").allInnerTexts();
+    assert.deepEqual(entries.sort(), [...latest.values()].sort());
+    assert.equal(await page.locator(".held-dot").count(), 6);
     await look("siblings");
     await page.getByRole("listitem").filter({ hasText: "milk" }).getByRole("button").click();
     await page.getByRole("button", { name: "Edit" }).waitFor();
     assert.deepEqual((await carts.get("ada")).values, [["tea", "milk"]]);
-    // A node of an earlier release shows the siblings without their times.
+    // A node of an earlier release shows the siblings without their dots, and has no vector clock to show.
+    await page.route(
+      "**/v1/replicas64/**",
+      async (route) => {
+        const withoutClocks = (name: string, value: unknown) => (/^(dot|vectorClock)$/.test(name) ? undefined : value);
+        await route.fulfill({ json: JSON.parse(await (await route.fetch()).text(), withoutClocks) });
+      },
+      { times: 1 },
+    );
     await page.route(/written=true/, (route) => route.fulfill({ status: 400, json: {} }), { times: 1 });
     await go("keys", "carts", "eve");
-    await sees("Two values, and both may be right.");
-    assert.equal(await page.locator(".sibling time").count(), 0);
+    await sees("Two siblings, and both may be right.");
+    assert.equal(await page.locator(".sibling time, .held-dot").count(), 0);
+    await sees("does not report vector clocks");
     assertQuiet(status(400));
     await press("Write a value");
     await page.locator("textarea").fill('["tea", "lemon", "milk"');
@@ -375,7 +392,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     for (const [key, ttls] of Object.entries({ mia: ["1h", "3h", "2h"], ben: ["1h", "none", "2h"] })) {
       for (const [index, ttl] of ttls.entries()) await carts.put(key, [index], { ttl, consistency: "ALL" });
       await go("keys", "carts", key);
-      await sees(/3 values.*expires in 60 min/s);
+      await sees(/3 siblings.*expires in 60 min/s);
       await save(scene, "Write a value", "[0, 1, 2]");
       await sees(key === "mia" ? /json, \d+ \w+, expires in 3 h/ : /json, \d+ \w+(?![\w,])/);
       assert.equal((await carts.get(key, { consistency: "ALL" })).expiresAt === undefined, key === "ben");
@@ -464,6 +481,73 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet(status(404));
   },
 
+  async "the ring shows the token, the partition and the replicas of a typed key"(scene) {
+    const { page, ask, go, sees, press, look, assertQuiet } = scene;
+    await go("ring");
+    await sees("The ring has 64 partitions, each with N = 3 replicas.");
+    const key = `../${MARKUP}`;
+    await page.getByLabel("Bucket and key").fill(`users/${key}`);
+    await press("Look up");
+    const found = await ask("GET", `/v1/owners64/users/${Buffer.from(key).toString("base64url")}`);
+    const { token, partition, owners } = (await found.json()) as OwnersStatus;
+    await sees(`The key ${key} hashes to the token ${token}, which lies in partition ${partition} of 64.`);
+    const marked = await page.locator(".ring-rows [aria-current] li").allInnerTexts();
+    assert.deepEqual(
+      marked,
+      owners.map(({ node }) => node),
+    );
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await go("keys", "users", "mia");
+    await page.getByRole("link", { name: "where the key is on the ring" }).click();
+    await sees("The key mia hashes");
+    await look("ring-3");
+    await go("ring", "no such bucket", "key");
+    await sees(/The key cannot be located.*The ring has 64 partitions/s);
+    assertQuiet(status(400, 404));
+  },
+
+  async "the ring of a larger cluster follows its table, and marks the replica that is down"(scene) {
+    const { page, go, sees, look, assertQuiet } = scene;
+    const token = tokenOf(Buffer.from("ada"));
+    for (const [count, partitions] of [
+      [5, 1024],
+      [25, 1024],
+      [100, 4096],
+    ] as const) {
+      const ids = Array.from({ length: count }, (_, index) => `n${index + 1}`);
+      const members = ids.map((id) => ({ id, rack: id, datacenter: "dc1", capacity: 1 }));
+      const layout = computeLayout(undefined, { partitions, members, placements: [{ replication: 3 }] });
+      assert.ok(!isRefusal(layout));
+      const partition = partitionOf(partitions, token);
+      const replicas = replicasIn(layout, 0, partition);
+      const joining = ids.find((id) => !replicas.includes(id));
+      const placements = [{ replication: 3, owners: layout.owners[0] }];
+      const alsoWritten = count === 100 ? [{ owners: layout.owners[0]?.map(() => [joining]) }] : undefined;
+      await page.route("**/v1/ring", (route) => route.fulfill({ json: { partitions, placements, alsoWritten } }));
+      await page.route("**/v1/owners64/**", (route) => route.fulfill({ json: { token: String(token), partition } }));
+      await go("ring", "users", "ada");
+      await changeOverview(scene, (overview) => {
+        const first = overview.cluster.nodes[0] as Overview["cluster"]["nodes"][number];
+        const nodes = ids.map((node) => ({
+          ...first,
+          node,
+          state: node === replicas[1] ? ("down" as const) : first.state,
+        }));
+        return { ...overview, cluster: { ...overview.cluster, nodes } };
+      });
+      await sees(`Its N = 3 replicas are ${list(replicas)}. ${replicas[1]} is down.`);
+      if (alsoWritten !== undefined) await sees(`writes of this key also go to ${joining}.`);
+      const counts = [".track", ".hit", ".hit.away"].map((marks) => page.locator(marks).count());
+      assert.deepEqual(await Promise.all(counts), [count, 3, 1]);
+      await look(`ring-${count}`);
+      await page.unrouteAll();
+    }
+    await go();
+    await page.reload();
+    await sees("All is well.");
+    assertQuiet();
+  },
+
   async "a node that is down is named, with the command that helps"(scene) {
     const { page, cluster, db, go, sees, look, assertQuiet } = scene;
     await go();
@@ -477,6 +561,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await look("key-one-down");
     await page.getByLabel("ALL", { exact: true }).check();
     await sees("The read has failed");
+    await go("ring", "users", "eve");
+    await sees(/replicas are .*\. n3 is down\./);
     await cluster.start("n3");
     await go();
     await sees("All is well.");

@@ -1,8 +1,10 @@
 /**
- * `npm run picture` takes the manual's picture of the dashboard again, in light and dark. It needs Chromium, and two
+ * `npm run picture` takes the manual's pictures of the dashboard again, in light and dark. It needs Chromium, and two
  * minutes: five real nodes get requests, and one of them is killed on the way.
  */
 import { fileURLToPath } from "node:url";
+import type { Page } from "playwright-core";
+import type { OwnersStatus } from "../../src/api/reports/reports.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { openTab, startBrowser } from "./browser.js";
@@ -17,7 +19,11 @@ const VIEWPORT = { width: 1200, height: 720 };
 const browser = await startBrowser();
 const startedMs = performance.now();
 const sinceStartMs = () => performance.now() - startedMs;
-const cluster = await startCluster({ nodes: 5, partitions: 1024, buckets: { visits: { type: "counter" } } });
+const cluster = await startCluster({
+  nodes: 5,
+  partitions: 1024,
+  buckets: { visits: { type: "counter" }, carts: { type: "siblings" } },
+});
 
 const db = new MurmurClient({ nodes: cluster.urls });
 const traffic = setInterval(() => send(sinceStartMs() / 1000), TICK_MS);
@@ -27,18 +33,48 @@ try {
   setTimeout(() => void cluster.kill("n2"), KILL_MS - sinceStartMs());
   await new Promise((done) => setTimeout(done, END_MS - sinceStartMs()));
   await tab.page.getByRole("heading", { name: "n2 is down" }).waitFor();
-  for (const colorScheme of ["light", "dark"] as const) {
-    await tab.page.emulateMedia({ colorScheme });
-    await tab.page.screenshot({
-      path: fileURLToPath(new URL(`../../../docs/dashboard-${colorScheme}.png`, import.meta.url)),
-    });
-  }
+  await save(tab.page, "dashboard");
+  clearInterval(traffic);
+
+  await cluster.start("n2");
+  await writeSiblings();
+  await tab.page.setViewportSize({ ...VIEWPORT, height: 920 });
+  await tab.page.goto(`${cluster.urls[0]}/#/keys/carts/ada`);
+  await tab.page.locator(".vector-clock").waitFor();
+  await tab.page.getByRole("link", { name: "All is well." }).waitFor();
+  await save(tab.page, "dashboard-siblings");
+
+  await cluster.kill("n3");
+  await tab.page.setViewportSize({ ...VIEWPORT, height: 840 });
+  await tab.page.goto(`${cluster.urls[0]}/#/ring/users/ada`);
+  await tab.page.getByRole("figure").getByText("n3 is down.").waitFor();
+  await tab.page.getByRole("link", { name: "n3 is down. Every key still answers." }).waitFor();
+  await save(tab.page, "dashboard-ring");
   tab.assertQuiet();
 } finally {
   clearInterval(traffic);
   await db.close();
   await browser.close();
   await cluster.stop();
+}
+
+async function save(page: Page, name: string): Promise<void> {
+  for (const colorScheme of ["light", "dark"] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.screenshot({
+      path: fileURLToPath(new URL(`../../../docs/${name}-${colorScheme}.png`, import.meta.url)),
+    });
+  }
+}
+
+/** Writes a cart through two of its replicas, without a context. */
+async function writeSiblings(): Promise<void> {
+  const { owners } = (await (await fetch(`${cluster.urls[0]}/v1/owners/carts/ada`)).json()) as OwnersStatus;
+  for (const [index, item] of ["lemon", "milk"].entries()) {
+    const { url } = cluster.node(owners[index]?.node as string);
+    const options = { method: "PUT", headers: { "content-type": "application/json" }, body: `["tea","${item}"]` };
+    await fetch(`${url}/v1/buckets/carts/keys/ada?w=ALL`, options);
+  }
 }
 
 /** Traffic that swells and ebbs, as that of people does. */

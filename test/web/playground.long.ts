@@ -6,8 +6,10 @@ import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { after, before, describe, test } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
+import type { OwnersStatus } from "../../src/api/reports/reports.js";
 import { LESSONS } from "../../src/cli/lessons/course/all.js";
 import type { Scene } from "../../src/cli/playground/api.js";
+import { list } from "../../src/util/words.js";
 import { type Running, start } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
@@ -22,6 +24,7 @@ const ANSWERS: Readonly<Record<string, readonly RegExp[]>> = {
   cart: [/neither/, /^both/, /^one/],
   hedging: [/^200 ms/, /a little more/, /slowest few/],
   repair: [/^two/, /^Oslo/, /^Oslo/],
+  ring: [/a table names/, /a sixth/, /^one of its/],
   clocks: [/^3$/, /lists it/, /^4$/],
   once: [/^1$/, /^2$/, /^3$/],
   doubt: [/is up$/, /is down/, /nothing but time/, /depends/],
@@ -140,13 +143,32 @@ describe("the playground", { skip }, () => {
     await send("Write", "ALL", /You have written/);
     await seen(section("One request"), /^3 of 3 after/);
     await send("Read", "ONE", /You have read \d+\.$/);
-    await seen(section("One request"), "3 + 1 is more than 3");
+    await seen(section("One request"), /N = 3 replicas.*W = 3.*R = 1.*R \+ W > N: 1 \+ 3 is more than 3/s);
     await disturb("Slow n3", "Speed up n3");
     await seen(rowOf("n3"), "slow");
     await send("Write", "ALL", /You have written/);
     await seen(page.locator(".way li", { hasText: "n3" }), /^\d{3} ms$/);
     await button("Speed up n3").click();
     await button("Slow n3").waitFor();
+  });
+
+  test("the ring shows where a typed key lies, and which of its replicas are away", async () => {
+    const key = "../<b>é</b> ?#";
+    const path = `/v1/owners64/murmur-playground/${Buffer.from(key).toString("base64url")}`;
+    const { token, partition, owners } = (await (await fetch(cluster.url("n1") + path)).json()) as OwnersStatus;
+    const ring = section("The ring");
+    await ring.getByLabel("Key").fill(key);
+    await seen(ring, `The key ${key} hashes to the token ${token}, which lies in partition ${partition} of`);
+    await seen(ring, `Its N = 3 replicas are ${list(owners.map(({ node }) => node))}.`);
+    await disturb("Cut off n2", "Connect n2");
+    await seen(ring, "n2 is cut off.");
+    assert.deepEqual([await ring.locator(".hit").count(), await ring.locator(".hit.away").count()], [3, 1]);
+    await tab.look("playground-ring");
+    await button("Connect n2").click();
+    await ring.getByLabel("Key").fill("");
+    await seen(ring, /^The ring has \d+ partitions, each with N = 3 replicas/);
+    await ring.getByLabel("Key").fill("note");
+    tab.assertQuiet();
   });
 
   test("a node that is cut off responds with a stale value", async () => {
@@ -229,6 +251,7 @@ describe("the playground", { skip }, () => {
       for (const [index, answer] of (ANSWERS[name] ?? assert.fail("it has no answers here")).entries()) {
         await page.getByRole("radio", { name: answer }).check();
         if (index === 1 && name === "repair") await tab.look(`lesson-${name}`);
+        if (index === 2 && name === "ring") await tab.look(`lesson-${name}`);
         await page.locator(".steps .next > div > button").click();
         const found = page.locator(".found").nth(index);
         const outcome = await found.or(page.locator(".failure:not(:empty)")).innerText();
@@ -236,7 +259,7 @@ describe("the playground", { skip }, () => {
         assert.match(outcome, /and so it was|a busy node does not hedge/);
       }
       await page.locator(".steps .value").waitFor();
-      if (["quorums", "cart", "hedging", "transactions"].includes(name)) await tab.look(`lesson-${name}-end`);
+      if (["quorums", "cart", "hedging", "ring", "transactions"].includes(name)) await tab.look(`lesson-${name}-end`);
       assert.deepEqual(await lessonStates(), ["up", "up", "up", "up", "up"]);
       tab.assertQuiet();
     });

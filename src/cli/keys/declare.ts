@@ -60,9 +60,10 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     .addOption(SESSION_FILE())
     .addOption(TRACE())
     .addOption(
-      new Option("--replicas", "show what each replica holds, with timestamp and writer, and repair nothing").conflicts(
-        ["consistency", "hedge", ...passedNames(PASSED_OPTIONS.read), "sessionFile", "trace", "written"],
-      ),
+      new Option(
+        "--replicas",
+        "show what each replica holds, with timestamp, writer and the vector clock of siblings, and repair nothing",
+      ).conflicts(["consistency", "hedge", ...passedNames(PASSED_OPTIONS.read), "sessionFile", "trace", "written"]),
     );
   withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
     const key = textOfWord(keys[0]);

@@ -1,6 +1,7 @@
 /**
  * `murmur get --replicas`: what each replica of a key holds, with the timestamp and the writer of its last write. It
- * repairs nothing, so it shows replicas that differ for as long as they do.
+ * repairs nothing, so it shows replicas that differ for as long as they do. Siblings also get their dots and their
+ * vector clock.
  */
 import type { ReplicasReport } from "../../api/reports/reports.js";
 import { successOf } from "../connection/cluster.js";
@@ -9,6 +10,7 @@ import { paint, print, printJson, say, shown, table } from "../output/terminal.j
 import { withLastCut } from "../output/width.js";
 import { openForKey, type ReadOptions } from "./get-put.js";
 import { contentLine, writerOf } from "./siblings.js";
+import { printVectorClocks } from "./vector-clocks.js";
 
 type Replica = ReplicasReport["replicas"][number];
 
@@ -39,6 +41,7 @@ export async function getReplicas(bucket: string, key: string, options: ReadOpti
   else {
     const [, ...rows] = withLastCut([HEAD, ...replicas.flatMap(rowsOf)]);
     print(table([HEAD.map((word) => paint("dim", word)), ...rows]));
+    if (report.type === "siblings") printVectorClocks(replicas, response.url);
     say(`${name}: ${verdictOf(replicas)}`);
   }
   if (!replicas.every(isKnown)) return EXIT.levelNotMet;

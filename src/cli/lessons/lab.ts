@@ -55,6 +55,8 @@ export class Lab {
   private readonly agent = new Agent({ keepAlive: true });
   private readonly uses = new Map<string, number>();
   private readonly slowed = new Set<string>();
+  /** The nodes that a lesson has added to the five. */
+  private added: string[] = [];
   private cuts: (readonly [string, string])[] = [];
 
   private constructor(private readonly cluster: TestCluster) {
@@ -211,6 +213,13 @@ export class Lab {
     throw new Error(`the lesson has waited in vain until ${goal}; is this machine very busy?`);
   }
 
+  /** Adds a node, and returns its id when it has its share of the data. */
+  async addNode(): Promise<string> {
+    const { id } = await this.cluster.add();
+    this.added.push(id);
+    return id;
+  }
+
   kill(id: string): Promise<void> {
     return this.cluster.kill(id);
   }
@@ -240,12 +249,14 @@ export class Lab {
     }
   }
 
-  /** Ends all faults, starts killed nodes, and waits until all see each other. */
+  /** Ends all faults, starts killed nodes, removes added ones, and waits until all see each other. */
   async heal(): Promise<void> {
     this.cuts = [];
     this.slowed.clear();
     await this.cluster.heal();
     await this.cluster.start();
+    if (this.added.length > 0) await this.cluster.remove(this.added);
+    this.added = [];
   }
 }
 

@@ -67,7 +67,20 @@ export interface ForkPicture {
   readonly joined?: string;
 }
 
-export type Picture = TracePicture | FreshPicture | TailPicture | ForkPicture;
+/** The replicas of each partition, in preference order. */
+export type ReplicaTable = readonly (readonly string[])[];
+
+/** The ring of one bucket. */
+export interface RingPicture {
+  readonly kind: "ring";
+  readonly table: ReplicaTable;
+  /** The table before a change of the layout, if the picture is about what has moved. */
+  readonly before?: ReplicaTable | undefined;
+  /** A key and its position. The token is a signed integer of 64 bits. */
+  readonly key?: { readonly name: string; readonly token: string; readonly partition: number } | undefined;
+}
+
+export type Picture = TracePicture | FreshPicture | TailPicture | ForkPicture | RingPicture;
 
 /** What a node has or says. `full`: it is there. `hollow`: it is not. `lit`: this node stands out. */
 export interface Mark {

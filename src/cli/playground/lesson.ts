@@ -10,12 +10,13 @@ import { LESSONS } from "../lessons/course/all.js";
 import { quantile } from "../lessons/experiments.js";
 import { Lab } from "../lessons/lab.js";
 import { type Lesson, LessonRun } from "../lessons/lesson.js";
-import type { Picture, Seen, StepShown } from "../lessons/shown.js";
+import type { Picture, RingPicture, Seen, StepShown } from "../lessons/shown.js";
 import { drawTrace, serverTimingLines } from "../output/request-trace.js";
 import { asTyped, commandLine, paint, print, printJson, say, table } from "../output/terminal.js";
 import { wrapped } from "../output/width.js";
 
 const FILLS = { full: "●", hollow: "○", lit: "★" };
+const RING_ROWS = 5;
 
 export async function lesson(name: string | undefined, { json }: { readonly json?: boolean }): Promise<ExitCode> {
   if (name === undefined) return listLessons(json);
@@ -122,10 +123,26 @@ function draw(picture: Picture): void {
     print(table([["  hedging", "p50", "p90", "p99"], row("off"), row("on")], [1, 2, 3]));
     if (picture.unmade > 0)
       print(`  The time ran out before the last ${picture.unmade} reads, so this run tells little.`);
-  } else {
+  } else if (picture.kind === "ring") drawRing(picture);
+  else {
     const joined = picture.joined === undefined ? "" : `  ->  [${picture.joined}]`;
     print(`  [${picture.from}]  ->  ${picture.values.map((value) => `[${value}]`).join(" and ")}${joined}`);
   }
+}
+
+/** A terminal gets the rows of the table around the key, or else the first rows. */
+function drawRing({ table: replicas, before, key }: RingPicture): void {
+  const first = Math.max(0, (key?.partition ?? 0) - 2);
+  const rows = replicas.slice(first, first + RING_ROWS).map((nodes, index) => {
+    const partition = first + index;
+    const former = before?.[partition]?.filter((node) => !nodes.includes(node)) ?? [];
+    const notes = [
+      former.length > 0 && `moved from ${former.join(", ")}`,
+      partition === key?.partition && `<- ${key.name}`,
+    ];
+    return [`  ${partition}`, nodes.join(", "), notes.filter(Boolean).join("  ")];
+  });
+  print(table([["  partition", "replicas", ""], ...rows], [0]));
 }
 
 function prose(text: string): string {

@@ -5,7 +5,8 @@ import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Slowness } from "../../testing/fault-transport.js";
 import { EXPIRING, measureFreshness, raceHedging, type Target, TTL_MS } from "../lessons/experiments.js";
 import { isDone, type NodeResponse, pathOf, problemOf, type Send, tracePictureOf } from "../lessons/requests.js";
-import type { FreshPicture, Level, TailPicture, TracePicture } from "../lessons/shown.js";
+import { ringPictureOf } from "../lessons/ring-picture.js";
+import type { FreshPicture, Level, RingPicture, TailPicture, TracePicture } from "../lessons/shown.js";
 import type { Outcome, PlayScene } from "./api.js";
 import { Refusal } from "./refusal.js";
 import type { Stage } from "./stage.js";
@@ -69,6 +70,19 @@ export class Play {
     const read = isAbsent ? "that the key has no value" : `\`${response.body}\``;
     const words = `You have read ${read}${isWrong ? `. That is stale: you had written \`${newest}\`` : ""}.`;
     return { words, isWrong, picture };
+  }
+
+  /** The ring of the playground's bucket, with the position of a key unless that is empty. It reads no value. */
+  async ring(key: string): Promise<RingPicture> {
+    const { running } = this.stage;
+    const node = running.find(({ state }) => state === "up") ?? running[0];
+    if (node === undefined) throw new Refusal(409, "no node runs: heal one first");
+    const getJson = async <Body>(path: string) => {
+      const response = await this.send<Body>(node.url, { method: "GET", path });
+      if (response.status !== 200) throw new Refusal(409, problemOf(response).detail);
+      return response.body;
+    };
+    return ringPictureOf(getJson, BUCKET, key === "" ? undefined : key);
   }
 
   measure(): Promise<FreshPicture> {

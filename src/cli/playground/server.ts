@@ -88,6 +88,7 @@ function appOf(config: ClusterConfig, stage: Stage, play: Play, classroom: Class
   post("heal", NOTHING, () => stage.healAll());
   post("write", REQUEST, ({ node, level }) => play.write(node, level));
   post("read", REQUEST, ({ node, level }) => play.read(node, level));
+  post("ring", z.strictObject({ key: z.string() }), ({ key }) => play.ring(key));
   post("measure", NOTHING, () => play.measure());
   post("race", NOTHING, () => play.race());
   post("lesson/look", NOTHING, () => classroom.look());

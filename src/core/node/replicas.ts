@@ -18,6 +18,12 @@ export type ReplicasRequest = Pick<ReadRequest, "bucket" | "key" | "sort" | "tim
 /** Why the copy of a replica is not known. `silent`: no response within the deadline. */
 type Unknown = "down" | "silent" | "refused" | "damaged";
 
+/** A stamp, and the node that has made it, if that node still has the same store. */
+interface NamedStamp {
+  readonly stamp: Stamp;
+  readonly node: NodeId | undefined;
+}
+
 export interface ReplicaCopy {
   readonly node: NodeId;
   /** `same`: it has all that the replicas which responded have together. `behind`: it lacks a part of that. */
@@ -29,8 +35,12 @@ export interface ReplicaCopy {
    * expired.
    */
   readonly contents: readonly Content[];
-  /** The replica's last write, and the node that has stamped it, if that node still has the same store. */
-  readonly written: { readonly stamp: Stamp; readonly node: NodeId | undefined } | undefined;
+  /** The replica's last write. */
+  readonly written: NamedStamp | undefined;
+  /** For a record of siblings: the dot of each of `contents`, in the same order. */
+  readonly dots?: readonly NamedStamp[];
+  /** For a record of siblings: the context that a read of this replica alone would return. */
+  readonly vectorClock?: { readonly vector: readonly NamedStamp[]; readonly dots: readonly NamedStamp[] };
 }
 
 /** Asks all replicas that are up. `done` comes once, with the replicas in the order of the ring. */
@@ -43,6 +53,7 @@ export function readReplicas(
   const { storageKey, replicas } = locate(deps, request);
   const lattice = deps.latticeOf(request.bucket);
   const responses = new Map<NodeId, RecordResponse | Unknown>();
+  const named = (stamp: Stamp): NamedStamp => ({ stamp, node: nodeOf(stamp.actor) });
   const finish = () => {
     const states = replicas.map(({ node }) => stateIn(lattice, responses.get(node)));
     const merged = states.reduce((a, b) => lattice.merge(a, b), lattice.bottom);
@@ -51,12 +62,18 @@ export function readReplicas(
       if (typeof response === "string")
         return { node, state: response, rebuilding: false, contents: [], written: undefined };
       const stamp = lattice.lastStamp(state);
+      const { contents, context, dots } = lattice.view(state, deps.hybridClock.nowMs());
+      const hasVectorClock = dots !== undefined && stamp !== undefined;
       return {
         node,
         state: isEqual(lattice, state, merged) ? "same" : "behind",
         rebuilding: !response.isReady,
-        contents: lattice.view(state, deps.hybridClock.nowMs()).contents,
-        written: stamp === undefined ? undefined : { stamp, node: nodeOf(stamp.actor) },
+        contents,
+        written: stamp && named(stamp),
+        ...(hasVectorClock && {
+          dots: dots.map(named),
+          vectorClock: { vector: context.vector.map(named), dots: context.dots.map(named) },
+        }),
       };
     };
     done(replicas.map(({ node }, index) => copyOf(node, states[index])));

@@ -8,7 +8,7 @@ import type { ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
-import { duration } from "../parts/words.js";
+import { dotText, duration } from "../parts/words.js";
 import { Refusal } from "./api.js";
 import { makeChange, type Outcome, type Shown, type ValueChange } from "./key-change.js";
 import { ago, Failure } from "./texts.js";
@@ -110,7 +110,7 @@ export function KeyValue(props: KeyValueProps): VNode {
   const note = contents.length === 1 && first && `${first.contentType}, ${sizeOf(first)}${expiry ?? ""}`;
   return h(
     Section,
-    { title: contents.length > 1 ? "Values" : "Value", note, actions },
+    { title: contents.length > 1 ? "Siblings" : "Value", note, actions },
     html`<div class="stack" ref=${body} tabindex="-1">
       ${timesOutdated > 0 && html`<p class="wrong" role="alert" key=${timesOutdated}>${first === undefined ? GONE : OUTDATED}</p>`}
       ${isOutlived && first && html`<p class="wrong" role="alert">${OUTLIVED}</p>`}
@@ -123,12 +123,13 @@ export function KeyValue(props: KeyValueProps): VNode {
   );
 }
 
-/** Siblings are often written within the same second, so their ages alone would not tell them apart. */
-function writtenLines({ time, timeUs, node }: StampReport, siblings: readonly ValueResponse[], nowMs: number): VNode {
+/** The stamp of a sibling's write is its dot. It also tells siblings apart that were written within the same second. */
+function writtenLines(dot: StampReport, siblings: readonly ValueResponse[], nowMs: number): VNode {
+  const { time, timeUs, node } = dot;
   const isNewest = siblings.every(({ written }) => (written?.timeUs ?? 0) <= timeUs);
   return html`<p class="quiet small">
     ${isNewest && html`<b>newest, </b>`}written ${ago(time, nowMs)}${node && ` through ${node}`}<br />
-    ${time.replace("T", " ").replace(/\d{3}Z$/, " UTC")}
+    dot <code>${dotText(dot)}</code>
   </p>`;
 }
 

@@ -7,16 +7,17 @@ import type { Overview } from "#built/api/reports/survey-reports.js";
 import type { EnvelopeResponse } from "#built/api/responses.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice, Command } from "../parts/controls.js";
-import { Section } from "../parts/shell.js";
+import { linkTo, Section } from "../parts/shell.js";
 import { callsOf, needOf, type TimedCall } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
-import { counted, list, shellWord } from "../parts/words.js";
+import { counted, dotText, list, shellWord } from "../parts/words.js";
 import { ask, type Loaded, queryOf, refusalInResponse, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";
 import { KeyValue } from "./key-value.js";
 import { ago, Failure, type KeyName, whenLoaded } from "./texts.js";
 import { key64Of, Value } from "./values.js";
+import { VectorClock } from "./vector-clock.js";
 
 type Replica = ReplicasReport["replicas"][number];
 
@@ -83,13 +84,16 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
         ${
           stored === undefined
             ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
-            : h(KeyValue, { name, settings, stored, level: inspection.value.level, nowMs: at, onChanged })
+            : html`<div class="stack">
+                ${h(KeyValue, { name, settings, stored, level: inspection.value.level, nowMs: at, onChanged })}
+                ${keepsSiblings && h(VectorClock, { replicas: owners, siblings: stored.contents })}
+              </div>`
         }
         ${h(
           Section,
           {
             title: "Replicas",
-            note: "what each one holds",
+            note: html`what each one holds, and <a href=${linkTo("ring", name.bucket, name.key)}>where the key is on the ring</a>`,
             actions: isBehind && html`<button type="button" onClick=${repair}>Repair</button>`,
           },
           whenLoaded(replicas, (all) => html`<ul class="holders">${all.map((replica) => holderOf(replica, at))}</ul>`),
@@ -137,8 +141,12 @@ function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): C
   const values = stored?.contents.length;
   if (values === undefined) return say("This key does not answer at this consistency level.", "");
   if (values > 1) {
-    const text = "No writer had read the others. Keep one, or write a value that joins them.";
-    return say(values === 2 ? "Two values, and both may be right." : `${values} values, and all may be right.`, text);
+    const text =
+      "Their writes were concurrent: no writer had read the others. Keep one, or write a value that merges them.";
+    return say(
+      values === 2 ? "Two siblings, and both may be right." : `${values} siblings, and all may be right.`,
+      text,
+    );
   }
   if (behind.length > 0) {
     return say(
@@ -162,7 +170,10 @@ function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: 
         <span class="holds">${holds}${rebuilding && ", and is still fetching its data"}</span>
         ${written && html`<span class="quiet small">written ${ago(written.time, nowMs)}${written.node && ` through ${written.node}`}</span>`}
       </p>
-      ${values.map((content) => h(Value, { content, form: "short" }))}
+      ${values.map((content) => [
+        h(Value, { content, form: "short" }),
+        content.dot && html`<p class="quiet small held-dot">dot <code>${dotText(content.dot)}</code></p>`,
+      ])}
       ${isKnown && values.length === 0 && nothing && html`<p class="quiet small">${nothing}</p>`}
     </div>
   </li>`;

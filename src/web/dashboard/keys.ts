@@ -13,6 +13,7 @@ import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { Changes, useChanges } from "./changes.js";
 import { Key } from "./key.js";
 import { previewTable, readPreviews, shortValues } from "./key-previews.js";
+import { Lookup } from "./lookup.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded } from "./texts.js";
 import { key64Of } from "./values.js";
@@ -60,28 +61,7 @@ export function Keys({
     !bucketNames(cluster).includes(bucket) &&
     html`<p class="quiet key">No bucket <bdi class="mono">${bucket}</bdi> is known here. Check its spelling: a write would begin it, with the default settings.</p>`;
   const changes = hasFeed && h(Changes, { bucket, only, followed });
-  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { bucket, name: key })}${unknown}${content()}${changes}</div>`;
-}
-
-function Lookup({ bucket, name }: { readonly bucket: string; readonly name: string }): VNode {
-  const given = bucket === "" ? "" : `${bucket}/${name}`;
-  const [text, setText] = useState(given);
-  useEffect(() => setText(given), [given]);
-  const submit = (event: SubmitEvent) => {
-    event.preventDefault();
-    // The name of a bucket has no slash. A key may have many.
-    const [first = "", ...rest] = text.split("/");
-    location.hash = linkTo(
-      "keys",
-      ...[first.trim(), rest.join("/")].filter((part, index) => index === 0 || part !== ""),
-    );
-  };
-  const type = (event: InputEvent) => setText((event.target as HTMLInputElement).value);
-  return html`<form class="lookup" role="search" onSubmit=${submit}>
-    <input aria-label="Bucket and key" placeholder="bucket/key" value=${text} onInput=${type} spellcheck=${false}
-      autocomplete="off" autocapitalize="off" />
-    <button type="submit" class="main">Look up</button>
-  </form>`;
+  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { screen: "keys", bucket, name: key })}${unknown}${content()}${changes}</div>`;
 }
 
 interface Pages {

@@ -16,6 +16,7 @@ import { LostUpdates } from "./lost-updates.js";
 import { type NodeView, nodeViews } from "./node-views.js";
 import { Nodes } from "./nodes.js";
 import { Now } from "./now.js";
+import { RingScreen } from "./ring-screen.js";
 import { SlowRequests } from "./slow.js";
 import { withCode } from "./texts.js";
 import { TokenForm } from "./token-form.js";
@@ -77,6 +78,7 @@ function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, i
     { path: "slow", name: "Slow", draw: ([bucket]) => h(SlowRequests, { overview, bucket }) },
     { path: "lost", name: "Lost updates", draw: ([bucket]) => h(LostUpdates, { overview, bucket }) },
     { path: "locks", name: "Locks", draw: () => h(Locks, { overview }) },
+    { path: "ring", name: "Ring", draw: (address) => h(RingScreen, { cluster: overview.cluster, address }) },
     { path: "layout", name: "Layout", draw: () => h(Layout, { nowMs: overview.at }) },
   ];
 }

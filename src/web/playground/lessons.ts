@@ -195,6 +195,7 @@ function StepResult({ lesson, index, scene }: { lesson: LessonShown; index: numb
 
 function captionOf(picture: Picture): string {
   if (picture.kind === "way") return `The ${picture.verb} at ${picture.level} through ${picture.asked}`;
+  if (picture.kind === "ring") return picture.before === undefined ? "The ring" : "The ring after the join";
   if (picture.kind === "fresh") return "A dot for each read right after a write";
   return picture.kind === "tail" ? "The share of reads that took longer than a time" : "The values of the cart";
 }

@@ -13,6 +13,7 @@ import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { useWidth } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";
+import { Ring } from "../parts/ring.js";
 import { pointsOf, Tail } from "../parts/tail.js";
 import { callsOf } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
@@ -46,6 +47,7 @@ export function Notes({ hints, most, words }: { hints: number; most: number; wor
 
 export function Drawn({ picture }: { readonly picture: Picture }): ComponentChildren {
   if (picture.kind === "way") return h(RequestTrace, { picture });
+  if (picture.kind === "ring") return h(Ring, { table: picture.table, before: picture.before, located: picture.key });
   if (picture.kind === "fresh") return h(Fresh, { levels: picture.levels });
   return picture.kind === "tail" ? h(Race, { picture }) : h(Fork, { picture });
 }

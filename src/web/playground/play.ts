@@ -13,6 +13,7 @@ import { needOf } from "../parts/trace.js";
 import { type Beat, mostOf, type Rates, Wave } from "../parts/wave.js";
 import { counted, list } from "../parts/words.js";
 import { GONE, post, usePolled, useWork } from "./api.js";
+import { KeyOnRing } from "./key-on-ring.js";
 import { Failure, Fresh, LEVELS, Name, Notes, prose, Race, RequestTrace } from "./pictures.js";
 
 type Offer = readonly [action: Action, icon: IconName, word: string];
@@ -43,6 +44,7 @@ export function Play(): VNode {
     ${
       scene !== undefined &&
       html`<div class="two bench">${h(Nodes, { scene, refresh, toggle })}${h(Requests, { scene })}</div>
+        ${h(KeyOnRing, { scene })}
         <div class="two">${h(Freshness, {})}${h(Hedging, {})}</div>`
     }
   `;
@@ -161,8 +163,9 @@ function Overlap({ written, read, copies }: { written: number; read: number; cop
   return html`<div class="overlap">
     <div aria-hidden="true">${Array.from({ length: copies }, column)}</div>
     <p class="small quiet">
-      <b>${written} + ${read} is ${isSure ? "" : "not "}more than ${copies}:</b>${" "}
-      a read ${isSure ? "always meets" : "may miss"} the last write.
+      Of N = ${copies} replicas, a write waits for W = ${written} and a read for R = ${read}.
+      <b>R + W ${isSure ? ">" : "≤"} N: ${read} + ${written} is ${isSure ? "" : "not "}more than ${copies},</b>${" "}
+      so a read ${isSure ? "always meets" : "may miss"} the last write.
     </p>
   </div>`;
 }

@@ -19,6 +19,7 @@ const SIGNS: Readonly<Record<string, readonly Stroke[]>> = {
   cart: [["blue", "M6 26h20c20 0 14-16 38-16M26 26c20 0 14 16 38 16"], dot("written", 76, 10), dot("written", 76, 42)],
   hedging: [["dashed", "M6 14h80"], ["blue", "M26 36h28"], dot("lit", 66, 36)],
   repair: [dot("full", 12, 26), ["blue", "M28 26h34m-7-6l7 6-7 6"], dot("hollow", 78, 26)],
+  ring: [dot("", 46, 26, 23), dot("hollow", 46, 26, 14), ["blue", "M46 26l16-16"], dot("lit", 62, 10, 6)],
   clocks: [dot("hollow", 24, 26, 16), dot("hollow", 68, 26, 16), ["", "M24 16v10l7 4M68 16v10h-8"]],
   once: [dot("full", 12, 26), ["", "M27 16h38"], ["red dashed", "M44 35h21"], cross(33, 35), dot("full", 80, 26)],
   doubt: [

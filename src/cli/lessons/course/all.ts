@@ -13,6 +13,7 @@ import { LOCKS } from "./locks.js";
 import { ONCE } from "./once.js";
 import { QUORUMS } from "./quorums.js";
 import { REPAIR } from "./repair.js";
+import { RING } from "./ring.js";
 import { SESSIONS } from "./sessions.js";
 import { TRANSACTIONS } from "./transactions.js";
 
@@ -23,6 +24,7 @@ export const LESSONS: readonly Lesson[] = [
   CART,
   HEDGING,
   REPAIR,
+  RING,
   CLOCKS,
   ONCE,
   DOUBT,

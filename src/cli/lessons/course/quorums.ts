@@ -54,7 +54,7 @@ export const QUORUMS: Lesson = {
             expect(response.body === "Lisbon", `${far} has the old value`);
             return {
               words:
-                "Lisbon, quickly and without a warning. Two replicas were written and one was read: 2 + 1 is not more than 3, so the read can miss the write.",
+                "Lisbon, quickly and without a warning. Of N = 3 replicas, W = 2 were written and R = 1 was read. R + W is not more than N, so the read can miss the write.",
               picture: tracePictureOf(response, { asked: far, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
