@@ -38,6 +38,8 @@ const HALF_SIZE = 224;
 const PAINTED_SHARE = 0.78;
 /** A name covers a track of this width. */
 const PAINTED_WIDTH_MAX = 15;
+/** The borders of more partitions than these would hide the tracks. */
+const BORDERS_MAX = 128;
 const NAME_CHARACTERS_MAX = 12;
 const CHARACTER_WIDTH = 7.3;
 
@@ -59,7 +61,7 @@ export function RingDrawing({ table, before, position, away }: RingDrawingProps)
   const nameTurn = turn !== undefined && Math.abs(turn - 0.5) > 0.3 ? 0.5 : 0;
   const hits = tracks.filter(({ node }) => replicas.includes(node));
   return html`<svg viewBox="${-HALF_SIZE} ${-HALF_SIZE} ${2 * HALF_SIZE} ${2 * HALF_SIZE}" aria-hidden="true">
-    ${painted}${scaleOf(table.length)}
+    ${painted}${bordersOf(table.length)}${scaleOf(table.length)}
     ${tracks.filter(({ isNamed }) => isNamed).map((track) => nameTag(track, nameTurn, away.includes(track.node)))}
     ${position && keyRay(position, table.length, hits, away)}
     <g class="middle">
@@ -81,6 +83,14 @@ function paintedTrack({ node, radius, width }: Track, kind: string, table: Repli
     ${path("gained", (partition) => has(partition) && !had(partition))}
     ${path("lost", (partition) => had(partition) && !has(partition))}
   </g>`;
+}
+
+function bordersOf(partitions: number): VNode | false {
+  const border = (_: unknown, index: number) =>
+    `M${pointAt(index / partitions, INNER_RADIUS).join(" ")}L${pointAt(index / partitions, OUTER_RADIUS).join(" ")}`;
+  return (
+    partitions <= BORDERS_MAX && html`<path class="border" d=${Array.from({ length: partitions }, border).join("")} />`
+  );
 }
 
 /** The numbers of the partitions that begin at each quarter of the ring. */

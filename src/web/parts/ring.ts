@@ -30,13 +30,16 @@ export function Ring({ table, before, located, states = new Map() }: RingProps):
     <th scope="row" class="num">${grouped(partition)}</th>
     <td><ul>${replicaItems(table[partition] ?? [], before?.[partition], states)}</ul></td>
   </tr>`;
+  const isEverywhere = table.every((nodes) => nodes.every((node) => table[0]?.includes(node)));
   const notes = [
     "Each node has a track, which is filled where the node stores a partition.",
     located !== undefined && "The ray is the key, and the marks on it are its replicas.",
     away.length > 0 && "A red track is a node that the others cannot reach.",
     before !== undefined && "Blue is what a node has gained, and pale blue what it has handed over.",
     table.length > DRAWN_PARTITIONS_MAX && `The tracks show one partition in ${table.length / DRAWN_PARTITIONS_MAX}.`,
-    "The table assigns the replicas, so neighbouring partitions need not share their nodes.",
+    isEverywhere
+      ? "There are only N nodes, so each of them stores every partition."
+      : "The table assigns the replicas, so neighbouring partitions need not share their nodes.",
   ];
   return html`<figure class="ring">
     ${h(RingDrawing, { table, before, position: located, away })}

@@ -20,7 +20,7 @@ export const RING: Lesson = {
   lead: "Five nodes share all keys. A sixth one joins. How much of the data has to move?",
   moral: {
     text: "A join moves only the new node’s share, and the cluster serves requests meanwhile. Look at the plan before you commit it.",
-    code: "murmur owners users ada   # a key's partition and replicas\nmurmur layout add n6      # stages the join\nmurmur layout plan        # shows what would move",
+    code: "murmur owners users ada   # shows its replicas\nmurmur layout add n6      # stages the join\nmurmur layout plan        # shows what would move",
   },
   async prepare(lab) {
     const keys = Array.from({ length: KEYS }, () => lab.unused("zoe"));
