@@ -49,7 +49,8 @@ try {
   await tab.page.goto(`${cluster.urls[0]}/#/ring/users/ada`);
   await tab.page.getByRole("figure").getByText("n3 is down.").waitFor();
   await tab.page.getByRole("link", { name: "n3 is down. Every key still answers." }).waitFor();
-  await save(tab.page, "dashboard-ring");
+  // With more pixels, the fine tracks would make the file too large for the repository.
+  await save(tab.page, "dashboard-ring", "css");
   tab.assertQuiet();
 } finally {
   clearInterval(traffic);
@@ -58,10 +59,11 @@ try {
   await cluster.stop();
 }
 
-async function save(page: Page, name: string): Promise<void> {
+async function save(page: Page, name: string, scale: "css" | "device" = "device"): Promise<void> {
   for (const colorScheme of ["light", "dark"] as const) {
     await page.emulateMedia({ colorScheme });
     await page.screenshot({
+      scale,
       path: fileURLToPath(new URL(`../../../docs/${name}-${colorScheme}.png`, import.meta.url)),
     });
   }
