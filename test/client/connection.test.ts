@@ -107,7 +107,8 @@ test("small pages of cells and of queries go in frames, and large ones over HTTP
   const bucket = db.bucket("b");
   await eventually(() => goesInFrame(bucket.range("k", { limit: 20 })));
   await eventually(() => goesInFrame(bucket.index("i").find()));
-  assert.equal(await goesInFrame(bucket.range("k", { limit: 101 })), false);
+  await eventually(() => goesInFrame(bucket.range("k", { limit: 256 })));
+  assert.equal(await goesInFrame(bucket.range("k", { limit: 257 })), false);
   assert.equal(await goesInFrame(bucket.index("i").find({ limit: 101 })), false);
 });
 

@@ -155,13 +155,30 @@ for (const [name, [call, changes, options]] of Object.entries(EXCUSES)) {
 }
 
 test("a read that waits for a lock at each node makes none of them slow", async (context) => {
-  const scene = await new Scene(context, "eeeee").warmUp(range);
+  // A query goes to all nodes in turn, so a node that is avoided would be missing.
+  const query: Call = (db) => db.bucket("users").index("byName").find();
+  const scene = await new Scene(context, "eeeee").warmUp(query);
   scene.delayOf = () => LATE_MS;
-  await scene.run(range, 1);
+  await scene.run(query, 1);
   assert.equal(scene.asked.length, 2, "a page gets one hedge");
   scene.delayOf = () => 0;
-  await scene.run(range, 5);
+  await scene.run(query, 5);
   assert.equal(new Set(scene.asked.map(({ node }) => node)).size, 5);
+});
+
+test("a range goes to the replica to which a get of its row goes", async (context) => {
+  const scene = await new Scene(context, "eeeee").warmUp(range);
+  const nodesOf = async (call: Call) => {
+    const nodes: unknown[] = [];
+    for (const row of keysOf(10)) {
+      await scene.run((db) => call(db, row), 1);
+      nodes.push(scene.asked.at(-1)?.node);
+    }
+    return nodes;
+  };
+  const ofRanges = await nodesOf(range);
+  assert.deepEqual(ofRanges, await nodesOf(get));
+  assert.ok(new Set(ofRanges).size > 1);
 });
 
 for (const [name, call] of Object.entries(PAGES)) {
