@@ -2,8 +2,10 @@
  * What the wall clocks of the nodes have shown in a run. The checkers allow for a wrong clock only while it was wrong,
  * and by as much as it was. All times are true times, in milliseconds since 1970.
  */
+
 import { CLOCKS_DIFFER_MS } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
+import { lateAfterMs, repeatableAfterMs } from "../util/late-attempts.js";
 import type { RunTime } from "./checkers/registers.js";
 import { REFRESH_MS } from "./client-clocks.js";
 import type { SimCluster } from "./sim-cluster.js";
@@ -84,8 +86,10 @@ export class ClockHistory implements RunTime {
     return Math.max(atMs, highestMs(spans, atMs), highestMs(spans, restartMs) + leadMs) + PRECISION_MS;
   }
 
-  mayHideDelay(begunMs: number): boolean {
-    return this.offMs(begunMs - REFRESH_MS) > CLOCKS_DIFFER_MS + PRECISION_MS;
+  /** An attempt may win "while the clocks differ by more than a twentieth of the put's timeout" (docs/known-problems.md). */
+  mayHideDelay(begunMs: number, timeoutMs?: number): boolean {
+    const gapMs = timeoutMs === undefined ? CLOCKS_DIFFER_MS : repeatableAfterMs(timeoutMs) - lateAfterMs(timeoutMs);
+    return this.offMs(begunMs - REFRESH_MS) > Math.min(CLOCKS_DIFFER_MS, gapMs) + PRECISION_MS;
   }
 
   wasSetBack(node: NodeId, sinceMs: number): boolean {

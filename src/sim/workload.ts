@@ -169,7 +169,7 @@ export class Workload {
 
   private write(operation: Operation, name: string, node: NodeId, tryNumber: number, batch?: BatchSender): void {
     const { cluster, checker } = this.host;
-    const own = this.begin(operation, name, node);
+    const own = { ...this.begin(operation, name, node), timeoutMs: operation.deadlineMs };
     const nowMs = cluster.clock.wallMs();
     const first = this.firstAttempts.get(name) ?? { opStart: own, begunMs: nowMs };
     const opStart = checker.repeated(own, first.opStart);

@@ -2,7 +2,7 @@
  * Checks the key directories and the listings against the records on the disks.
  */
 
-import type { ListPosition } from "../../core/coordinator/listing/list.js";
+import type { ListOutcome, ListPosition } from "../../core/coordinator/listing/list.js";
 import { hasValue } from "../../core/crdt/lattice.js";
 import type { NodeId } from "../../core/ports.js";
 import { entryOf, isBeingBuilt, readCoverage } from "../../core/replica/listing/directory-records.js";
@@ -36,6 +36,14 @@ export function missingEntry(cluster: SimCluster, checks: Checks): string | unde
   return undefined;
 }
 
+/** A node whose pause has only just ended still sheds load, and the manual tells its callers to retry. */
+function patiently(cluster: SimCluster, list: () => ListOutcome): ListOutcome {
+  const page = list();
+  if (page.ok || page.failure.kind !== "overloaded") return page;
+  cluster.run(TIMEOUT_MS);
+  return list();
+}
+
 /** Which key a listing at ONE leaves out although a later read finds it. */
 export function unlistedKey(cluster: SimCluster, checks: Checks): string | undefined {
   const node = cluster.members[0] as NodeId;
@@ -48,7 +56,7 @@ export function unlistedKey(cluster: SimCluster, checks: Checks): string | undef
     const listed = new Set<string>();
     let after: ListPosition | undefined;
     do {
-      const page = cluster.list(node, { ...how, bucket, after, keysMax: PAGE_KEYS });
+      const page = patiently(cluster, () => cluster.list(node, { ...how, bucket, after, keysMax: PAGE_KEYS }));
       if (!page.ok) return `a listing of ${bucket} fails: ${page.failure.detail}`;
       for (const key of page.keys) listed.add(bytesToMapKey(key));
       after = page.next;

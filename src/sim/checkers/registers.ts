@@ -23,7 +23,7 @@ export interface RunTime {
   /** The highest time that a stamp can have had then. */
   latestStampMs(atMs: number): number;
   /** Whether a clock, or a client's copy of one, was so wrong that a late attempt of a call may not seem late. */
-  mayHideDelay(begunMs: number): boolean;
+  mayHideDelay(begunMs: number, timeoutMs?: number): boolean;
 }
 
 /** A stamp that so many replicas are known to store. */
@@ -36,6 +36,7 @@ interface CompletedWrite {
   readonly tick: number;
   readonly atMs: number;
   readonly begunMs: number;
+  readonly timeoutMs: number | undefined;
 }
 
 /** The state of the checker when an operation began. */
@@ -52,6 +53,8 @@ export interface OperationStart {
   readonly tick: number;
   /** The true time when the operation began. */
   readonly atMs: number;
+  /** The timeout of a write whose client may repeat it. */
+  readonly timeoutMs?: number;
 }
 
 /** When a value was first tried, and the earliest and the latest expiry among its tries. */
@@ -207,7 +210,12 @@ export class Checker {
     if (isBelow(stamp, this.countedFloorOf(opStart))) this.violate(opStart, "acknowledged below what was there", stamp);
     const { completed, retried, written } = this.historyOf(opStart.key);
     if (value !== undefined) {
-      const response = { tick: this.tick, atMs: this.time.nowMs(), begunMs: opStart.atMs };
+      const response = {
+        tick: this.tick,
+        atMs: this.time.nowMs(),
+        begunMs: opStart.atMs,
+        timeoutMs: opStart.timeoutMs,
+      };
       completed.set(value, response);
       if (opStart.first !== undefined) retried.add(response);
     }
@@ -233,7 +241,7 @@ export class Checker {
   private onNewStamp(opStart: OperationStart, stamp: Stamp, value: string): void {
     const { completed, written } = this.historyOf(opStart.key);
     const response = completed.get(value);
-    if (response === undefined || this.time.mayHideDelay(response.begunMs)) return;
+    if (response === undefined || this.time.mayHideDelay(response.begunMs, response.timeoutMs)) return;
     // An attempt that came in time wins too if its stamp was ahead, as any write with an unknown outcome may.
     if (stamp.timeUs <= this.time.latestStampMs(response.atMs) * 1000) return;
     if (written.some((later) => later.tick > response.tick && isBelow(later.stamp, stamp)))
@@ -246,7 +254,7 @@ export class Checker {
     for (const response of retried) {
       if ((written.at(-1)?.tick ?? 0) <= response.tick) continue;
       retried.delete(response);
-      this.checks.count("lateWrite", this.time.mayHideDelay(response.begunMs));
+      this.checks.count("lateWrite", this.time.mayHideDelay(response.begunMs, response.timeoutMs));
     }
   }
 

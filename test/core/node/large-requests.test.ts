@@ -230,3 +230,28 @@ test("fifty large puts of one key through all nodes succeed, however long they w
     [],
   );
 });
+
+test("a put that has waited, and cannot read a majority, is not acknowledged below a value that it has met", () => {
+  const aheadMs = 400;
+  const cluster = new SimCluster({
+    seed: "large",
+    nodes: 5,
+    replication: 5,
+    commitMs: COMMIT_MS,
+    clock: (index) => ({ offsetMs: index === 1 ? aheadMs : 0, isNeverIdle: true }),
+  });
+  cluster.startAll(5000);
+  cluster.network.partition([["n1"], ["n2"], ["n3", "n4", "n5"]]);
+  assert.ok(cluster.write("n2", putOf("k", "first", 0, { level: "ONE" })).ok);
+  cluster.network.heal();
+  cluster.network.partition([
+    ["n1", "n2"],
+    ["n3", "n4", "n5"],
+  ]);
+
+  const outcome = cluster.write("n1", putOf("k", "second", LARGE_BYTES, { level: 2, attempt: attemptOf(cluster) }));
+  const read = cluster.read("n2", { ...HOW, key: utf8("k"), level: "ONE" });
+  assert.ok(read.ok);
+  const value = String(Buffer.from(read.view.contents[0]?.value ?? [])).trim();
+  assert.ok(!outcome.ok || value === "second", `the put was acknowledged, and the value is "${value}"`);
+});
