@@ -67,10 +67,11 @@ async function cassandra({ client: library, folder, addresses }: Access): Promis
   await client.execute("CREATE INDEX ON bench.orders (town) USING 'sai'");
 
   const options = { prepare: true, consistency: driver.types.consistencies.quorum };
-  const run = async (query: string, ...values: unknown[]) => (await client.execute(query, values, options)).rows.length;
+  const run = (query: string, ...values: unknown[]) => client.execute(query, values, options);
+  const count = async (query: string, ...values: unknown[]) => (await run(query, ...values)).rows.length;
   const insert = "INSERT INTO bench.users (k, v) VALUES (?, ?)";
   const findOrders = (town: number, limit: number) =>
-    run("SELECT * FROM bench.orders WHERE town = ? LIMIT ?", town, limit);
+    count("SELECT * FROM bench.orders WHERE town = ? LIMIT ?", town, limit);
   // It refuses queries until its nodes have told each other that the index is built.
   await eventually(
     () => findOrders(0, 1).catch((error) => sleep(POLL_MS, String(error))),
@@ -79,15 +80,15 @@ async function cassandra({ client: library, folder, addresses }: Access): Promis
 
   return {
     put: (key) => run(insert, key, VALUE),
-    get: (key) => run("SELECT v FROM bench.users WHERE k = ?", key),
-    getMany: (keys) => run("SELECT k, v FROM bench.users WHERE k IN ?", keys),
+    get: (key) => count("SELECT v FROM bench.users WHERE k = ?", key),
+    getMany: (keys) => count("SELECT k, v FROM bench.users WHERE k IN ?", keys),
     putMany: (keys) =>
       client.batch(
         keys.map((key) => ({ query: insert, params: [key, VALUE] })),
         { ...options, logged: false },
       ),
     putCell: (row, sort) => run("INSERT INTO bench.chat (k, s, v) VALUES (?, ?, ?)", row, sort, VALUE),
-    range: (row, limit) => run("SELECT s, v FROM bench.chat WHERE k = ? LIMIT ?", row, limit),
+    range: (row, limit) => count("SELECT s, v FROM bench.chat WHERE k = ? LIMIT ?", row, limit),
     increment: (key) => run("UPDATE bench.visits SET v = v + 1 WHERE k = ?", key),
     addToSet: (key, elements) => run("UPDATE bench.tags SET v = v + ? WHERE k = ?", elements, key),
     setFields: (key, fields) => run("UPDATE bench.profiles SET v = v + ? WHERE k = ?", fields, key),
