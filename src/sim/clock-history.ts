@@ -5,7 +5,6 @@
 
 import { CLOCKS_DIFFER_MS } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
-import { lateAfterMs, repeatableAfterMs } from "../util/late-attempts.js";
 import type { RunTime } from "./checkers/registers.js";
 import { REFRESH_MS } from "./client-clocks.js";
 import type { SimCluster } from "./sim-cluster.js";
@@ -88,7 +87,7 @@ export class ClockHistory implements RunTime {
 
   /** An attempt may win "while the clocks differ by more than a twentieth of the put's timeout" (docs/known-problems.md). */
   mayHideDelay(begunMs: number, timeoutMs?: number): boolean {
-    const gapMs = timeoutMs === undefined ? CLOCKS_DIFFER_MS : repeatableAfterMs(timeoutMs) - lateAfterMs(timeoutMs);
+    const gapMs = timeoutMs === undefined ? CLOCKS_DIFFER_MS : timeoutMs / 20;
     return this.offMs(begunMs - REFRESH_MS) > Math.min(CLOCKS_DIFFER_MS, gapMs) + PRECISION_MS;
   }
 
