@@ -1,5 +1,6 @@
 /** The everyday calls, each with its meaning in every store, and the data that they work on. */
 import { eachOf } from "../../test/process-cluster.js";
+import { anyBelow } from "../indexes/users.js";
 
 /** What each store does for the calls, through its usual client and at QUORUM. Reads return the number of their items. */
 export interface CallStore {
@@ -30,7 +31,6 @@ const FILLING_AT_ONCE = 16;
 
 const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => make(index));
-const anyBelow = (bound: number): number => Math.floor(Math.random() * bound);
 const keyOf = (index: number): string => `key-${index}`;
 const sortOf = (index: number): string => String(index).padStart(10, "0");
 const rowsFor = (keys: number): number => Math.ceil(keys / KEYS_PER_ROW);

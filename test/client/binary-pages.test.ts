@@ -7,6 +7,7 @@ import fc from "fast-check";
 import { MurmurClient } from "../../src/client/client.js";
 import { binaryCells } from "../../src/client/values/binary-pages.js";
 import { BINARY_PAGE_TYPE } from "../../src/util/binary-pages.js";
+import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import "../seed.js";
 
@@ -73,7 +74,8 @@ test("queries of keys and of cells", async () => {
     await node.db.bucket("chat").put(key, { town: "Oslo" }, { sort: `of ${key}` });
   }
   for (const bucket of ["users", "chat"]) {
-    assert.equal(await typeAt(`${bucket}/indexes/byTown`), BINARY_PAGE_TYPE);
+    // A node that has just started rejects queries until it has built its indexes.
+    await eventually(async () => (await typeAt(`${bucket}/indexes/byTown`)) === BINARY_PAGE_TYPE);
     const find = (db: MurmurClient) =>
       db
         .bucket(bucket)
