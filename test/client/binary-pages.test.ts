@@ -70,7 +70,7 @@ test("ranges of any cells, in both orders and page by page", async () => {
 
 test("queries of keys and of cells", async () => {
   for (const key of ["ada", "bö", "cy"]) {
-    await node.db.bucket("users").put(key, { town: "Oslo" }, { ttl: key === "ada" ? "1h" : undefined });
+    await node.db.bucket("users").put(key, { town: "Oslo" }, { ttl: key === "ada" ? undefined : "1h" });
     await node.db.bucket("chat").put(key, { town: "Oslo" }, { sort: `of ${key}` });
   }
   for (const bucket of ["users", "chat"]) {
