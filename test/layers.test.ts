@@ -35,7 +35,7 @@ const CORE_ROWS = [
   ["rpc", "jobs"],
   ["membership", "replica"],
   ["coordinator", "repair", "cluster-log", "pubsub"],
-  ["rebalance", "dynamo-core"],
+  ["rebalance", "queue", "dynamo-core"],
   // The features stand above the Dynamo core, which can be read without them.
   ["agreement", "feed", "indexes"],
   ["node"],

@@ -3,8 +3,8 @@
  * the checkers treat it like a request of its own.
  */
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/requests.js";
-import type { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { Node } from "../core/node/node.js";
+import type { BackgroundRequest } from "../core/queue/background-queue.js";
 
 type Done<Outcome> = (outcome: Outcome) => void;
 

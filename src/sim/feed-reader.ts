@@ -6,8 +6,8 @@
 
 import type { ChangesOutcome, ChangesPage } from "../core/feed/feed-api.js";
 import { cursorIn } from "../core/feed/feed-cursor.js";
-import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
+import { BackgroundRequest } from "../core/queue/background-queue.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, shuffled } from "../util/seeded-random.js";
 import { isOfDroppedBucket, mayExpire } from "./checkers/feed-expiry.js";

@@ -10,8 +10,8 @@ import { type Context, contextUpTo, EMPTY_CONTEXT, lastStampOf } from "../core/c
 import type { Op } from "../core/crdt/operation.js";
 import { latticeNamed } from "../core/crdt/registry.js";
 import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
-import { BackgroundRequest } from "../core/jobs/background-queue.js";
 import type { NodeId } from "../core/ports.js";
+import { BackgroundRequest } from "../core/queue/background-queue.js";
 import { utf8 } from "../util/bytes.js";
 import { repeatableAfterMs } from "../util/late-attempts.js";
 import { BatchSender } from "./batch-sender.js";

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { BackgroundQueue, type BeginPiece } from "../../src/core/jobs/background-queue.js";
+import type { BeginPiece } from "../../src/core/coordinator/slicing.js";
 import { ClientActivity } from "../../src/core/jobs/client-activity.js";
+import { BackgroundQueue } from "../../src/core/queue/background-queue.js";
 import { eventually } from "../eventually.js";
 import { startOneNode } from "../one-node.js";
 

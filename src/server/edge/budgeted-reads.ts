@@ -18,8 +18,8 @@ import {
 } from "../../core/coordinator/requests.js";
 import { bytesOfView, type Content, type View } from "../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../core/feed/feed-api.js";
-import type { Requester } from "../../core/jobs/request-queue.js";
 import type { NodeApi } from "../../core/node/node-api.js";
+import type { Requester } from "../../core/queue/request-queue.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { withFields } from "../../util/with-fields.js";
 import type { Complete } from "./complete.js";

@@ -6,7 +6,7 @@
 import { lastExpiryMs } from "../../api/value-json.js";
 import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
 import type { Failed, ReadOutcome, WriteRequest } from "../../core/coordinator/requests.js";
-import { WITHOUT_WAITING } from "../../core/jobs/background-queue.js";
+import { WITHOUT_WAITING } from "../../core/queue/background-queue.js";
 import type { Edge } from "./edge.js";
 
 /**

@@ -14,6 +14,7 @@
 import type { Limits } from "../../core/config/limits.js";
 import type { Allowance, NoRoom } from "../../core/coordinator/allowance.js";
 import type { Meter } from "../../core/ports.js";
+import { SizeSampler } from "../../core/queue/size-sampler.js";
 
 /** A request up to this size is small. The number of requests (`requestsPendingMax`) bounds the memory of these. */
 export const SMALL_BYTES_MAX: number = 32 * 1024;
@@ -24,10 +25,8 @@ export const SMALL_BYTES_MAX: number = 32 * 1024;
 const FETCHING_SHARE = 1 / 4;
 /** The share beyond which reads look up their sizes first. */
 const TIGHT_SHARE = 1 / 8;
-/** Below that share, one in so many reads looks up its size. That is enough to notice a burst of large reads. */
+/** Below that share, one in so many reads looks up its size. */
 const SAMPLE_READS = 32;
-/** After a large read, so many further reads look up their sizes. */
-const WARY_READS = 256;
 /** The share that one connection may fill with responses that its client has not read. */
 const CLIENT_SHARE = 1 / 2;
 /** No request exceeds the budget while the others have this many times the budget. */
@@ -243,7 +242,7 @@ export class ReadBudget {
   pacedRequests = 0;
   private heldBytes = 0;
   private nextRank = 0;
-  private readsSinceLarge = WARY_READS;
+  private readonly sizes = new SizeSampler(SAMPLE_READS);
   /** The accounts that are not small. */
   private readonly large = new Set<Account>();
   private queue: Waiter[] = [];
@@ -273,15 +272,15 @@ export class ReadBudget {
   }
 
   get expectsLargeRecords(): boolean {
-    return this.readsSinceLarge < WARY_READS || this.isTight;
+    return this.sizes.isWary || this.isTight;
   }
 
   wantsEstimate(): boolean {
-    return ++this.readsSinceLarge <= WARY_READS || this.readsSinceLarge % SAMPLE_READS === 0 || this.isTight;
+    return this.sizes.takes() || this.isTight;
   }
 
   onLargeRead(): void {
-    this.readsSinceLarge = 0;
+    this.sizes.onLarge();
   }
 
   /** Whether the responses that clients are reading fill the budget by themselves. */

@@ -1,13 +1,13 @@
 /**
- * The room of background requests that may wait in the node's queue (core/jobs/background-queue.ts). It is apart from
+ * The room of background requests that may wait in the node's queue (core/queue/background-queue.ts). It is apart from
  * the room of normal requests, so that waiting work never causes one of them to be refused.
  */
 
 import type { Socket } from "node:net";
 import { performance } from "node:perf_hooks";
 import type { Limits } from "../../core/config/limits.js";
-import type { BackgroundRequest } from "../../core/jobs/background-queue.js";
 import type { NodeApi } from "../../core/node/node-api.js";
+import type { BackgroundRequest } from "../../core/queue/background-queue.js";
 
 /** The share of `bodyBytesPendingMax` that waiting requests may have on top of it. */
 const BYTES_SHARE = 0.5;

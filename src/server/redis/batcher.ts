@@ -7,8 +7,8 @@
  */
 
 import type { ReadRequest, WriteRequest } from "../../core/coordinator/requests.js";
-import type { Requester } from "../../core/jobs/request-queue.js";
-import { isLarge } from "../../core/node/request-weights.js";
+import type { Requester } from "../../core/queue/request-queue.js";
+import { isLarge } from "../../core/queue/request-weights.js";
 import type { Edge } from "../edge/edge.js";
 import type { Target } from "./keyspace.js";
 

@@ -12,7 +12,7 @@ import type { Failed, WriteOutcome, WriteRequest } from "../../../src/core/coord
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
-import { BackgroundRequest } from "../../../src/core/jobs/background-queue.js";
+import { BackgroundRequest } from "../../../src/core/queue/background-queue.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { bucketIn, SPACE } from "../../../src/core/replica/storage-keys.js";
 import { awaitsFence, isForgotten, storedNameOf } from "../../../src/core/ring/generations.js";

@@ -7,8 +7,8 @@ import type { ListOutcome } from "../../../src/core/coordinator/listing/list.js"
 import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import type { RangeOutcome } from "../../../src/core/coordinator/rows/range.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { BackgroundRequest } from "../../../src/core/jobs/background-queue.js";
 import { LATELY_MS } from "../../../src/core/jobs/client-activity.js";
+import { BackgroundRequest } from "../../../src/core/queue/background-queue.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 

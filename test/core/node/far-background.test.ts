@@ -8,8 +8,8 @@ import type { ListOutcome, ListPosition } from "../../../src/core/coordinator/li
 import type { WriteRequest } from "../../../src/core/coordinator/requests.js";
 import type { RangeOutcome } from "../../../src/core/coordinator/rows/range.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { BackgroundRequest } from "../../../src/core/jobs/background-queue.js";
 import { RoundTrips } from "../../../src/core/membership/round-trips.js";
+import { BackgroundRequest } from "../../../src/core/queue/background-queue.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 

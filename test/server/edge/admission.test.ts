@@ -113,7 +113,7 @@ describe("admission control", () => {
   test("large requests that wait in the queue neither make the node seem slow, nor keep small ones out", () => {
     const node = new Served(40);
     for (let request = 0; request < 500; request++) node.admission.enter("many", ANYONE);
-    node.admission.queued = 500;
+    for (let count = 0; count < 500; count++) node.admission.move("working", "queued");
     for (let beat = 0; beat < 100; beat++) node.admission.beat(BEAT_MS, 1);
     for (let request = 0; request < 200; request++) assert.ok(node.admission.enter("read", ANYONE));
   });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Socket } from "node:net";
 import { test } from "node:test";
-import { BackgroundRequest } from "../../../src/core/jobs/background-queue.js";
+import { BackgroundRequest } from "../../../src/core/queue/background-queue.js";
 import { WaitingRoom } from "../../../src/server/edge/waiting-room.js";
 
 for (const [resource, bytes, requests] of [

@@ -16,7 +16,6 @@ import { timeLeftMs } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
 import { isEmptyContext } from "../../crdt/causal-context.js";
 import { bytesOfView } from "../../crdt/lattice.js";
-import { BYTES_PER_WEIGHT, SLICE_WEIGHT, type Slicing, weightOf } from "../../jobs/background-queue.js";
 import type { CoordinatorDeps } from "../deps.js";
 import { sliceFactor } from "../far-slices.js";
 import { storageKeyOf } from "../locate.js";
@@ -28,6 +27,7 @@ import {
   type WriteOutcome,
   type WriteRequest,
 } from "../requests.js";
+import { BYTES_PER_WEIGHT, SLICE_WEIGHT, type Slicing, weightOf } from "../slicing.js";
 import { write } from "../write.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 

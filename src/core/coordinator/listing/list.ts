@@ -22,7 +22,6 @@ import { type Agreed, agreed } from "../../crdt/agreement/agreed.js";
 import { isDue } from "../../crdt/agreement/agreed-expiry.js";
 import { bytesOfView, hasValue, type View } from "../../crdt/lattice.js";
 import type { AnyLattice } from "../../crdt/registry.js";
-import { SLICE_RECORDS, SLICE_WEIGHT, type Slicing } from "../../jobs/background-queue.js";
 import { pagesPerRoundTrip } from "../../jobs/distance.js";
 import { unlessUnusable } from "../../replica/damage.js";
 import {
@@ -44,6 +43,7 @@ import { type CoordinatorDeps, isAgreed } from "../deps.js";
 import { sliceFactor } from "../far-slices.js";
 import type { Checked } from "../requests.js";
 import { EXPIRIES_AT_ONCE_MAX, type Failed, type Failure, refusalToBegin } from "../requests.js";
+import { SLICE_RECORDS, SLICE_WEIGHT, type Slicing } from "../slicing.js";
 import { type Candidate, type JoinedPage, type ScanOutcome, scan } from "./scan.js";
 
 /** Where a page begins: after the cells of `key` up to `sort`, or at the first key of `token` if `key` is empty. */

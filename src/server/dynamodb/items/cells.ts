@@ -17,7 +17,7 @@ import type { BatchOutcome } from "../../../core/coordinator/batching/batch.js";
 import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/requests.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
-import type { Requester } from "../../../core/jobs/request-queue.js";
+import type { Requester } from "../../../core/queue/request-queue.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Complete } from "../../edge/complete.js";
 import type { Edge } from "../../edge/edge.js";

@@ -4,7 +4,7 @@
  */
 
 import type { FindOutcome } from "../../../core/indexes/find.js";
-import { WITHOUT_WAITING } from "../../../core/jobs/background-queue.js";
+import { WITHOUT_WAITING } from "../../../core/queue/background-queue.js";
 import type { Edge } from "../../edge/edge.js";
 import type { Survey } from "../../survey/survey.js";
 import type { Table } from "./table.js";

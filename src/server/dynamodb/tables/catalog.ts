@@ -11,7 +11,7 @@ import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js
 import type { View } from "../../../core/crdt/lattice.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import type { Stamp } from "../../../core/crdt/stamp.js";
-import { WITHOUT_WAITING } from "../../../core/jobs/background-queue.js";
+import { WITHOUT_WAITING } from "../../../core/queue/background-queue.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
 import { catalogOf } from "../../edge/table-buckets.js";

@@ -9,7 +9,7 @@ import { NO_VERSION } from "../../../core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import { orderedText } from "../../../core/indexes/ordered-text.js";
-import { WITHOUT_WAITING } from "../../../core/jobs/background-queue.js";
+import { WITHOUT_WAITING } from "../../../core/queue/background-queue.js";
 import type { Edge } from "../../edge/edge.js";
 import { succeeded } from "./catalog.js";
 

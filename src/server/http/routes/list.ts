@@ -13,7 +13,7 @@ import { type EntryResponse, KEY_PAGE, type KeyPageResponse } from "../../../api
 import { storedJson, wrappedType } from "../../../api/value-json.js";
 import type { ListOutcome, ListPosition, ListRequest } from "../../../core/coordinator/listing/list.js";
 import type { Failed } from "../../../core/coordinator/requests.js";
-import type { Requester } from "../../../core/jobs/request-queue.js";
+import type { Requester } from "../../../core/queue/request-queue.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";

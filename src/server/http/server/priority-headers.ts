@@ -5,7 +5,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest, type Problem, quoted } from "../../../api/problem.js";
-import { BackgroundRequest } from "../../../core/jobs/background-queue.js";
+import { BackgroundRequest } from "../../../core/queue/background-queue.js";
 import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER } from "../../../util/priority.js";
 import { ROUND_TRIP_HEADER } from "../../../util/walk-distance.js";
 import type { Edge } from "../../edge/edge.js";

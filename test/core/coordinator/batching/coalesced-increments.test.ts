@@ -6,7 +6,7 @@ import type { Level } from "../../../../src/core/config/limits.js";
 import type { WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/requests.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
-import { BESIDE_SMALL } from "../../../../src/core/jobs/queue-rule.js";
+import { BESIDE_SMALL } from "../../../../src/core/queue/queue-rule.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 

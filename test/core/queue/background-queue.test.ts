@@ -1,12 +1,8 @@
 /** The queue of background requests by itself, on virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  BackgroundQueue,
-  BackgroundRequest,
-  SLICE_MS_MAX,
-  SLICE_WEIGHT,
-} from "../../../src/core/jobs/background-queue.js";
+import { SLICE_WEIGHT } from "../../../src/core/coordinator/slicing.js";
+import { BackgroundQueue, BackgroundRequest, SLICE_MS_MAX } from "../../../src/core/queue/background-queue.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 

@@ -13,9 +13,10 @@
  * A background request first yields to all normal ones (background-queue.ts), and then waits here whatever its weight.
  */
 
+import { type BeginPiece, SLICE_WEIGHT, type Slicing } from "../coordinator/slicing.js";
+import { LATELY_MS } from "../jobs/client-activity.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
-import { type BackgroundRequest, type BeginPiece, SLICE_WEIGHT, type Slicing } from "./background-queue.js";
-import { LATELY_MS } from "./client-activity.js";
+import type { BackgroundRequest } from "./background-queue.js";
 import { ALONE, type Pace, paceOf, type QueueVerdict, rankOf, usableMs, verdictOf } from "./queue-rule.js";
 
 /** A piece counts as under way for at most this time, since a node that small requests keep busy is never idle. */

@@ -1,5 +1,5 @@
 /**
- * Estimates the work of a client's request, by which it waits in the request queue or passes it (jobs/request-queue.ts).
+ * Estimates the work of a client's request, by which it waits in the request queue or passes it (request-queue.ts).
  *
  * The unit is the *weight* of a small put. A put says its own size. A read, a page or the change of a collection does
  * not, so it is taken to be like the last ones of its key or its kind.
@@ -9,17 +9,16 @@ import { bytesToMapKey } from "../../util/bytes.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batching/batch.js";
 import { keyNameOf } from "../coordinator/diagnostics/hot-keys.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/requests.js";
+import { BYTES_PER_WEIGHT, SLICE_WEIGHT, weightOf } from "../coordinator/slicing.js";
 import type { View } from "../crdt/lattice.js";
-import { BYTES_PER_WEIGHT, SLICE_WEIGHT, weightOf } from "../jobs/background-queue.js";
-import type { Work } from "../jobs/request-queue.js";
 import { bytesOfOp } from "../rpc/codec-fields.js";
+import type { Work } from "./request-queue.js";
+import { SizeSampler } from "./size-sampler.js";
 
 /** Each of the tables below forgets its oldest entry beyond this size. */
 const ENTRIES_MAX = 1024;
-/** One in so many changes of collections looks up the size of its record. That is enough to notice a burst. */
+/** One in so many changes of collections looks up the size of its record. */
 const SAMPLE_CHANGES = 8;
-/** After a large collection, so many further changes look up their sizes. */
-const WARY_CHANGES = 256;
 /** The share by which one request moves a mean. */
 const NEW_SHARE = 1 / 4;
 /** One request that has met a pause or a hung replica counts as at most this multiple of the usual time. */
@@ -43,7 +42,7 @@ export class RequestWeights {
   private readonly durationsMs = new Map<string, number>();
   /** Until a request of a kind has ended, the age of the first one is the least that such requests take. */
   private readonly firstBegunMs = new Map<string, number>();
-  private changesSinceLarge = WARY_CHANGES;
+  private readonly changes = new SizeSampler(SAMPLE_CHANGES);
 
   /** `storedBytesOf` is the size of a record in this node's own replica, or 0. */
   constructor(private readonly storedBytesOf: (address: Address) => number) {}
@@ -62,9 +61,8 @@ export class RequestWeights {
   }
 
   private ofUnknownCollection(address: Address): number {
-    const looksUp = ++this.changesSinceLarge <= WARY_CHANGES || this.changesSinceLarge % SAMPLE_CHANGES === 0;
-    const weight = looksUp ? weightOf(this.storedBytesOf(address)) : 1;
-    if (isLarge(weight)) this.changesSinceLarge = 0;
+    const weight = this.changes.takes() ? weightOf(this.storedBytesOf(address)) : 1;
+    if (isLarge(weight)) this.changes.onLarge();
     return weight;
   }
 

@@ -1,9 +1,9 @@
 /** The request queue and its rule by themselves, on virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ALONE, BESIDE_SMALL, paceOf, type QueueFacts, rankOf, verdictOf } from "../../../src/core/jobs/queue-rule.js";
-import { PIECE_MS_MAX, RequestQueue, type Work } from "../../../src/core/jobs/request-queue.js";
-import { RequestWeights } from "../../../src/core/node/request-weights.js";
+import { ALONE, BESIDE_SMALL, paceOf, type QueueFacts, rankOf, verdictOf } from "../../../src/core/queue/queue-rule.js";
+import { PIECE_MS_MAX, RequestQueue, type Work } from "../../../src/core/queue/request-queue.js";
+import { RequestWeights } from "../../../src/core/queue/request-weights.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 

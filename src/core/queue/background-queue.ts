@@ -7,18 +7,14 @@
  *
  * Most of a slice's work is done at other nodes, where the throttle of this node's jobs cannot see it. So a slice lasts
  * until its replicas have responded, and then they get as much time for other work. Pieces for far replicas are larger
- * (distance.ts).
+ * (core/jobs/distance.ts).
  */
 
 import { BACKGROUND_WAIT_SHARE } from "../../util/priority.js";
+import { type BeginPiece, SLICE_WEIGHT, type Slicing } from "../coordinator/slicing.js";
+import { LAG_KEPT } from "../jobs/throttle.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
-import { LAG_KEPT } from "./throttle.js";
 
-/** The most weight of a slice. The read or write of a small value weighs 1. */
-export const SLICE_WEIGHT = 16;
-/** The most records of a listing or a range in a slice. To scan a record costs less than to read it by its key. */
-export const SLICE_RECORDS = 64;
-export const BYTES_PER_WEIGHT = 4096;
 /** After this time a slice is taken to wait for a hung replica or a far datacenter, and holds up no other. */
 export const SLICE_MS_MAX = 8;
 /**
@@ -29,10 +25,6 @@ const LAG_FACTOR = 2;
 const REST_MS_MAX = 80;
 /** Timers are late by this much on an idle node too. */
 const TIMER_SLACK_MS = 1;
-
-export function weightOf(valueBytes: number): number {
-  return 1 + Math.floor(valueBytes / BYTES_PER_WEIGHT);
-}
 
 /** Marks the calls that the node gets for one background request. All of them share one limit for waiting. */
 export class BackgroundRequest {
@@ -62,26 +54,6 @@ export class BackgroundRequest {
 
 /** Marks work that does not yield, but does not make the node busy either. */
 export const WITHOUT_WAITING: BackgroundRequest = new BackgroundRequest(undefined, 0, false);
-
-/** Begins a piece, which calls `onEnd` once when its replicas have responded. */
-export type BeginPiece = (onEnd: () => void) => void;
-
-/** Weighs a read or a write of a batch. This layer knows no more of those than their address. */
-interface ItemScale {
-  weightOf(item: { readonly bucket: string; readonly key: Uint8Array }): number;
-}
-
-/** The queue as one request sees it. */
-export interface Slicing {
-  readonly clientRoundTripMs: number;
-  /** The most weight of the next slice of a batch. Default: `SLICE_WEIGHT`. */
-  readonly sliceWeight?: number;
-  readonly weightOfItem?: ItemScale["weightOf"] | undefined;
-  /** Whether the next piece must be small, and go through `add`. Otherwise it runs as that of a normal request. */
-  mustYield(): boolean;
-  /** Calls `begin` now or later. If the request is refused instead, it never does. */
-  add(weight: number, begin: BeginPiece): void;
-}
 
 interface Piece {
   readonly request: BackgroundRequest;
