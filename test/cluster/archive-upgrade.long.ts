@@ -21,6 +21,7 @@ const ARCHIVING = [
   { version: "0.7.0", commit: "ec7d7813", hasOwnBackups: true },
   { version: "0.8.0", commit: "71799e79", hasOwnBackups: true },
   { version: "0.9.0", commit: "0204d292", hasOwnBackups: true },
+  { version: "0.10.0", commit: "323300c2", hasOwnBackups: true },
 ];
 
 // The tests mostly wait for cuts, so they run side by side.

@@ -34,6 +34,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "ec7d7813", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
   { commit: "71799e79", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
   { commit: "0204d292", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
+  { commit: "323300c2", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
