@@ -20,7 +20,7 @@ export class Contexts {
   private oldest: Seen | undefined;
   private newest: Seen | undefined;
 
-  /** `typeOf`: the type of a bucket, for rows that of their cells; undefined until the cluster is learned. */
+  /** `typeOf`: the type of a bucket, for rows that of their cells; undefined while the client is not sure. */
   constructor(
     private readonly keysMax: number,
     private readonly typeOf: (bucket: string) => string | undefined,

@@ -174,7 +174,7 @@ async function* listAndRead<Value>(
   const { consistency, r, hedge, timeoutMs, single, signal } = options;
   const reading = { consistency, r, hedge, timeoutMs, single, signal };
   const { knownNodes } = shared;
-  if (knownNodes.hasCells(bucket) === undefined) await learnBuckets(shared, reading);
+  if (!knownNodes.knows(bucket)) await learnBuckets(shared, reading);
   for await (const keys of pagesOfKeys("entries", shared, bucket, options)) {
     if (knownNodes.hasCells(bucket)) {
       for (const key of keys) {

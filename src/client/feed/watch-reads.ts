@@ -26,7 +26,7 @@ export class WatchReads {
   hasCells(): Promise<boolean> {
     const { shared, bucket, options } = this;
     return this.patiently(async () => {
-      if (shared.knownNodes.hasCells(bucket) === undefined) await learnNow(shared, options);
+      if (!shared.knownNodes.knows(bucket)) await learnNow(shared, options);
       return shared.knownNodes.hasCells(bucket) === true;
     });
   }

@@ -69,7 +69,7 @@ export class SessionRequest implements InSession {
     const { address } = request;
     const onResponse = (response: ReceivedResponse): void => {
       const found = seenIn(response);
-      const isReset = lacks(found, this.call.seen, shared.knownNodes.typeOf(address.bucket) === "register");
+      const isReset = lacks(found, this.call.seen, shared.knownNodes.lastTypeOf(address.bucket) === "register");
       this.sendWith(asBegun(shared), found === ALL_REPLICAS_TEXT ? undefined : found, request, rest(), isReset);
     };
     const read = { method: "GET", level: "QUORUM", query: "", headers: IF_ABSENT, body: undefined } as const;

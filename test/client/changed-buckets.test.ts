@@ -1,0 +1,139 @@
+/** What a client does between a response that names a later topology version, and the moment when it has learned that. */
+
+import assert from "node:assert/strict";
+import { after, type TestContext, test } from "node:test";
+import { MurmurClient } from "../../src/client/client.js";
+import { eventually } from "../eventually.js";
+import { startOneNode } from "../one-node.js";
+import { CONTEXT, FakeCluster, type FakeNode, LONG_MS } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
+
+const real = await startOneNode("replication: 1");
+after(() => real.stop());
+
+type Put = (db: MurmurClient, bucket: string, value: string, options?: { version: undefined }) => Promise<unknown>;
+
+const PUTS: Record<string, Put> = {
+  put: (db, bucket, value, options) => db.bucket(bucket).put("ada", value, options),
+  batch: (db, bucket, value, options) =>
+    db.batch({ writes: [{ bucket, key: "ada", value, ...options }], partial: false }),
+};
+
+/** A client that has learned the cluster before the test changes it. */
+async function runningClient(context: TestContext): Promise<MurmurClient> {
+  const db = new MurmurClient({ nodes: [real.url], timeoutMs: LONG_MS });
+  context.after(() => db.close());
+  await db.ready();
+  return db;
+}
+
+for (const [name, put] of Object.entries(PUTS)) {
+  test(`${name}: a write right after the first response from a new bucket keeps the siblings`, async (context) => {
+    const db = await runningClient(context);
+    const bucket = `carts-${name}`;
+    await real.db.createBucket(bucket, { type: "siblings" });
+    await put(real.db, bucket, "book");
+    await db.bucket(bucket).exists("ada");
+    await put(db, bucket, "pen");
+    await put(db, bucket, "tea");
+    assert.deepEqual((await db.bucket(bucket).get("ada")).values.toSorted(), ["book", "pen", "tea"]);
+  });
+
+  test(`${name}: an undefined version is a condition right after that response, in agreed buckets only`, async (context) => {
+    const [db, other] = [await runningClient(context), await runningClient(context)];
+    const bucket = `seats-${name}`;
+    await real.db.createBucket(bucket, { writes: "agreed" });
+    await db.bucket(bucket).get("ada");
+    await put(db, bucket, "first", { version: undefined });
+    await other.bucket(bucket).get("eve");
+    const [second, undeclared] = [bucket, "notes"].map((each) => put(other, each, "second", { version: undefined }));
+    await Promise.all([assert.rejects(second as Promise<unknown>, { code: "precondition-failed" }), undeclared]);
+    assert.equal((await db.bucket(bucket).get("ada")).value, "first");
+  });
+}
+
+test("a bucket that has come back with another type is read as that type", async (context) => {
+  await real.db.createBucket("retyped", { type: "counter" });
+  const db = await runningClient(context);
+  await real.db.dropBucket("retyped");
+  await real.db.createBucket("retyped", { type: "register" });
+  const { reads } = await db.batch({ reads: [{ bucket: "retyped", key: "ada" }] });
+  assert.ok(reads[0]?.ok && !("plain" in reads[0]));
+});
+
+/** A client that has just read a key in a response of version 2. Its node is silent about the cluster until `release`. */
+async function outdatedClient(context: TestContext) {
+  const cluster = await FakeCluster.start(1);
+  const node = cluster.nodes[0] as FakeNode;
+  const world = new SimWorld();
+  const db = world.client({ nodes: cluster.urls });
+  context.after(() => db.close().then(() => cluster.stop()));
+  cluster.clockMs = world.wallMs();
+  cluster.facts = { step: 1 };
+  await db.describeBucket("users");
+  await eventually(() => cluster.lookedAt >= 3);
+
+  const held: (() => void)[] = [];
+  const answer = cluster.answer.bind(cluster);
+  cluster.answer = (path, response) => void held.push(() => answer(path, response));
+  const named = { step: 2 };
+  node.instead = (_, response) => !response.setHeader("Murmur-Step", named.step);
+  const release = (step: number) => {
+    cluster.facts = { step };
+    cluster.answer = answer;
+    for (const respond of held) respond();
+  };
+  const users = db.bucket("users");
+  await users.get("ada");
+  return { db, users, node, world, held, named, release };
+}
+
+test("writes share one request for the cluster, and an undeclared bucket keeps its contexts and retries", async (context) => {
+  const { users, node, held, release } = await outdatedClient(context);
+  const writes = [users.put("ada", 1), users.put("ada", 2), users.delete("ada")];
+  await users.get("eve");
+  await eventually(() => held.length > 0);
+  assert.deepEqual([held.length, node.asked.length], [1, 2]);
+
+  release(2);
+  await Promise.all(writes);
+  for (const { headers } of node.asked.slice(2)) {
+    assert.equal(headers["murmur-context"], CONTEXT);
+    assert.ok(headers["murmur-began"]);
+  }
+});
+
+test("if the cluster does not say what has changed, a put goes on without the remembered context", async (context) => {
+  const { users, node, world } = await outdatedClient(context);
+  await world.passing(250, users.put("ada", 1, { timeoutMs: 1000 }));
+  assert.equal(node.last.headers["murmur-context"], undefined);
+  assert.ok(node.last.headers["murmur-began"]);
+  assert.ok(Number.parseInt(String(node.last.query.get("timeout")), 10) <= 750);
+});
+
+test("a signal and close end a put that waits, and it is not sent", async (context) => {
+  const { db, users, node } = await outdatedClient(context);
+  const stop = new AbortController();
+  const aborted = users.put("ada", 1, { signal: stop.signal });
+  stop.abort(new Error("enough"));
+  await assert.rejects(aborted, /enough/);
+  await Promise.all([assert.rejects(users.put("ada", 2), { code: "closed", mayHaveApplied: false }), db.close()]);
+  assert.equal(node.asked.length, 1);
+});
+
+for (const [situation, step] of Object.entries({ "has caught up": 2, "has gone back for good": 1 })) {
+  test(`a node that tells an earlier version leaves the types unknown, until it ${situation}`, async (context) => {
+    const { users, node, world, named, release } = await outdatedClient(context);
+    release(1);
+    await users.put("ada", 1);
+    assert.equal(node.last.headers["murmur-context"], undefined);
+
+    named.step = step;
+    release(step);
+    await eventually(async () => {
+      world.pass(2000);
+      await users.put("ada", 2);
+      return node.last.headers["murmur-context"] === CONTEXT;
+    });
+  });
+}
