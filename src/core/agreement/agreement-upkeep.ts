@@ -21,7 +21,7 @@ interface UpkeepDeps extends Pick<SyncDeps, "jobs" | "ring" | "random" | "limits
   /** Whether a peer has responded since the start. Until then nothing shows whether this node's clock is right. */
   readonly isConfirmed: () => boolean;
   /** Brings a cell to a decided state. */
-  readonly settle: (storageKey: Uint8Array) => void;
+  readonly settle: (storageKey: Uint8Array, onEnd: () => void) => void;
 }
 
 const INTERVAL_MS = 10_000;
@@ -79,7 +79,7 @@ export class AgreementUpkeep implements Job {
     step.count(keys.length);
     // Peers remember how far the clock was, so a disk that is set back to an earlier state is recognized.
     if (isFirst && keys.length > 0) hybridClock.advance();
-    for (const storageKey of acceptor.prune(keys).slice(0, SETTLED_PER_SLICE)) settle(storageKey);
+    for (const storageKey of acceptor.prune(keys).slice(0, SETTLED_PER_SLICE)) settle(storageKey, () => {});
     const last = keys.at(-1);
     acceptor.directory.isComplete ||= last === undefined;
     if (last === undefined) return step.end(done(this.about(INTERVAL_MS)));

@@ -58,12 +58,22 @@ export function proposeRead(
   cells.propose({ ...READING, storageKey, version: NO_VERSION, isRepeated: false, timeoutMs }, done);
 }
 
-/** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
-export function settle(deps: AgreedDeps, cells: AgreedCells, storageKey: Uint8Array, timeoutMs: number): void {
+/**
+ * Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot.
+ * `onEnd` is called even if that fails, unless the node stops.
+ */
+export function settle(
+  deps: AgreedDeps,
+  cells: AgreedCells,
+  storageKey: Uint8Array,
+  timeoutMs: number,
+  onEnd: () => void,
+): void {
   const request = { ...READING, storageKey, version: NO_VERSION, isRepeated: false, timeoutMs, isSettling: true };
   cells.propose(request, ({ state }) => {
     const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
-    if (slot !== undefined) finish(deps, storageKey, slot, new RequestTime(deps.clock, timeoutMs), () => {});
+    if (slot === undefined) onEnd();
+    else finish(deps, storageKey, slot, new RequestTime(deps.clock, timeoutMs), onEnd);
   });
 }
 

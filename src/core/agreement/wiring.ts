@@ -71,8 +71,8 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
     can: single.can,
     isFirstStore: () => incarnation.isFirstStore,
     isConfirmed: () => network.peers.isConfirmed,
-    settle: (storageKey: Uint8Array) =>
-      settle(single, agreedCells, storageKey, SETTLE_TIMEOUTS * limits.requestDeadlineMs),
+    settle: (storageKey: Uint8Array, onEnd: () => void) =>
+      settle(single, agreedCells, storageKey, SETTLE_TIMEOUTS * limits.requestDeadlineMs, onEnd),
   };
   const tickets = new Tickets(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
   const versionHere = (storageKey: Uint8Array) => versionIn(world.storage, storageKey);

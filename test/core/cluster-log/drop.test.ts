@@ -50,7 +50,7 @@ class Scene extends TransactionCluster {
   constructor(options: Partial<SimClusterOptions> = {}) {
     super({ hasLog: true, bucket: {}, partitions: 4, ...options });
     this.startAll();
-    this.runUntil(() => this.ids.every((id) => clusterLogOf(this, id).voters.length === 3));
+    this.runUntil(() => this.ids.every((id) => clusterLogOf(this, id).voters.length >= 3));
     this.run(1000);
   }
 
@@ -273,6 +273,35 @@ test("a member does not report while it has a commit that is only accepted", () 
   heal();
   scene.runUntil(() => scene.isForgotten);
   assert.equal(new Set(scene.pair()).size, 1);
+});
+
+test("replicas in distant datacenters do not outbid each other for ever over a closed bucket", () => {
+  const place = (index: number) => ({ datacenter: index % 2 === 0 ? "dc1" : "dc2", rack: `r${index}` });
+  const scene = new Scene({ ...AGREED, nodes: 7, spares: 1, replication: { dc1: 3, dc2: 3 }, place, distanceMs: 100 });
+  scene.abandon("n7", "resolve", { writes: WRITES, timeoutMs: 5000 });
+  scene.drop();
+  scene.run(20_000);
+  assert.deepEqual([scene.isForgotten, scene.pair(), scene.oldRecords], [true, ["new", "new"], 0]);
+});
+
+test("a node makes one attempt at a time on a cell of a closed bucket", () => {
+  const scene = new Scene(WITH_COORDINATOR);
+  scene.abandon("n4", "resolve", { writes: WRITES });
+  const { agreedCells } = scene.partsOf("n1").agreement;
+  const propose = agreedCells.propose.bind(agreedCells);
+  const open = { now: 0, most: 0 };
+  agreedCells.propose = (request, reply) => {
+    if (!request.isSettling) return propose(request, reply);
+    open.most = Math.max(open.most, ++open.now);
+    propose(request, (response) => {
+      open.now--;
+      reply(response);
+    });
+  };
+  scene.lose(({ kind }) => kind === "accept");
+  scene.drop();
+  scene.run(15_000);
+  assert.equal(open.most, 1);
 });
 
 test("an unfinished commit in a closed bucket moves with its partition", () => {

@@ -58,6 +58,12 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
     "only accepted",
   ),
   mutant(
+    "settles-each-second",
+    "each replica begins another attempt on a cell every second",
+    [CLOSED, "clock.nowMs() < cell.dueMs", "false"],
+    "one attempt at a time",
+  ),
+  mutant(
     "keeps-locks",
     "a lock whose first key is forgotten stays",
     [STEP, "return isAboutLock ?", "return false ?"],

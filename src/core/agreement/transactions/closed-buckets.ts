@@ -5,9 +5,14 @@
  * No new commit is made in a closed generation. So a cell is finished here when it has no record of a commit, and its
  * decided state has caught up with what the acceptor had: whatever this node once accepted is then cleared, or can
  * never be decided.
+ *
+ * All replicas of a cell do this at the same time, and each attempt outbids those that are under way. So a node makes
+ * one attempt at a time on a cell, and backs off after each.
  */
 
+import { type Backoff, fullJitterMs } from "../../../util/backoff.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
+import { fraction } from "../../../util/seeded-random.js";
 import { agreed } from "../../crdt/agreement/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED } from "../../jobs/job.js";
@@ -23,16 +28,16 @@ import { type Deriver, type RecordChange, stateInRecord } from "../../replica/de
 import { ownsAt } from "../../replica/readiness.js";
 
 type ClosedBucketsDeps = BucketWalkDeps &
-  Pick<SyncDeps, "storage" | "ring" | "jobs" | "replica"> & {
-    /** Brings a cell to a decided state, and finishes the transaction in its slot. */
-    readonly settle: (storageKey: Uint8Array) => void;
+  Pick<SyncDeps, "storage" | "ring" | "jobs" | "replica" | "clock" | "random"> & {
+    /** Brings a cell to a decided state, and finishes the transaction in its slot. `onEnd` comes in any case. */
+    readonly settle: (storageKey: Uint8Array, onEnd: () => void) => void;
   };
 
 interface Closing {
   /** The search for unfinished cells, once it has begun. */
   walk: BucketWalk | undefined;
   /** The cells that may be unfinished, by map key. */
-  readonly open: Map<string, Cell>;
+  readonly open: Map<string, OpenCell>;
 }
 
 interface Cell {
@@ -41,8 +46,16 @@ interface Cell {
   readonly ballot: Stamp | undefined;
 }
 
+interface OpenCell extends Cell {
+  ballot: Stamp | undefined;
+  attempts: number;
+  /** When the next attempt may begin. It is infinite while one runs. */
+  dueMs: number;
+}
+
 const SETTLED_PER_STEP = 64;
 const SETTLE_PAUSE_MS = 1000;
+const BETWEEN_ATTEMPTS: Backoff = { backoffMs: 2000, backoffMsMax: 10_000 };
 /** A walk that has met unreadable records waits for the time of so many repairs. */
 const GAP_RETRIES = 30;
 const UNTIL_FINISHED =
@@ -134,19 +147,28 @@ export class ClosedBuckets implements Job, Deriver {
   }
 
   private settleSome(step: JobStep): void {
-    let settled = 0;
+    let isAnyOpen = false;
     for (const { open } of this.closing.values()) {
       for (const [name, cell] of [...open].slice(0, SETTLED_PER_STEP)) {
         open.delete(name);
         if (!this.isOpen(cell)) continue;
         // The cell goes to the end, so that those without a majority do not hold up the others.
         open.set(name, cell);
-        settled++;
-        this.deps.settle(cell.storageKey);
+        isAnyOpen = true;
+        this.settleIfDue(cell);
       }
     }
-    if (settled > 0) step.end(blocked(UNTIL_FINISHED, SETTLE_PAUSE_MS));
+    if (isAnyOpen) step.end(blocked(UNTIL_FINISHED, SETTLE_PAUSE_MS));
     else step.end(this.finished.length < this.closing.size ? busy() : done());
+  }
+
+  private settleIfDue(cell: OpenCell): void {
+    const { clock, random, settle } = this.deps;
+    if (clock.nowMs() < cell.dueMs) return;
+    cell.dueMs = Number.POSITIVE_INFINITY;
+    settle(cell.storageKey, () => {
+      cell.dueMs = clock.nowMs() + fullJitterMs(cell.attempts++, BETWEEN_ATTEMPTS, fraction(random));
+    });
   }
 
   private isOpen({ storageKey, ballot }: Cell): boolean {
@@ -168,7 +190,8 @@ function ballotIn({ key, value }: StoreEntry): Stamp | undefined {
 /** Returns whether the cell is new among the open ones. */
 function add(open: Closing["open"], cell: Cell): boolean {
   const known = open.get(bytesToMapKey(cell.storageKey));
-  if (!isAbove(known?.ballot, cell.ballot)) open.set(bytesToMapKey(cell.storageKey), cell);
+  if (known === undefined) open.set(bytesToMapKey(cell.storageKey), { ...cell, attempts: 0, dueMs: 0 });
+  else if (isAbove(cell.ballot, known.ballot)) known.ballot = cell.ballot;
   return known === undefined;
 }
 
