@@ -73,6 +73,16 @@ test("a transaction keeps ids with one double apart, also in its own writes and 
   assert.deepEqual(takeWarnings(), []);
 });
 
+test("the copies that a schema makes do not hide which record a function has kept", async () => {
+  const lists = node.db.bucket("posts", { schema: z.array(z.object({ id: z.number(), likes: z.number() })) });
+  const [first, second, third] = [0n, 1n, 2n].map((more) => postOf(ID + more, 0));
+  await node.db.bucket("posts").put("list", `[${first},${second},${third}]`, AS_JSON);
+  await lists.update("list", (list) => list?.slice(1));
+  await node.db.transaction(async (tx) => tx.put(lists, "list", (await tx.get(lists, "list")).value?.reverse() ?? []));
+  assert.equal(await stored("list"), `[${third},${second}]`);
+  assert.deepEqual(takeWarnings(), []);
+});
+
 test("digits that cannot be kept get one warning, from an update and from a plain read", async () => {
   const posts = node.db.bucket("posts");
   for (const key of ["d", "e"]) {

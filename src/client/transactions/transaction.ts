@@ -16,7 +16,7 @@ import { atMost } from "../time/waiting.js";
 import { traceTransaction } from "../tracing/channels.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
-import { FunctionReads } from "../values/function-reads.js";
+import { FunctionReads, withDraft } from "../values/function-reads.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { expiryOf } from "../values/values.js";
@@ -187,7 +187,8 @@ class Run implements Transaction {
     const item = { ...options, ...address };
     this.values.checkNoSpread(value);
     const toJson = (valid: unknown, place = "") => this.values.jsonOf(valid, place, address.bucket, nameOf(address));
-    const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put", toJson);
+    const encode = (valid: unknown) =>
+      encodeWrite(withFields(item, { value: withDraft(valid, value) }), "tx.put", toJson);
     this.write(address, bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value));
   }
 

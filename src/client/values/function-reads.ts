@@ -11,6 +11,15 @@ import { badRequest } from "../errors.js";
 import { jsonOf } from "./json.js";
 import { decodeValue, type Encoded, encodeValue, inUtf8, isBytes } from "./values.js";
 
+/** The values that functions have given to schemas, by the outputs of these. */
+const drafts = new WeakMap<object, unknown>();
+
+/** Returns the output of a schema, and notes its input. That still has the objects which the function has read. */
+export function withDraft<Valid>(valid: Valid, draft: unknown): Valid {
+  if (typeof valid === "object" && valid !== null && valid !== draft) drafts.set(valid, draft);
+  return valid;
+}
+
 export class FunctionReads {
   private readonly digits = new KeptDigits();
   /** The values that were read as bytes or text, by their keys. */
@@ -34,7 +43,7 @@ export class FunctionReads {
 
   /** As `jsonOf`, with the digits that were read. */
   jsonOf(value: unknown, place: string, bucket: string, key = ""): string {
-    const { json, lost } = this.digits.restore(value, jsonOf(value, place), key);
+    const { json, lost } = this.digits.restore(value, jsonOf(value, place), key, drafts.get(value as object));
     if (lost !== undefined) {
       warnOnce(`${this.call} in the bucket ${bucket} has rounded a number`, () => `: ${lostDigitsText(lost)}`);
     }

@@ -4,34 +4,46 @@
  */
 import { endOfString } from "../exact-json.js";
 
-export interface RoundedNumber {
-  /** Its index in the text. */
-  readonly at: number;
-  readonly digits: string;
-}
-
 /** A double keeps any 15 digits, unless the exponent is extreme. V8 searches much faster without a count in braces. */
 const LONG_NUMBER = new RegExp("[\\d.]".repeat(16));
 const EXTREME_EXPONENT = /\d[eE][+-]?\d\d\d/;
 
-function mayBeRounded(json: string): boolean {
+export function mayBeRounded(json: string): boolean {
   return LONG_NUMBER.test(json) || EXTREME_EXPONENT.test(json);
 }
 
-/** The rounded numbers of a valid JSON text, in their order. */
-export function roundedNumbersIn(json: string): RoundedNumber[] {
-  if (!mayBeRounded(json)) return [];
-  const rounded: RoundedNumber[] = [];
+/** Calls `visit` for each number of a valid JSON text, in their order. `at` is its index in the text. */
+export function eachNumberIn(json: string, visit: (digits: string, at: number) => void): void {
   const token = /"|-?\d[\d.eE+-]*/g;
   for (let found = token.exec(json); found !== null; found = token.exec(json)) {
     const [digits] = found;
     if (digits === '"') token.lastIndex = endOfString(json, found.index);
-    else if (isRounded(digits)) rounded.push({ at: found.index, digits });
+    else visit(digits, found.index);
   }
-  return rounded;
 }
 
-function isRounded(digits: string): boolean {
+/** A valid JSON text in which `replace` has decided each number. */
+export function withNumbers(json: string, replace: (digits: string) => string | undefined): string {
+  const parts: string[] = [];
+  let start = 0;
+  eachNumberIn(json, (digits, at) => {
+    const replacement = replace(digits);
+    if (replacement === undefined) return;
+    parts.push(json.slice(start, at), replacement);
+    start = at + digits.length;
+  });
+  return parts.join("") + json.slice(start);
+}
+
+export function hasRoundedNumber(json: string): boolean {
+  let isFound = false;
+  eachNumberIn(json, (digits) => {
+    isFound ||= isRounded(digits);
+  });
+  return isFound;
+}
+
+export function isRounded(digits: string): boolean {
   if (!mayBeRounded(digits)) return false;
   const written = String(Number(digits));
   if (written === digits) return false;
@@ -60,7 +72,7 @@ export function isKnownAsRounded(json: string, value: unknown): boolean {
   const at = json.search(LONG_NUMBER);
   if (at < 0) return false;
   const isSuspect = OVERLONG.test(json.slice(Math.max(0, at - 1), at + SEARCHED_CHARACTERS)) || hasUnsafeInteger(value);
-  return isSuspect && roundedNumbersIn(json).length > 0;
+  return isSuspect && hasRoundedNumber(json);
 }
 
 function hasUnsafeInteger(value: unknown): boolean {
