@@ -43,11 +43,15 @@ export interface Merged {
   readonly lost: LostDigits | undefined;
 }
 
-/** Calls a merge function. Its numbers keep the digits that they have in the siblings. A text says why it has failed. */
+/**
+ * Calls a merge function. Its numbers keep the digits that they have in the siblings. A text says why it has failed.
+ * `onKeepingDigits` is called if that takes work, when the function's own is done.
+ */
 export async function mergeWith(
   merge: MergeFunction,
   contents: readonly Content[],
   key: MergedKey,
+  onKeepingDigits: () => void,
 ): Promise<Merged | string> {
   const siblings = siblingsOf(contents);
   const digits = new KeptDigits();
@@ -63,6 +67,7 @@ export async function mergeWith(
 
   let lost: LostDigits | undefined;
   const content = contentOf(returned, contents, (value, json) => {
+    if (digits.hasLongNumbers) onKeepingDigits();
     const restored = digits.restore(value, json);
     lost = restored.lost;
     return restored.json;

@@ -29,13 +29,22 @@ interface MergeCall {
   readonly order: MergeRequest;
   readonly onMerged: OnMerged;
   /** Ends the wait in the queue. */
-  readonly timer: NodeJS.Timeout;
+  timer: NodeJS.Timeout;
+  /** Whether the call has waited while the digits of another one were kept. */
+  isDelayedByDigits: boolean;
 }
 
 type Result = "merged" | "failed" | "timeout" | "busy";
 
-const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), hasTag("kind", ["ready", "merged", "failed"]));
+const THREAD = new ThreadFile(
+  new URL("./worker.js", import.meta.url),
+  hasTag("kind", ["ready", "keeping-digits", "merged", "failed"]),
+);
 const START_MS_MAX = 10_000;
+/** Keeping digits is our work, so it has a limit of its own. It needs one, because it calls the result's getters. */
+const KEEPING_MS_MAX = 10_000;
+/** A call that has waited behind that work may wait this much longer than `mergeMsMax`. */
+const KEEPING_WAIT_MS_MAX = 1000;
 const BACKOFF = { backoffMs: 100, backoffMsMax: 10_000 };
 const WARNING_INTERVAL_MS = 10_000;
 const MIB = 1024 * 1024;
@@ -55,6 +64,7 @@ class Merger {
   /** Whether the last attempt to start a thread gave one. */
   private couldStart = true;
   private running: MergeCall | undefined;
+  private isKeepingDigits = false;
   private readonly queue: MergeCall[] = [];
   /** The pause before the next start. */
   private startTimer: NodeJS.Timeout | undefined;
@@ -78,7 +88,8 @@ class Merger {
   merge(order: MergeRequest, onMerged: OnMerged): void {
     const { limits } = this.host;
     if (!this.thread.isStarted || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
-    const call: MergeCall = { order, onMerged, timer: setTimeout(() => this.onWaited(call), limits.mergeMsMax) };
+    const timer = setTimeout(() => this.onWaited(call), limits.mergeMsMax);
+    const call: MergeCall = { order, onMerged, timer, isDelayedByDigits: this.isKeepingDigits };
     this.queue.push(call);
     this.next();
   }
@@ -109,6 +120,7 @@ class Merger {
   }
 
   private onMessage(message: MergeReply): void {
+    if (message.kind === "keeping-digits") return this.onKeepingDigits();
     const [call] = this.takeRunning();
     if (call === undefined) {
       if (message.kind === "failed") return this.onBroken("failed", message.sentence);
@@ -122,6 +134,13 @@ class Merger {
     const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
     this.endCall(call, content === undefined ? "failed" : "merged", content);
     this.next();
+  }
+
+  private onKeepingDigits(): void {
+    this.isKeepingDigits = true;
+    for (const call of this.queue) call.isDelayedByDigits = true;
+    const reason = `keeping the digits of its result took longer than ${KEEPING_MS_MAX / 1000} s; its thread is ended`;
+    this.thread.expectMessage(KEEPING_MS_MAX, reason);
   }
 
   private withinLimit({ contentType, value }: Content): Content | undefined {
@@ -143,7 +162,11 @@ class Merger {
   }
 
   /** Ends a call that has waited too long in the queue. */
-  private onWaited(call: MergeCall): void {
+  private onWaited(call: MergeCall, isProlonged = false): void {
+    if (call.isDelayedByDigits && !isProlonged) {
+      call.timer = setTimeout(() => this.onWaited(call, true), KEEPING_WAIT_MS_MAX);
+      return;
+    }
     this.queue.splice(this.queue.indexOf(call), 1);
     this.endCall(call, "busy");
   }
@@ -175,6 +198,7 @@ class Merger {
   private takeRunning(): MergeCall[] {
     const calls = this.running === undefined ? [] : [this.running];
     this.running = undefined;
+    this.isKeepingDigits = false;
     return calls;
   }
 

@@ -16,9 +16,13 @@ export interface MergeRequest extends MergedKey {
   readonly contents: readonly Content[];
 }
 
-/** The messages of the thread: one after the start, then one for each request. `sentence` begins with file and line. */
+/**
+ * The messages of the thread: one after the start, then one for each request, before which `keeping-digits` may come.
+ * `sentence` begins with file and line.
+ */
 export type MergeReply =
   | { readonly kind: "ready" }
+  | { readonly kind: "keeping-digits" }
   | ({ readonly kind: "merged" } & Merged)
   | { readonly kind: "failed"; readonly sentence: string };
 
@@ -74,7 +78,7 @@ function describeThrown(error: unknown): string {
 
 async function run(merge: MergeFunction, { contents, bucket, key }: MergeRequest): Promise<void> {
   try {
-    const merged = await mergeWith(merge, contents, { bucket, key });
+    const merged = await mergeWith(merge, contents, { bucket, key }, () => send({ kind: "keeping-digits" }));
     if (typeof merged === "string") fail(`${file}: ${merged}`);
     else send({ kind: "merged", ...merged });
   } catch (error) {

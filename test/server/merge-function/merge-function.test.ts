@@ -94,6 +94,37 @@ test("a merge keeps the digits of numbers, warns once if it cannot, and fails if
   opened.close();
 });
 
+test("keeping digits counts neither toward the time of the function, nor toward that of calls that wait", async () => {
+  // The result is written once for the function, and once more to find its ids. That second time is made to be slow.
+  const opened = await open(
+    "slow-digits.js",
+    `export default ([{ value }]) => {
+      let writes = 0;
+      const toJSON = () => {
+        if (++writes === 2) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200);
+        return value;
+      };
+      return value.length === 2 ? { toJSON } : value;
+    }`,
+    { mergeMsMax: 1000 },
+  );
+  const ids = { contentType: "application/json", value: utf8("[1726275868403174267,1726275868403174268]") };
+  await eventually(async () => {
+    const merged = await Promise.all([opened.merge([ids, json([])]), opened.merge(TWO)]);
+    return merged.map(textOf).join() === `${textOf(ids)},[1]`;
+  });
+  opened.close();
+});
+
+test("large siblings with long fractions keep their digits within the default memory", async () => {
+  const opened = await open("first.js", "export default ([{ value }]) => value");
+  const series = (start: number) => Array.from({ length: 50_000 }, (_, at) => (start + at / 70_001).toPrecision(17));
+  const texts = [20, 21, 22].map((start) => `[${series(start).filter((digits) => !digits.endsWith("0"))}]`);
+  const merged = await opened.merge(texts.map((text) => ({ contentType: "application/json", value: utf8(text) })));
+  assert.ok(textOf(merged) === texts[0], opened.warnings.join());
+  opened.close();
+});
+
 test("values are parsed by their content types, and the returned value is encoded by the same rules", () => {
   const bytes = Uint8Array.of(1, 2);
   const contents = [
