@@ -3,12 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MurmurClient, MurmurClientOptions } from "../../src/client/client.js";
-import { FORGOTTEN_MS, SMALL_BYTES_MAX } from "../../src/client/connection/node-lag.js";
+import { FIRST_TRIAL_MS, FORGOTTEN_MS, SMALL_BYTES_MAX } from "../../src/client/connection/node-lag.js";
 import { fraction, SeededRandom } from "../../src/util/seeded-random.js";
 import { SEED } from "../seed.js";
 import { type Asked, type Call, Scene } from "./simulated-nodes.js";
 
 const LATE_MS = 400;
+/** The call that finds a late node is slow, and so is the first trial. */
+const SLOW_CALLS = 2;
 const LARGE = "x".repeat(SMALL_BYTES_MAX + 1);
 
 const LATE = ({ node }: Asked) => (node === "n3" ? LATE_MS : 0);
@@ -56,6 +58,27 @@ for (const [name, call] of Object.entries({ put, add, batch, transaction })) {
       scene.world.pass(20_000);
       await scene.run(call, 40);
       assert.ok(scene.shareOf("n3") > 0.08);
+    });
+  }
+}
+
+const count: Call = (db, key) => db.bucket("hits").count(key);
+const visit: Call = (db, key) => (Number(key.slice(1)) % 4 === 0 ? add : count)(db, key);
+
+for (const [name, call] of Object.entries({ get, put, range, "counts and increments": visit })) {
+  for (const pauseMs of [250, 1200]) {
+    test(`${name}: a node that has paused once for ${pauseMs} ms is back after its first trial`, async (context) => {
+      const gapMs = 10;
+      const scene = await new Scene(context).warmUp(call);
+      const resumesAtMs = scene.world.nowMs() + pauseMs;
+      scene.delayOf = ({ node }) => (node === "n3" ? Math.max(0, resumesAtMs - scene.world.nowMs()) : 0);
+      await scene.run(call, pauseMs / gapMs + 10, gapMs);
+      await scene.run(call, 100, gapMs);
+      assert.equal(scene.shareOf("n3"), 0);
+
+      scene.world.pass(FIRST_TRIAL_MS - 100 * gapMs);
+      await scene.run(call, 200, gapMs);
+      assert.ok(scene.shareOf("n3") > 0.15, `n3 has ${scene.shareOf("n3")}`);
     });
   }
 }
@@ -124,13 +147,13 @@ test("distance is no lag, but a node lags behind those of its datacenter", async
   await scene.run(batch, 60);
   assert.equal(scene.shareOf("n2"), 1 / 6);
   scene.delayOf = ({ node }) => (node === "n2" ? LATE_MS : 0);
-  assert.equal((await scene.run(batch, 60)).slow, 1);
+  assert.equal((await scene.run(batch, 60)).slow, SLOW_CALLS);
 });
 
 test("a client stays in its datacenter, however slow the nodes there are", async (context) => {
   const scene = await new Scene(context, "ewew", { datacenter: "e" }).warmUp(put);
   scene.delayOf = LATE;
-  assert.equal((await scene.run(put, 60)).slow, 1);
+  assert.equal((await scene.run(put, 60)).slow, SLOW_CALLS);
   scene.delayOf = ({ node }) => (node === "n1" || node === "n3" ? LATE_MS : 0);
   await scene.run(put, 60);
   assert.equal(scene.shareOf("n2") + scene.shareOf("n4"), 0);
@@ -186,11 +209,11 @@ for (const [name, call] of Object.entries(PAGES)) {
     const scene = await new Scene(context).warmUp(call);
     scene.delayOf = LATE;
     assert.deepEqual(await scene.run(call, 30), { slow: 0, failedAtMs: [] });
-    assert.equal(scene.db.stats().hedgesWon, 1);
+    assert.equal(scene.db.stats().hedgesWon, SLOW_CALLS);
 
     scene.world.pass(FORGOTTEN_MS);
-    assert.equal((await scene.run((db, key) => call(db, key, { hedge: "never" }), 30)).slow, 1);
-    assert.equal(scene.db.stats().hedgesSent, 1);
+    assert.equal((await scene.run((db, key) => call(db, key, { hedge: "never" }), 30)).slow, SLOW_CALLS);
+    assert.equal(scene.db.stats().hedgesSent, SLOW_CALLS);
     assert.ok(scene.asked.every(({ path }) => path === "/v1/batch" || path.includes("hedge=never")));
   });
 }

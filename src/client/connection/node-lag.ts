@@ -2,7 +2,8 @@
  * What the client remembers of a node's slowness, and when it tries a lagging node again. Pure: time is an argument.
  *
  * Each trial may make a caller wait, so trials are counted in requests rather than in seconds. A busy client thus
- * forgives one pause within moments, and a quiet one does not spend its few calls on a node that still limps.
+ * forgives one pause within moments, and a quiet one does not spend its few calls on a node that still limps. Only
+ * the first trial is due by time, because a single slow response does not tell a pause from a limp.
  */
 
 import { LAG_MS_MIN, lags, Slowness } from "../../util/lag.js";
@@ -18,6 +19,8 @@ export type Work = "read" | "write" | "unsafe-write" | "untimed";
 export const FORGOTTEN_MS = 45_000;
 /** So many requests skip a lagging node for each millisecond that it took. Trials then add half a millisecond to the mean. */
 const SKIPS_PER_MS = 2;
+/** A node that has been slow once gets its first trial after this time at the latest. */
+export const FIRST_TRIAL_MS = 2000;
 /** A trial that has not been timed by then was cancelled, and another one may begin. */
 const TRIAL_MS_MAX = 5000;
 /** A node that took this long may let a write time out, so only one that can be repeated is risked as a trial. */
@@ -38,6 +41,8 @@ class Times {
   private lastMs = 0;
   private notedAtMs = Number.NEGATIVE_INFINITY;
   private skips = 0;
+  /** A request that was sent when the node lagged already has been slow too, so the cause was no single pause. */
+  private isConfirmed = false;
   private trialUntilMs = 0;
   private groupMs: readonly number[] = [];
   private isLagging = false;
@@ -55,6 +60,7 @@ class Times {
   }
 
   note(tookMs: number, nowMs: number): void {
+    if (tookMs > LAG_MS_MIN) this.isConfirmed = this.lags(nowMs) && (this.isConfirmed || this.confirms(tookMs, nowMs));
     this.slowness.note(tookMs, nowMs);
     this.lastMs = tookMs;
     this.notedAtMs = nowMs;
@@ -74,14 +80,23 @@ class Times {
   }
 
   /** Counts a request that would have gone to the lagging node. Returns whether the node deserves another chance. */
-  countSkip(): boolean {
-    return ++this.skips > SKIPS_PER_MS * this.lastMs || !lags(this.lastMs, this.groupMs);
+  countSkip(work: Work, nowMs: number): boolean {
+    if (++this.skips > SKIPS_PER_MS * this.lastMs || !lags(this.lastMs, this.groupMs)) return true;
+    return !this.isConfirmed && nowMs - this.notedAtMs >= FIRST_TRIAL_MS && !this.isRisky(work);
   }
 
   /** Trials go one at a time, until enough quick responses have ended the lag. */
   takesTrial(work: Work, nowMs: number): boolean {
-    const isRisky = work === "unsafe-write" && this.lastMs >= HUNG_MS;
-    return this.countSkip() && !isRisky && nowMs >= this.trialUntilMs;
+    return this.countSkip(work, nowMs) && !this.isRisky(work) && nowMs >= this.trialUntilMs;
+  }
+
+  private isRisky(work: Work): boolean {
+    return work === "unsafe-write" && this.lastMs >= HUNG_MS;
+  }
+
+  /** One pause delays all requests that are in progress, so only one that began after the last response says more. */
+  private confirms(tookMs: number, nowMs: number): boolean {
+    return nowMs - tookMs >= this.notedAtMs && lags(tookMs, this.groupMs);
   }
 
   private msAt(nowMs: number): number {
@@ -119,8 +134,8 @@ export class NodeLag {
   admits(work: Work, nowMs: number): boolean {
     const own = this.timesOf(work);
     if (own?.lags(nowMs)) return own.takesTrial(work, nowMs);
-    if (own !== this.writes && this.writes.lags(nowMs)) return this.writes.countSkip();
-    return own === this.reads || !this.reads.lags(nowMs) || this.reads.countSkip();
+    if (own !== this.writes && this.writes.lags(nowMs)) return this.writes.countSkip(work, nowMs);
+    return own === this.reads || !this.reads.lags(nowMs) || this.reads.countSkip(work, nowMs);
   }
 
   private timesOf(work: Work): Times | undefined {
