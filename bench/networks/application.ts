@@ -4,11 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { MurmurClient } from "../../src/client/client.js";
 import { type Build, clientIn } from "../release/builds.js";
 import { timeoutFromTest } from "../shared/test-limits.js";
-import { CALLS } from "./calls.js";
+import { CALLS, download } from "./calls.js";
 import type { Condition } from "./conditions.js";
 import { OWN_NAME } from "./resolver.js";
 import { type Network, networkOf } from "./routes.js";
-import { CLIENTS, type ClientName, MIXED, scheduleOf } from "./schedule.js";
+import { CLIENTS, type ClientName, DOWNLOADING, scheduleOf } from "./schedule.js";
 import type { Outcome } from "./verdict.js";
 
 export type Order =
@@ -16,7 +16,7 @@ export type Order =
   | { readonly step: "warm-up" | "measure"; readonly lastingMs: number };
 
 export interface TimedCall extends Outcome {
-  /** The kind and size of the call, and whether it was alone or mixed. */
+  /** The kind and size of the call, and whether it was alone, mixed or beside a download. */
   readonly cell: string;
 }
 
@@ -47,11 +47,11 @@ async function prepared(build: Build, condition: Condition, ports: readonly numb
 }
 
 function tasksOf({ condition, clients }: Application, lastingMs: number): Task[] {
-  const calls = scheduleOf(condition, lastingMs).map(({ client, kind, size, index, dueMs }) => ({
-    cell: `${size} ${kind}, ${client === MIXED ? MIXED : "alone"}`,
-    dueMs,
-    run: () => CALLS[kind][size](clients.get(client) as MurmurClient, index),
-  }));
+  const calls = scheduleOf(condition, lastingMs).map(({ client, kind, size, index, dueMs }) => {
+    const call = client === DOWNLOADING && size === "large" ? download : CALLS[kind][size];
+    const cell = `${size} ${kind}, ${client === kind ? "alone" : client}`;
+    return { cell, dueMs, run: () => call(clients.get(client) as MurmurClient, index) };
+  });
   if (condition.route.kind !== "name") return calls;
 
   const lookups = Array.from({ length: lastingMs / OWN_LOOKUPS_APART_MS }, (_, index) => ({

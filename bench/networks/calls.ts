@@ -63,6 +63,9 @@ export const CALLS = {
 export type Kind = keyof typeof CALLS;
 export const KINDS = Object.keys(CALLS) as readonly Kind[];
 
+/** The large range, with the default limit and a higher one in turn, because the limit decides on its connection. */
+export const download: Call = (db, index) => db.bucket("threads").range("long", { limit: ITEMS * (1 + (index % 2)) });
+
 function writesOf(bucket: string, keys: readonly string[], value: unknown) {
   return keys.map((key) => ({ bucket, key, value }));
 }

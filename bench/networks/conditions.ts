@@ -10,7 +10,7 @@ export type Route =
   /** It uses the first node alone. */
   | { readonly kind: "first-node" }
   /** It has a link of its own to all nodes. `delayMs` and `megabits` hold for each direction. */
-  | { readonly kind: "link"; readonly delayMs: number; readonly megabits?: number }
+  | { readonly kind: "link"; readonly delayMs: number; readonly megabits?: number; readonly hasOneAddress?: boolean }
   /** It has one address, which refuses connections for `outageMs` from each of the given times on. */
   | { readonly kind: "balancer"; readonly outageMs: number; readonly outagesAtMs: readonly number[] }
   /** It has one name for the first node. With `nodeMs`, it learns the names that the nodes tell. */
@@ -39,6 +39,8 @@ export interface Condition {
   readonly burstAtMs?: Partial<Record<Kind, number>>;
   /** After a large call, such a client makes no small one for this time, as a reader that waits for its page. */
   readonly pauseMs?: number;
+  /** One more client downloads large pages, and makes small calls meanwhile. */
+  readonly hasDownloads?: boolean;
   /** The cores that each build needs, if one is too few. */
   readonly cores?: number;
 }
@@ -73,6 +75,13 @@ export const CONDITIONS: readonly Condition[] = [
     layout: ONE_DATACENTER,
     route: { kind: "link", delayMs: 0, megabits: 12 },
     pauseMs: 1500,
+  },
+  {
+    name: "download",
+    text: "each client has one address behind a link of 12 Mbit/s, and makes small calls while a large page arrives",
+    layout: ONE_DATACENTER,
+    route: { kind: "link", delayMs: 0, megabits: 12, hasOneAddress: true },
+    hasDownloads: true,
   },
   {
     name: "slow-lookups",

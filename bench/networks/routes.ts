@@ -35,7 +35,7 @@ export async function networkOf(route: Route, ports: readonly number[]): Promise
     case "first-node":
       return same({ nodes: [urlOf(first)], onlyGivenNodes: true });
     case "link":
-      return { addresses: () => newLink(route, ports) };
+      return { addresses: () => newLink(route, route.hasOneAddress ? [first] : ports) };
     case "balancer":
       return balancer(route, first);
     case "name":

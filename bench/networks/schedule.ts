@@ -6,8 +6,9 @@ import { KINDS, type Kind, type Size } from "./calls.js";
 import type { Condition } from "./conditions.js";
 
 export const MIXED = "mixed";
-export type ClientName = Kind | typeof MIXED;
-export const CLIENTS: readonly ClientName[] = [...KINDS, MIXED];
+export const DOWNLOADING = "beside a download";
+export type ClientName = Kind | typeof MIXED | typeof DOWNLOADING;
+export const CLIENTS: readonly ClientName[] = [...KINDS, MIXED, DOWNLOADING];
 
 export interface DueCall {
   readonly client: ClientName;
@@ -32,9 +33,12 @@ const MIXED_PER_SECOND = 0.25;
 /** No two large calls share a narrow link. The mixed client takes the kinds in turn. */
 const LARGE_APART_MS = { alone: 5000, mixed: 1250 };
 const BURST = 100;
+/** A download takes 700 ms. Each kind of small call comes at these times after its beginning. */
+const DOWNLOADS = { apartMs: 2000, smallAfterMs: [100, 250, 400], kinds: ["get", "put", "range"] } as const;
 
 /** The calls are in the order of their times. */
-export function scheduleOf({ perSecond, burstAtMs, pauseMs = 0 }: Condition, lastingMs: number): DueCall[] {
+export function scheduleOf(condition: Condition, lastingMs: number): DueCall[] {
+  const { perSecond, burstAtMs, pauseMs = 0, hasDownloads } = condition;
   const calls = KINDS.flatMap((kind, position) => {
     // Each kind has its own place in an interval, so that the load is even.
     const every = (apartMs: number, shift = 0): number[] => {
@@ -57,5 +61,17 @@ export function scheduleOf({ perSecond, burstAtMs, pauseMs = 0 }: Condition, las
       ...callsAt(MIXED, "large", every(KINDS.length * LARGE_APART_MS.mixed)),
     ];
   });
+  if (hasDownloads) calls.push(...downloadsWithin(lastingMs));
   return calls.sort((one, other) => one.dueMs - other.dueMs);
+}
+
+function downloadsWithin(lastingMs: number): DueCall[] {
+  const { apartMs, smallAfterMs, kinds } = DOWNLOADS;
+  return Array.from({ length: Math.ceil(lastingMs / apartMs) }, (_, index): DueCall[] => {
+    const callAt = (afterMs: number, kind: Kind, size: Size): DueCall => {
+      return { client: DOWNLOADING, kind, size, index, dueMs: index * apartMs + afterMs };
+    };
+    const small = smallAfterMs.flatMap((afterMs) => kinds.map((kind) => callAt(afterMs, kind, "small")));
+    return [callAt(0, "range", "large"), ...small];
+  }).flat();
 }

@@ -6,7 +6,7 @@ import { CONDITIONS } from "../../bench/networks/conditions.js";
 import { confirmedMarks, doubtAbout } from "../../bench/networks/marks.js";
 import { PLANS } from "../../bench/networks/networks.js";
 import type { Sample } from "../../bench/networks/round.js";
-import { MIXED, scheduleOf } from "../../bench/networks/schedule.js";
+import { DOWNLOADING, MIXED, scheduleOf } from "../../bench/networks/schedule.js";
 import { type Outcome, type Verdict, verdictOf } from "../../bench/networks/verdict.js";
 
 /** So many calls for each time, or for a failure. */
@@ -88,5 +88,17 @@ test("under each condition, every cell has enough calls to be marked", () => {
       const verdict = verdictOf(callsOf({ 900: length }), callsOf({ 50: length }));
       assert.equal(verdict, "over twice as long", `${condition.name}: ${cell}`);
     }
+  }
+});
+
+test("small calls that wait behind a download would be marked", () => {
+  const schedule = CONDITIONS.flatMap((condition) => scheduleOf(condition, PLANS.full.lastingMs));
+  for (const small of ["get", "put", "range"]) {
+    const { length } = schedule.filter(
+      ({ client, kind, size }) => client === DOWNLOADING && kind === small && size === "small",
+    );
+    // Only every other download has the higher limit.
+    const calls = callsOf({ 10: length / 2, 400: length / 2 });
+    assert.equal(verdictOf(calls, callsOf({ 10: length })), "over twice as long", small);
   }
 });

@@ -207,8 +207,11 @@ test("real connections tell how much of a response has come", async (context) =>
   const page: HttpRequest = { method: "GET", path: "/", headers: [], body: undefined, isSmall: true };
   const overHttp = pool.sendBulk(page, () => {});
   assert.equal(overHttp.download, undefined);
-  const first = await eventually(() => pool.sendInFrame(page, () => {}), Boolean);
-  const second = pool.sendInFrame(page, () => {});
+  const first = await eventually(
+    () => pool.sendBulk(page, () => {}),
+    ({ isFramed }) => isFramed === true,
+  );
+  const second = pool.sendBulk(page, () => {});
   const all = [overHttp, first, second];
   await eventually(() => all.every((sent) => sent?.download?.missingBytes === 600));
   assert.deepEqual(

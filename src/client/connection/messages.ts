@@ -15,7 +15,7 @@ export interface HttpRequest {
   readonly body: Uint8Array | undefined;
   /** The fields of the path, for a get, put or delete of a register, which may go in a keyed frame. */
   readonly keyed?: KeyedTarget | undefined;
-  /** Whether a page or a batch has so few items that it may share the connection of the requests for single keys. */
+  /** Whether a page or a batch has so few items that it may go in a frame. */
   readonly isSmall?: boolean | undefined;
   /** Whether a reader of a feed or a watch sends it. These have connections of their own. */
   readonly isForFeed?: boolean | undefined;
