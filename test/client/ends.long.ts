@@ -28,6 +28,7 @@ const calls = {
   "a read that a second node has answered": "await b.get('k')",
   "a batch that a second node has answered": "await db.batch({ reads: [{ bucket: 'b', key: 'k' }], timeoutMs: 2000 })",
   "a write that was aborted": "await b.put('k', 1, { signal: AbortSignal.timeout(20) }).catch(() => {})",
+  "a feed from now that nobody reads": "b.changes({ after: 'now' }); await new Promise((go) => setTimeout(go, 1000))",
   "a write that nobody waited for": "b.put('k', 1, { idempotencyKey: true, timeoutMs: 2000 })",
 };
 

@@ -35,6 +35,22 @@ test("return() ends each iterator while it waits for a node", async (context) =>
   }
 });
 
+test("the request for now keeps the process alive only for a loop, and no later one hides its failure", async (context) => {
+  const { node, world, bucket } = await setUp(context);
+  node.instead = () => true;
+  const [closed, failed] = [0, 1].map(() => bucket.changes({ after: "now", timeoutMs: 1000 }));
+  await eventually(() => node.asked.length === 2);
+  assert.deepEqual(world.timers, []);
+
+  const pending = closed?.next();
+  assert.equal(world.timers.length, 1);
+  await closed?.return();
+  assert.deepEqual([await pending, world.timers], [{ done: true, value: undefined }, []]);
+
+  world.pass(1000);
+  await assert.rejects(async () => failed?.next(), { code: "timeout" });
+});
+
 test("a watch without onError warns of a long outage", async (context) => {
   const { node, world, bucket } = await setUp(context);
   const { mock } = context.mock.method(process, "emitWarning", () => {});

@@ -8,6 +8,8 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, type Change, type ChangesOptions, MurmurClient } from "../../src/client/client.js";
+import { Pool } from "../../src/client/connection/pool.js";
+import type { ClientDeps } from "../../src/client/shared.js";
 import { murmur, temporaryFolder } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
@@ -146,6 +148,27 @@ test("a feed begins in a bucket that has data, selects by prefix, and tells when
   assert.deepEqual(briefly(await allChanges(bucket, { after, prefix: "eu:" })), ["reset", "put eu:2 2"]);
   await assert.rejects(allChanges(bucket, { after: "no cursor" }), { code: "bad-request" });
   await assert.rejects(allChanges(bucket, { since: "now" } as object), /did you mean after\?/);
+});
+
+test("a feed from now has the writes between its call and its loop, and its errors wait for the loop", async (context) => {
+  const bucket = node.db.bucket("registers");
+  const { mock } = context.mock.method(Pool.prototype, "sendBulk");
+  const feed = bucket.changes({ after: "now", prefix: "meanwhile", follow: false });
+  const [noFeed, wrong] = [
+    node.db.bucket("unfed").changes({ after: "now" }),
+    bucket.changes({ after: "now", limit: -1 }),
+  ];
+  await eventually(() => mock.calls.filter(({ arguments: [{ path }] }) => path.includes("after=now")).length === 2);
+  // Both requests have ended when the client has none under way.
+  await eventually(() => (node.db as unknown as { shared: ClientDeps }).shared.underWay.size === 0);
+  await bucket.put("meanwhile", 1);
+
+  const changes: Change[] = [];
+  for await (const change of feed) changes.push(change);
+  assert.equal(changes[0]?.kind, "idle");
+  assert.deepEqual(briefly(changes), ["put meanwhile 1"]);
+  await assert.rejects(noFeed.next(), { code: "no-feed" });
+  await assert.rejects(wrong.next(), /limit/);
 });
 
 test("a command against the cluster file is refused", async () => {

@@ -59,6 +59,40 @@ describe("transactions on a node", () => {
     assert.equal((await db.transact({ writes: [] })).ok, true);
   });
 
+  test("a signal ends a call while its function or its schema waits, and nothing is written afterwards", async () => {
+    const accounts = db.bucket(bucket);
+    type Wait = () => Promise<void>;
+    const slowly = (wait: Wait) => {
+      const validate = (value: unknown) => wait().then(() => ({ value }));
+      return db.bucket(bucket, { schema: { "~standard": { version: 1, vendor: "test", validate } } });
+    };
+    const calls: ((wait: Wait, options: { signal: AbortSignal }) => Promise<unknown>)[] = [
+      (wait, options) => accounts.update("waits", () => wait().then(() => 2), options),
+      (wait, options) => accounts.update("waits", () => wait().then(() => Promise.reject(new Error("late"))), options),
+      (wait, options) => db.transaction((tx) => wait().then(() => tx.put(bucket, "waits", 2)), options),
+      (wait, options) => db.transaction((tx) => Promise.all([tx.put(bucket, "waits", 2), wait()]), options),
+      (wait, options) => db.transaction((tx) => tx.put(slowly(wait), "waits", 2), options),
+      (wait, options) => slowly(wait).update("waits", () => 2, options),
+      (wait, options) => slowly(wait).put("waits", 2, options),
+    ];
+    await accounts.put("waits", 1);
+    for (const call of calls) {
+      const stop = new AbortController();
+      const reason = new Error("enough");
+      let goOn: (() => void) | undefined;
+      const wait = () =>
+        new Promise<void>((resolve) => {
+          goOn = resolve;
+        });
+      const called = call(wait, { signal: stop.signal });
+      await eventually(() => goOn !== undefined);
+      stop.abort(reason);
+      await assert.rejects(called, (error) => error === reason);
+      goOn?.();
+      assert.equal(await accounts.update("waits", (value) => value), 1);
+    }
+  });
+
   test("small transactions go in frames, but leave room there for other requests", async (context) => {
     const { mock } = context.mock.method(Pool.prototype, "sendBulk");
     const framedAmong = async (calls: number, keys: number) => {

@@ -97,8 +97,15 @@ test("each write of a value takes expiresAt", async () => {
       key,
     );
   }
-  for (const wrong of [Date.now() / 1000, "1h", "2030-01-01T00:00", new Date(Number.NaN)])
-    await assert.rejects(shop.put("a", 1, { expiresAt: wrong }), /expiresAt takes a Date/);
+  for (const [wrong, says] of [
+    ["1h", /expiresAt takes a Date/],
+    ["2030-01-01T00:00", /expiresAt takes a Date/],
+    [Date.now() / 1000, /expiresAt is 1970-.*multiply a count of seconds by 1000/],
+    [new Date(0), /expiresAt is 1970-01-01T00:00:00.000Z.*call delete/],
+    [new Date(Number.NaN), /expiresAt is an invalid Date/],
+  ] as const) {
+    await assert.rejects(shop.put("a", 1, { expiresAt: wrong }), says);
+  }
   await assert.rejects(shop.put("a", 1, { expiresAt, ttl: "1h" }), /give one of them/);
   await assert.rejects(db.bucket("visits").add("a", 1, { expiresAt } as never), /counters, sets and maps do not/);
   const named = db.transact({ writes: [{ bucket: "shop", key: "a", value: 1, expiresAt }] }, { idempotencyKey: "a" });

@@ -1,15 +1,16 @@
 /** Each way of writing stores the same expiry and the same content type, at a real node. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import type { PutOptions } from "../../src/client/client.js";
+import { MurmurClient, type PutOptions, type TransactionPutOptions } from "../../src/client/client.js";
 import { withSentTtls } from "../../src/client/values/expiry.js";
 import { expiryAfter, type TtlFrom, ttlFromOf } from "../../src/server/http/expiry.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
+import { LONG_MS } from "./fake-cluster.js";
 
 let node: OneNode;
 before(async () => {
-  node = await startOneNode("buckets: { agreed: { writes: agreed } }");
+  node = await startOneNode("buckets: { agreed: { writes: agreed }, brief: { writes: agreed, ttl: 3h } }");
 });
 after(() => node.stop());
 
@@ -45,6 +46,36 @@ for (const [name, bucket, write] of WAYS) {
     });
   });
 }
+
+test("a transaction reads its own write with the expiry that the key would get", async () => {
+  const hoursOf = ({ expiresAt }: { expiresAt?: Date }) =>
+    expiresAt && Math.round((Number(expiresAt) - Date.now()) / 3_600_000);
+  const table: [bucket: string, former: string | undefined, TransactionPutOptions, hours: number | undefined][] = [
+    ["agreed", undefined, { ttl: "1h" }, 1],
+    ["agreed", undefined, { ttl: 86_400_000 }, 24],
+    ["agreed", "5h", { expiresAt: Date.now() + 7_200_000 }, 2],
+    ["agreed", "5h", { ttl: "keep" }, 5],
+    ["agreed", "5h", {}, undefined],
+    ["brief", "5h", {}, 3],
+    ["brief", "5h", { ttl: "none" }, undefined],
+    ["brief", "none", { ttl: "keep" }, undefined],
+    ["brief", undefined, { ttl: "keep" }, 3],
+  ];
+  for (const [row, [bucket, former, options, hours]] of table.entries()) {
+    const key = `own-${row}`;
+    if (former !== undefined) await node.db.bucket(bucket).put(key, 0, { ttl: former });
+    // A new client does not know the ttl of the bucket yet.
+    const db = new MurmurClient({ nodes: [node.url], timeoutMs: LONG_MS });
+    const read = await db.transaction(async (tx) => {
+      tx.put(bucket, key, 1, options);
+      const own = await tx.get(bucket, key);
+      tx.put(bucket, key, 2, own.expiresAt ? { expiresAt: own.expiresAt } : { ttl: "none" });
+      return own;
+    });
+    assert.deepEqual([row, hoursOf(read), hoursOf(await db.bucket(bucket).get(key))], [row, hours, hours]);
+    await db.close();
+  }
+});
 
 test("a client whose clock is wrong gets the lifetime that it has counted", () => {
   const nowMs = 1_800_000_000_000;

@@ -8,7 +8,7 @@ import { warnOnce } from "../checks/option-checks.js";
 import { errorOf, MurmurError } from "../errors.js";
 import type { CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
-import { withRetries } from "../time/waiting.js";
+import { unlessAborted, withRetries } from "../time/waiting.js";
 import { spoiledRead } from "../transactions/slips.js";
 import { stayQueued } from "../transactions/stay-queued.js";
 import type { GetOptions, GetResult, PutOptions, UpdateOptions } from "../types/options.js";
@@ -80,7 +80,10 @@ export class Update<Value> {
       try {
         scope.noteRead(address);
         const contentBefore = mutableContentOf(read.value);
-        const next = await scope.run(async () => change(read.value));
+        const next = await unlessAborted(
+          options.signal,
+          scope.run(async () => change(read.value)),
+        );
         if (next === undefined) {
           if (mutableContentOf(read.value) !== contentBefore) warnOfLostChange(address.bucket);
           return undefined;

@@ -14,6 +14,7 @@ import { BucketErrors } from "../explanations/call-errors.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
+import { EarlyPage } from "./early-page.js";
 import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
@@ -22,39 +23,45 @@ export function changesOf<Value>(
   bucket: string,
   options: ChangesOptions,
 ): AsyncGenerator<Change<Value>, void, undefined> {
-  return closable(new BucketErrors(shared, bucket), "changes", options, (signal) => {
-    checkChangesOptions(options);
-    // Options may be an instance of a class, of which a spread would lack the getters.
-    const { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError } = options;
-    return readChanges(shared, bucket, {
-      after,
-      prefix,
-      key,
-      limit,
-      reset,
-      follow,
-      timeoutMs,
-      merge,
-      onError,
-      signal,
-    } satisfies EveryField<ChangesOptions>);
-  });
+  const early = options?.after === "now" ? new EarlyPage(shared, bucket, () => checkedCopy(options)) : undefined;
+  return closable(new BucketErrors(shared, bucket), "changes", options, (signal) =>
+    readChanges(shared, bucket, { ...checkedCopy(options), signal }, early?.take(signal)),
+  );
+}
+
+/** Options may be an instance of a class, of which a spread would lack the getters. */
+function checkedCopy(options: ChangesOptions): ChangesOptions {
+  checkChangesOptions(options);
+  const { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError, signal } = options;
+  return {
+    after,
+    prefix,
+    key,
+    limit,
+    reset,
+    follow,
+    timeoutMs,
+    merge,
+    onError,
+    signal,
+  } satisfies EveryField<ChangesOptions>;
 }
 
 async function* readChanges<Value>(
   shared: ClientDeps,
   bucket: string,
   options: ChangesOptions,
+  firstPage: Promise<ChangePageResponse> | undefined,
 ): AsyncGenerator<Change<Value>, void, undefined> {
   const { signal, reset, follow } = options;
   const growth = new PageGrowth(options.limit);
   const yielded = new YieldedStates();
   let after = options.after ?? "start";
-  for (;;) {
+  for (let early = firstPage; ; early = undefined) {
     const asked = { ...options, limit: growth.limit };
     let page: ChangePageResponse;
     try {
-      page = await throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, asked));
+      page = await (early ?? throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, asked)));
     } catch (error) {
       if (!isExpiry(error) || reset === false) throw error;
       after = "start";
@@ -71,7 +78,8 @@ async function* readChanges<Value>(
       const cursor = index === fresh.length - 1 ? next : after;
       yield Object.assign(changeOf<Value>(shared, bucket, response, page.type), { cursor, lagMs });
     }
-    if (follow === false && !page.hasMore) return;
+    // An early page is old, so the reader has not caught up with it.
+    if (follow === false && !page.hasMore && early === undefined) return;
     growth.onPage(page);
     after = next;
   }

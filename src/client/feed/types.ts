@@ -23,7 +23,7 @@ export interface FollowOptions {
 export interface ChangesOptions extends FollowOptions {
   /**
    * Where to begin: after the `cursor` of an earlier change; with `start`, at a `reset` and all keys that there are; with
-   * `now`, at the changes from now on. Default: `start`.
+   * `now`, at the changes from the call of `changes` on. Default: `start`.
    */
   readonly after?: "start" | "now" | (string & {}) | undefined;
   /** Yield only the changes of keys with this prefix. Use a cursor again only with the same prefix. */

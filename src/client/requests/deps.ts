@@ -53,6 +53,8 @@ export interface RequestDeps extends Admission {
   readonly priority: RequestPriority;
   /** The requests of a background client do not wait either, as those of a lock, which would run out meanwhile. */
   readonly isUrgent?: boolean;
+  /** Nobody waits for the requests yet, so their sockets do not keep the process alive. */
+  readonly isUnawaited?: boolean;
   readonly onYielded: (() => void) | undefined;
   /** Called when a node has refused an attempt for its own load, and not for that of one key's replicas. */
   readonly onOverloaded?: () => void;

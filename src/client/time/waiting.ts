@@ -31,6 +31,17 @@ export function abortable<Result = void>(
   });
 }
 
+/** Settles as `work` does, or rejects with the reason of the signal when that aborts first. The work goes on then. */
+export function unlessAborted<Result>(signal: Abort | undefined, work: Promise<Result>): Promise<Result> {
+  if (!signal) return work;
+  const settled = Promise.allSettled([work]);
+  const waited = abortable<unknown>(signal, (end) => {
+    void settled.then(end);
+    return () => {};
+  });
+  return waited.then(() => work);
+}
+
 /** Waits for `delayMs`. Rejects with the reason of the signal when that aborts. */
 export function pause(world: ClientWorld, delayMs: number, signal?: Abort): Promise<void> {
   return abortable(signal, (end) => world.after(delayMs, end));

@@ -10,12 +10,14 @@ import { type CallTicket, withTicket } from "../conditional/call-queue.js";
 import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
 import { badRequest, MurmurError } from "../errors.js";
+import { learnBuckets } from "../requests/cluster-call.js";
 import type { CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
-import { atMost } from "../time/waiting.js";
+import { atMost, unlessAborted } from "../time/waiting.js";
 import { traceTransaction } from "../tracing/channels.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
+import { expiryAfter } from "../values/expiry.js";
 import { FunctionReads, withDraft } from "../values/function-reads.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
@@ -129,10 +131,7 @@ class Run implements Transaction {
     try {
       // With one moment's values of these keys, a function that only reads cannot lose to writers again.
       await this.fetch(expected);
-      const [ended] = await Promise.allSettled([this.scope.run(async () => work(this))]);
-      this.isOver = true;
-      if (ended.status === "fulfilled") await this.checkAwaited();
-      const outcome = ended.status === "fulfilled" ? ((await this.refusalOfSchema()) ?? ended) : ended;
+      const outcome = await unlessAborted(this.bounds.signal, this.outcomeOf(work));
       const hasReturned = outcome.status === "fulfilled";
       const isFinished = await this.finish(hasReturned);
       if (hasReturned && this.isUsedLate) throw forgottenAwait(isFinished && this.writes.size > 0);
@@ -141,8 +140,21 @@ class Run implements Transaction {
       if (spoiled !== undefined) throw spoiledRead("transaction", spoiled, hasReturned ? undefined : outcome.reason);
       return undefined;
     } finally {
+      // After an abort the function may go on, and its next use of the transaction stops it.
+      this.isOver = true;
       this.scope.close();
     }
+  }
+
+  /** Waits for the function, and for what it has left behind. */
+  private async outcomeOf<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+  ): Promise<PromiseSettledResult<Result>> {
+    const [ended] = await Promise.allSettled([this.scope.run(async () => work(this))]);
+    this.isOver = true;
+    if (ended.status === "rejected") return ended;
+    await this.checkAwaited();
+    return (await this.refusalOfSchema()) ?? ended;
   }
 
   get<Value>(
@@ -282,11 +294,29 @@ class Run implements Transaction {
     }
     this.readsUnderWay++;
     try {
-      const [written] = await Promise.all([Promise.all(ownWrites), this.fetch(unwritten)]);
+      const own = Promise.all(ownWrites.map(async (write) => write && (await this.asStored(await write))));
+      const [written] = await Promise.all([own, this.fetch(unwritten)]);
       return addresses.map(nameOf).map((name, index) => decoded(written[index] ?? this.see(name), this.values, name));
     } finally {
       this.readsUnderWay--;
     }
+  }
+
+  /** What a key will hold after a write. A function that writes it back without its expiry would make it permanent. */
+  private async asStored(write: SentWrite): Promise<Stored> {
+    const { shared, bounds } = this;
+    const { value, contentType, ttl } = write;
+    if (value === undefined) return {};
+    if (ttl === "keep") {
+      await this.fetch([checkedKey(write, "tx.put")]);
+      const former = this.see(nameOf(write));
+      if (former.version !== undefined) return { value, contentType, expiresAt: former.expiresAt };
+    }
+
+    const isOfBucket = ttl === undefined || ttl === null || ttl === "keep";
+    if (isOfBucket && !shared.knownNodes.isCurrent) await learnBuckets(shared, bounds);
+    const expiresAt = expiryAfter(isOfBucket ? shared.knownNodes.ttlMsOf(write.bucket) : ttl);
+    return { value, contentType, expiresAt: expiresAt?.toISOString() };
   }
 
   private see(name: string): Stored {
@@ -324,6 +354,7 @@ class Run implements Transaction {
 
   private checkOpen(): void {
     if (!this.isOver) return;
+    if (this.bounds.signal?.aborted) throw this.bounds.signal.reason;
     this.isUsedLate = true;
     throw badRequest(
       "this transaction has ended; use tx only until its function returns, and await each helper that takes it",

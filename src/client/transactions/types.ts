@@ -108,7 +108,7 @@ export interface TransactionRead<Value = unknown> {
   readonly contentType: string | undefined;
   /** The version of `value`. Undefined when the key has no value, or this transaction has written it. */
   readonly version: string | undefined;
-  /** When the value expires. Undefined if it does not, or this transaction has written it. */
+  /** When the value expires. Undefined if it does not. The `ttl` of a write of this transaction is counted from the read. */
   readonly expiresAt?: Date;
 }
 

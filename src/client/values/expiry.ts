@@ -6,10 +6,11 @@
  * agrees stores the exact time (server/http/expiry.ts).
  */
 
+import { parseDurationMs } from "../../util/text.js";
 import { ttlOf } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
 import type { PutOptions } from "../types/options.js";
-import { shown } from "./json.js";
+import { kindOf, shown } from "./json.js";
 
 /** A `ttl` for a node, or the time of an `expiresAt`. */
 export type Expiry = string | Date | undefined;
@@ -27,9 +28,23 @@ export function expiryIn({ ttl, expiresAt }: Pick<PutOptions, "ttl" | "expiresAt
   const isLocal = typeof expiresAt === "string" && !/^\d{4}-\d\d-\d\d(T.*(Z|[+-]\d\d:\d\d))?$/.test(expiresAt);
   const time = new Date(expiresAt);
   if (time.getTime() >= EXPIRY_MS_MIN && !isLocal) return time;
+  if (time.getTime() < EXPIRY_MS_MIN) {
+    throw badRequest(
+      `expiresAt is ${time.toISOString()}, and a time before 1971 is taken for a mistake: multiply a count of seconds by 1000, or call delete to remove the value now`,
+    );
+  }
+  if (kindOf(expiresAt as object) === "Date") throw badRequest("expiresAt is an invalid Date");
   throw badRequest(
     `expiresAt takes a Date, a text such as '2030-01-01T00:00:00Z', or milliseconds since 1970, not ${shown(expiresAt)}`,
   );
+}
+
+/** When a value would expire that is written now. A number counts milliseconds. */
+export function expiryAfter(expiry: Expiry | number): Date | undefined {
+  if (expiry instanceof Date) return expiry;
+  const ttlMs = typeof expiry === "string" ? parseDurationMs(expiry) : expiry;
+  const time = new Date(Date.now() + (ttlMs ?? Number.NaN));
+  return Number.isNaN(time.getTime()) ? undefined : time;
 }
 
 /** The `ttl` of a single put, and the headers that belong to it. */

@@ -7,7 +7,9 @@ import { warnOnce } from "../checks/option-checks.js";
 import { FunctionScope } from "../conditional/function-scope.js";
 import { BadRequestError, badRequest } from "../errors.js";
 import type { ClientDeps } from "../shared.js";
+import { unlessAborted } from "../time/waiting.js";
 import type {
+  Abort,
   CompareOptions,
   CompareResult,
   CreateOptions,
@@ -46,7 +48,12 @@ export class SchemaBucket extends ClientBucket {
    * Calls `use` with the schema's output for a value, or throws a BadRequestError. That happens at once unless the schema
    * is asynchronous, so the caller of a write may change its object as soon as the call has returned.
    */
-  withValid<Result>(key: string, value: unknown, use: (valid: unknown) => Result): Result | Promise<Result> {
+  withValid<Result>(
+    key: string,
+    value: unknown,
+    use: (valid: unknown) => Result,
+    signal?: Abort,
+  ): Result | Promise<Result> {
     const goOn = (result: SchemaResult<unknown>): Result => {
       if (result.issues) throw schemaError(this.name, key, result.issues);
       const instance = instanceIn(result.value);
@@ -57,18 +64,19 @@ export class SchemaBucket extends ClientBucket {
       return use(result.value);
     };
     const result = this.schema["~standard"].validate(value);
-    return "then" in result ? FunctionScope.noteRequest(Promise.resolve(result).then(goOn)) : goOn(result);
+    if (!("then" in result)) return goOn(result);
+    return FunctionScope.noteRequest(unlessAborted(signal, Promise.resolve(result)).then(goOn));
   }
 
   override async put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult> {
     return await this.asOneCall("put", (begun) =>
-      this.withValid(key, value, (valid) => begun.put(key, valid, options)),
+      this.withValid(key, value, (valid) => begun.put(key, valid, options), options?.signal),
     );
   }
 
   override async create(key: string, value: unknown, options?: CreateOptions): Promise<boolean> {
     return await this.asOneCall("create", (begun) =>
-      this.withValid(key, value, (valid) => begun.create(key, valid, options)),
+      this.withValid(key, value, (valid) => begun.create(key, valid, options), options?.signal),
     );
   }
 
@@ -78,7 +86,7 @@ export class SchemaBucket extends ClientBucket {
     options: CompareOptions,
   ): Promise<CompareResult<Value>> {
     return await this.asOneCall("compareAndSet", (begun) =>
-      this.withValid(key, value, (valid) => begun.compareAndSet(key, valid as Value, options)),
+      this.withValid(key, value, (valid) => begun.compareAndSet(key, valid as Value, options), options?.signal),
     );
   }
 
