@@ -69,6 +69,7 @@ export class Rest<State extends WithContext, Entry extends Named> {
 
 /** The room for decoded entries when a state is assembled: most changes add less. */
 const SPARE_BYTES = 256;
+const SPARE_BYTES_PER_ENTRY = 64;
 
 /**
  * The state that has the entries of `part` and those of `rest`, which has no name of `part`. Its bytes are exactly those
@@ -85,15 +86,21 @@ export function assemble<State extends WithContext, Entry extends Named>(
   // The context has the actors of all plain entries.
   stamps.noteContext(part.context);
   packing.note(stamps, entries);
-  let bytes = SPARE_BYTES;
-  for (const { source, from, to } of rest.allRuns) {
+  const { allRuns } = rest;
+  // Mostly an entry with the earliest time stays, and then no run has to be searched for an earlier one.
+  for (const { source, from, to } of allRuns) {
+    const { earliestAt } = source.index;
+    if (earliestAt >= from && earliestAt < to) stamps.noteTime(source.table.earliestUs);
+  }
+  let bytes = SPARE_BYTES + SPARE_BYTES_PER_ENTRY * entries.length;
+  for (const { source, from, to } of allRuns) {
     stamps.noteTime(source.earliestIn(from, to, stamps.earliestUs));
     bytes += (source.offsets[to] as number) - (source.offsets[from] as number);
   }
   const writer = new Writer(bytes);
   packing.writeHead(writer, stamps, part, entries.length + rest.count);
   writeList({ writer, stamps, table: stamps.table() }, entries, rest);
-  return new PackedState(packing, writer.finish());
+  return new PackedState(packing, writer.finish()).resembling(rest.runs[0]?.source);
 }
 
 interface Output {

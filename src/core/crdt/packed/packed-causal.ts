@@ -11,6 +11,7 @@ import {
   type Entries,
   type Entry,
   isWholeWhenPruned,
+  renameCausal,
 } from "../dot-store.js";
 import {
   type EnclosingContexts,
@@ -21,11 +22,13 @@ import {
   writeCausalHead,
   writeEachEntry,
 } from "../encoding.js";
-import type { Content, GrowthLimits, Lattice, View } from "../lattice.js";
+import type { Content, GrowthLimits, Lattice, Part, View } from "../lattice.js";
 import type { Op, OpRefusal, StampedChange, UnstampedChange } from "../operation.js";
+import type { Renaming } from "../stamp.js";
 import type { StampPacker, StampUnpacker } from "../stamp-encoding.js";
 import { assemble, Rest } from "./packed-assembly.js";
-import { type Absorbs, ascending, PackedState, type Packing } from "./packed-state.js";
+import { ascending } from "./packed-index.js";
+import { type Absorbs, PackedState, type Packing } from "./packed-state.js";
 import { type MaybePacked, type OrWhole, WHOLE, withPartialDecoding } from "./partial-decoding.js";
 import type { Skimmer } from "./skimmer.js";
 
@@ -140,10 +143,14 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
         const after = lattice.removeObserved?.(part, change);
         return after === part ? packed : after && assemble(after, rest);
       },
-      changePending(packed, change) {
-        const { part, rest } = split(packed, entriesWithPending, EMPTY_CONTEXT);
-        const after = change(part);
-        return after === part ? packed : assemble(after, rest);
+      changePending: (packed, change) => changePart(type, packed, entriesWithPending, change),
+      renameAll: (packed, renamings) =>
+        changePart(type, packed, entriesWithDotsOf(renamings), (part) =>
+          renamings.reduce((state, renaming) => renameCausal(stores, state, renaming), part),
+        ),
+      partFor(packed, ops) {
+        const concerns = ops.map(type.concernOf);
+        return concerns.every((each) => each !== "removed") ? partOf(type, packed, joinConcerns(concerns)) : undefined;
       },
       pendingPart: (packed) => split(packed, entriesWithPending, EMPTY_CONTEXT).part,
       seenBy(after, change) {
@@ -163,6 +170,32 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
     },
     bytesMin,
   ) as Lattice<unknown>;
+}
+
+/** Implements `Part` for the entries that `concerns` finds. */
+function partOf<Inner extends DotStore>(
+  type: CausalType<Inner>,
+  packed: Packed<Inner>,
+  concerns: Concerns,
+): Part<MaybePacked<State<Inner>, Entry<Inner>>> & { readonly state: State<Inner> } {
+  const { entries, rest } = splitList(packed, concerns, EMPTY_CONTEXT, false);
+  const state = packed.packing.withEntries(packed.head, entries);
+  return {
+    state,
+    elsewhereBytes: packed.size - type.sizeOf(entries),
+    // A change of a decoded state gives a decoded state.
+    rejoin: (changed) => (changed === state ? packed : assemble(changed as State<Inner>, rest)),
+  };
+}
+
+function changePart<Inner extends DotStore>(
+  type: CausalType<Inner>,
+  packed: Packed<Inner>,
+  concerns: Concerns,
+  change: (part: State<Inner>) => State<Inner>,
+): MaybePacked<State<Inner>, Entry<Inner>> {
+  const { state, rejoin } = partOf(type, packed, concerns);
+  return rejoin(change(state));
 }
 
 function packingOf<Inner extends DotStore>(
@@ -239,6 +272,35 @@ const entriesWithPending: Concerns = (list) => {
   }
   return concerns;
 };
+
+/** Finds the entries that may have an item which is renamed, at any depth. */
+function entriesWithDotsOf(renamings: readonly Renaming[]): Concerns {
+  const timesUs = new Set(renamings.map(({ from }) => from?.timeUs));
+  const find: Concerns = (list) => {
+    const concerns = new Map<number, Concern>();
+    for (let index = 0; index < list.count; index++) {
+      const skimmed = list.skim(index);
+      if (skimmed.dots > 1 || (skimmed.dots === 1 && timesUs.has(skimmed.lastDotUs))) concerns.set(index, find);
+    }
+    return concerns;
+  };
+  return find;
+}
+
+/** Finds all that several edits need. What one of them removes depends on those before it, so it is decoded whole. */
+function joinConcerns(all: readonly Concerns[]): Concerns {
+  return (list) => {
+    const needs = new Map<number, Concern[]>();
+    for (const [index, concern] of all.flatMap((concerns) => [...concerns(list)])) {
+      const known = needs.get(index);
+      if (known === undefined) needs.set(index, [concern]);
+      else known.push(concern);
+    }
+    const joined = (concerns: Concern[]): Concern =>
+      concerns.every((each) => typeof each === "function") ? joinConcerns(concerns) : "whole";
+    return new Map([...needs].map(([index, concerns]) => [index, joined(concerns)]));
+  };
+}
 
 /**
  * Decodes the entries of a list that an operation needs. `seen` is what a removal takes away. A list within an entry

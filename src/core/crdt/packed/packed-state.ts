@@ -8,8 +8,9 @@
 
 import { asBuffer, MalformedBytes, type NativeBuffer, Reader, Writer } from "../../../util/bytes.js";
 import { lowerBound } from "../../../util/sorted.js";
-import type { Context } from "../causal-context.js";
+import { type Context, includes } from "../causal-context.js";
 import { isSameTable, type StampPacker, type StampTable, type StampUnpacker } from "../stamp-encoding.js";
+import { type Index, IndexBuilder, IndexReuse } from "./packed-index.js";
 import { compareRuns, Skimmer } from "./skimmer.js";
 
 export interface WithContext {
@@ -56,6 +57,8 @@ export interface Packing<State, Entry> {
    * false in any case: then both are decoded.
    */
   readonly absorbs?: Absorbs | undefined;
+  /** Whether the entries that are plain under the head `before` are so under `after`, apart from the heads' contexts. */
+  staysPlain?(before: State, after: State): boolean;
   readonly nesting?: Nesting<State, Entry> | undefined;
 }
 
@@ -76,16 +79,7 @@ export interface Nesting<State, Entry> {
 /** Encoded entries, and the position of each. The last position is the end of the last entry. */
 export interface EntryBytes {
   readonly bytes: NativeBuffer;
-  readonly offsets: readonly number[];
-}
-
-interface Index {
-  readonly offsets: readonly number[];
-  /** The indexes of the entries that are not plain, ascending. */
-  readonly irregular: readonly number[];
-  /** These, and the index of one plain entry of each combination of traits and life, ascending. */
-  readonly sampled: readonly number[];
-  readonly size: number;
+  readonly offsets: ArrayLike<number>;
 }
 
 /** A reader that can be moved to any entry. */
@@ -115,6 +109,8 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   private lastIndex = -1;
   private knownIndex: Index | undefined;
   private knownSample: State | undefined;
+  /** A state whose index can save work. It is kept only until this state has its own. */
+  private earlier: PackedState<State, Entry> | undefined;
 
   /** Is told of all that this state decodes and keeps, also in the lists within it, so that a cache can count it. */
   onKept: ((decoded: unknown) => void) | undefined;
@@ -140,18 +136,25 @@ export class PackedState<State extends WithContext, Entry extends Named> {
     this.skimmer = new Skimmer(this.bytes, this.table, this.head.context);
   }
 
+  /** Names a state that probably has most of these entries. That saves time, and changes no result. */
+  resembling(earlier: unknown): this {
+    const isIndexed = earlier instanceof PackedState && earlier.knownIndex !== undefined;
+    if (isIndexed && earlier.packing === this.packing) this.earlier = earlier;
+    return this;
+  }
+
   /** Throws MalformedBytes for exactly those bytes that the type's whole decoding refuses. */
   check(): this {
     this.knownIndex ??= this.makeIndex();
     return this;
   }
 
-  private get index(): Index {
+  get index(): Index {
     this.knownIndex ??= this.makeIndex();
     return this.knownIndex;
   }
 
-  get offsets(): readonly number[] {
+  get offsets(): Int32Array {
     return this.index.offsets;
   }
 
@@ -271,10 +274,20 @@ export class PackedState<State extends WithContext, Entry extends Named> {
 
   /** Compares the name of an entry with that of an entry of another state. */
   compareNames(index: number, other: PackedState<State, Entry>, otherIndex: number): number {
-    const from = this.passName(this.offsets[index] as number);
-    const to = this.skimmer.at;
     const otherFrom = other.passName(other.offsets[otherIndex] as number);
-    return compareRuns(this.bytes, from, to, other.bytes, otherFrom, other.skimmer.at);
+    return this.compareNameWith(index, other.bytes, otherFrom, other.skimmer.at);
+  }
+
+  /** Compares the name of an entry with the one that `bytes` have from `from` up to `to`. */
+  compareNameWith(index: number, bytes: Uint8Array, from: number, to: number): number {
+    const nameAt = this.passName(this.offsets[index] as number);
+    return compareRuns(this.bytes, nameAt, this.skimmer.at, bytes, from, to);
+  }
+
+  /** The size of an entry, as limits count it. */
+  sizeAt(index: number): number {
+    const { isPlain, size } = this.skim(index);
+    return isPlain ? size : this.packing.sizeOf([this.entryAt(index)]);
   }
 
   /** The earliest time among the stamps of these entries, or `beforeUs` if none is before that. */
@@ -325,42 +338,63 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   }
 
   private makeIndex(): Index {
+    const { earlier } = this;
+    this.earlier = undefined;
+    const reused = earlier && this.keepsMeaningOf(earlier) ? this.walk(new IndexReuse(earlier)) : undefined;
+    return reused ?? (this.walk(undefined) as Index);
+  }
+
+  /** Whether the bytes of each plain entry of `earlier` are a plain entry here too, with the same stamps. */
+  private keepsMeaningOf({ table, head }: PackedState<State, Entry>): boolean {
+    const isCovered = isSameTable(table, this.table) && includes(this.head.context, head.context);
+    return isCovered && this.packing.staysPlain?.(head, this.head) !== false;
+  }
+
+  /** Checks and indexes all entries. Returns undefined if `reuse` turns out to be of no help. */
+  private walk(reuse: IndexReuse | undefined): Index | undefined {
     const { bytes, skimmer, packing } = this;
     const { stamps, count } = this.announced;
-    const offsets: number[] = [];
-    const irregular: number[] = [];
-    const samples = new Samples();
-    let size = 0;
+    const built = new IndexBuilder(Math.min(count ?? reuse?.count ?? 0, bytes.length - this.start));
     let lastNameAt = -1;
     let lastNameEnd = -1;
     let at = this.start;
     while (at < bytes.length) {
-      const index = offsets.push(at) - 1;
+      const taken = reuse?.take(bytes, at, built);
+      if (taken !== undefined) {
+        lastNameAt = this.passName(taken.lastAt);
+        lastNameEnd = skimmer.at;
+        at = taken.end;
+        if (at === bytes.length) break;
+      }
+
       skimmer.begin(at);
       const prefix = skimmer.varint();
       const nameAt = skimmer.skip(packing.nameLength(prefix));
       const nameEnd = skimmer.at;
       packing.skim(skimmer, prefix, nameAt, this.head);
-      if (skimmer.isPlain) {
-        samples.note(skimmer, index);
-        if (skimmer.leastUs === 0) stamps?.noteEarliestUsed();
-        size += skimmer.size;
-        at = skimmer.at;
-      } else {
-        irregular.push(index);
-        size += packing.sizeOf([this.read(at)]);
-        at = this.reader.position;
-      }
-      if (index > 0 && compareRuns(bytes, lastNameAt, lastNameEnd, bytes, nameAt, nameEnd) >= 0) {
+      at = this.addSkimmed(built, at);
+      if (lastNameAt >= 0 && compareRuns(bytes, lastNameAt, lastNameEnd, bytes, nameAt, nameEnd) >= 0) {
         throw new MalformedBytes("names out of order");
       }
       lastNameAt = nameAt;
       lastNameEnd = nameEnd;
+      reuse?.dropUpTo(bytes, nameAt, nameEnd);
+      if (reuse?.isWorthwhile === false) return undefined;
     }
-    if (count !== undefined && count !== offsets.length) throw new MalformedBytes("not as many entries as announced");
+    if (reuse?.complete(built) === false) return undefined;
+
+    if (count !== undefined && count !== built.count) throw new MalformedBytes("not as many entries as announced");
+    if (built.earliestAt >= 0) stamps?.noteEarliestUsed();
     stamps?.endOfStamps();
-    offsets.push(at);
-    return { offsets, irregular, sampled: ascending([...irregular, ...samples.indexes.values()]), size };
+    return built.finish(at);
+  }
+
+  /** Adds the entry at `at`, which was just skimmed, and returns its end. */
+  private addSkimmed(built: IndexBuilder, at: number): number {
+    const { skimmer } = this;
+    if (skimmer.isPlain) built.addPlain(at, skimmer);
+    else built.addIrregular(at, this.packing.sizeOf([this.read(at)]));
+    return skimmer.isPlain ? skimmer.at : this.reader.position;
   }
 
   private read(at: number): Entry {
@@ -391,26 +425,4 @@ export class PackedState<State extends WithContext, Entry extends Named> {
     }
     return length - name.length;
   }
-}
-
-/** Finds the first plain entry of each combination of traits and life. Most entries are like the one before. */
-class Samples {
-  readonly indexes = new Map<string, number>();
-  private traits = -1;
-  private lifeActor = 0;
-  private lifeUs = 0;
-
-  note({ traits, lifeActor, lifeUs }: Skimmer, index: number): void {
-    if (traits === this.traits && lifeActor === this.lifeActor && lifeUs === this.lifeUs) return;
-    this.traits = traits;
-    this.lifeActor = lifeActor;
-    this.lifeUs = lifeUs;
-    const sort = `${traits} ${lifeActor} ${lifeUs}`;
-    if (!this.indexes.has(sort)) this.indexes.set(sort, index);
-  }
-}
-
-/** Indexes in ascending order, none twice. */
-export function ascending(indexes: Iterable<number>): number[] {
-  return [...new Set(indexes)].sort((a, b) => a - b);
 }

@@ -62,6 +62,10 @@ export class Skimmer {
     return this.stampOf(this.dotActor, this.dotUs);
   }
 
+  get lastDotUs(): number {
+    return this.table.earliestUs + this.dotUs;
+  }
+
   get life(): Stamp {
     return this.stampOf(this.lifeActor, this.lifeUs);
   }

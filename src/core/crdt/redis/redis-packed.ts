@@ -11,8 +11,9 @@ import { asBuffer } from "../../../util/bytes.js";
 import type { Lattice, RedisCollection, View } from "../lattice.js";
 import type { StampedChange } from "../operation.js";
 import { assemble, Rest } from "../packed/packed-assembly.js";
+import { ascending } from "../packed/packed-index.js";
 import { mergePacked } from "../packed/packed-merge.js";
-import { ascending, PackedState, type Packing } from "../packed/packed-state.js";
+import { PackedState, type Packing } from "../packed/packed-state.js";
 import { type OrWhole, type PackedOperations, WHOLE, withPartialDecoding } from "../packed/partial-decoding.js";
 import type { Skimmer } from "../packed/skimmer.js";
 import { compareStamps } from "../stamp.js";
@@ -120,6 +121,10 @@ const PACKING: Packing<RedisState, Entry> = {
   sizeOf: (entries) => bytesOf({ base: undefined, entries }),
   nameLength: (prefix) => prefix - 1,
   skim,
+  staysPlain: (before, after) =>
+    after.sinceUs <= before.sinceUs &&
+    after.base?.stamp.timeUs === before.base?.stamp.timeUs &&
+    after.base?.stamp.actor === before.base?.stamp.actor,
   isRemovedBy(other, skimmed) {
     if (other.base !== undefined && compareStamps(skimmed.life, other.base.stamp) < 0) return true;
     return skimmed.dots === 1 ? hasSeen(other, { dot: skimmed.lastDot }) : undefined;

@@ -86,9 +86,9 @@ export class CollectionCache implements TreeWatcher {
     return recent.value;
   }
 
-  /** Caches and decodes a new state, if it is a large collection. */
-  prepare(storageKey: Uint8Array, lattice: AnyLattice, bytes: Uint8Array): void {
-    if (this.isCacheable(lattice, bytes)) void this.stateOf(storageKey, lattice, bytes).state;
+  /** Caches a new state if it is a large collection, and returns the one that its later users will get. */
+  prepare(storageKey: Uint8Array, lattice: AnyLattice, state: StateInBytes<unknown>): StateInBytes<unknown> {
+    return this.isCacheable(lattice, state.bytes) ? this.stateOf(storageKey, lattice, state.bytes) : state;
   }
 
   /** The state that the replicas of a record probably have. */
@@ -145,6 +145,7 @@ export class CollectionCache implements TreeWatcher {
 
   private newState(name: string, lattice: AnyLattice, bytes: Uint8Array): CachedState {
     const state = new CachedState(lattice, bytes, (decoded) => this.onGrown(name, state, memorySizeOf(decoded)));
+    state.value.resembling(this.records.get(name)?.recent.value);
     return state;
   }
 

@@ -9,8 +9,17 @@ import { withIds } from "../../../../src/core/crdt/idempotency/idempotency.js";
 import type { Lattice } from "../../../../src/core/crdt/lattice.js";
 import { type FieldMap, map, packedMap } from "../../../../src/core/crdt/map.js";
 import { MAP_DEPTH_MAX, maps } from "../../../../src/core/crdt/map-fields.js";
-import { BODY_BYTES, type EditMap, type EditSet, ID_BYTES, type Op } from "../../../../src/core/crdt/operation.js";
-import { PACKED_BYTES_MIN } from "../../../../src/core/crdt/packed/partial-decoding.js";
+import {
+  BODY_BYTES,
+  type EditMap,
+  type EditSet,
+  ID_BYTES,
+  type Op,
+  type StampedChange,
+} from "../../../../src/core/crdt/operation.js";
+import { IndexBuilder } from "../../../../src/core/crdt/packed/packed-index.js";
+import { PackedState } from "../../../../src/core/crdt/packed/packed-state.js";
+import { PACKED_BYTES_MIN, StateInBytes } from "../../../../src/core/crdt/packed/partial-decoding.js";
 import { redis } from "../../../../src/core/crdt/redis/redis.js";
 import type { AnyEdit } from "../../../../src/core/crdt/redis/redis-dependent-edits.js";
 import type { Collection } from "../../../../src/core/crdt/redis/redis-value.js";
@@ -170,6 +179,75 @@ function watchDecoding(context: TestContext, lattice: Lattice<unknown>): () => n
   return () => Math.max(0, ...mock.calls.map((call) => call.arguments[0].length));
 }
 
+/** What any index of the same bytes must have, whichever entries it takes as its samples. */
+function indexFactsOf(decode: () => unknown) {
+  try {
+    const state = decode();
+    if (!(state instanceof PackedState)) return "small";
+    const { offsets, irregular, size, sorts, earliestAt } = state.index;
+    const sortAt = (index: number) => {
+      const { traits, lifeActor, lifeUs } = state.skim(index);
+      return `${traits} ${lifeActor} ${lifeUs}`;
+    };
+    for (const [sort, index] of sorts) assert.equal(sortAt(index), sort);
+    const leastUs = earliestAt < 0 ? undefined : state.skim(earliestAt).leastUs;
+    return { offsets: offsets.join(), irregular, size, sorts: [...sorts.keys()].sort(), leastUs };
+  } catch (error) {
+    if (error instanceof MalformedBytes) return "malformed";
+    throw error;
+  }
+}
+
+const idOf = (number: number) => ({ id: Buffer.alloc(ID_BYTES, number), body: Buffer.alloc(BODY_BYTES) });
+
+for (const subject of SUBJECTS.filter(({ lattice }) => lattice.name !== "redis")) {
+  const whole = withIds(subject.lattice);
+  const packed = latticeNamed(whole.name) as Lattice<unknown>;
+  const before = grown(subject);
+  const ops = fc.array(fc.constantFrom(...subject.changes), { minLength: 2, maxLength: 6 });
+
+  test(`${subject.name}: changes that are made together give the bytes of one after the other`, () => {
+    const size = packed.entriesSize?.(before) ?? 0;
+    const property = fc.property(ops, fc.boolean(), fc.nat(150), (all, hasIds, spareBytes) => {
+      const limits = { ...DEFAULT_LIMITS, stateBytesMax: size + spareBytes };
+      const [first, ...others] = all.map((op, index) => ({
+        ...changeOf(op, at(5000 + index, 2n)),
+        id: hasIds ? idOf(index % 4) : undefined,
+      }));
+      const changes = [first as StampedChange, ...others] as const;
+      const together = StateInBytes.of(packed, whole.encode(before)).changeAll(changes, limits);
+      let state = before;
+      for (const change of changes) {
+        const refusal = whole.refusal(state, change, limits);
+        if (refusal !== undefined) return assert.equal("kind" in together && together.kind, refusal.kind);
+        state = whole.mutate(state, change);
+      }
+      assert.ok("after" in together && equalBytes(together.after.bytes, whole.encode(state)));
+      assert.deepEqual(together.seen, whole.seenBy(state, changes.at(-1) as StampedChange));
+    });
+    fc.assert(property, { seed: SEED, numRuns: 100, includeErrorInReport: true });
+  });
+
+  test(`${subject.name}: changes with ids that two replicas have made merge without decoding the whole state`, (context) => {
+    const madeAt = (actor: bigint, all: readonly Op[], skipped: number) =>
+      all.reduce((state, op, index) => {
+        const change = {
+          ...changeOf(op, at(5000 + 10 * index + ((index + Number(actor)) % 2), actor)),
+          id: idOf(index),
+        };
+        return index === skipped ? state : whole.mutate(state, change);
+      }, before);
+    const largestDecoded = watchDecoding(context, subject.lattice);
+    const property = fc.property(ops, fc.nat(6), (all, skipped) => {
+      const [ours, theirs] = [madeAt(2n, all, -1), madeAt(3n, all, skipped)];
+      const merged = packed.merge(packed.decode(whole.encode(ours)), packed.decode(whole.encode(theirs)));
+      assert.ok(equalBytes(packed.encode(merged), whole.encode(whole.merge(ours, theirs))));
+    });
+    fc.assert(property, { seed: SEED, numRuns: 40, includeErrorInReport: true });
+    assert.ok(largestDecoded() < whole.encode(before).length / 2, `${largestDecoded()} bytes`);
+  });
+}
+
 for (const subject of SUBJECTS) {
   const { name, lattice, changes } = subject;
   const before = grown(subject);
@@ -220,6 +298,43 @@ for (const subject of SUBJECTS) {
       }
     });
     fc.assert(property, { seed: SEED, numRuns: 25, includeErrorInReport: true });
+  });
+
+  test(`${name}: an index that reuses an earlier one is the same as a new one, and refuses the same bytes`, () => {
+    const packed = alwaysPacked(lattice);
+    const step = fc.record({
+      op: fc.constantFrom(...changes, ...changes.slice(0, 6)),
+      actor: fc.constantFrom(1n, 2n, 2n, 3n, 3n),
+      damage: fc.tuple(fc.nat(), fc.nat(255)),
+    });
+    const property = fc.property(fc.array(step, { maxLength: 6, size: "max" }), (steps) => {
+      let whole = before;
+      let earlier = packed.decode(bytes);
+      for (const [index, { op, actor, damage }] of steps.entries()) {
+        whole = lattice.mutate(whole, changeOf(op, at(5000 + 1000 * index, actor)));
+        const after = lattice.encode(whole);
+        const broken = Buffer.from(after).fill(damage[1], damage[0] % after.length, (damage[0] % after.length) + 1);
+        for (const each of [broken, after]) {
+          const reused = indexFactsOf(() => packed.decodeLike?.(each, earlier));
+          assert.deepEqual(
+            reused,
+            indexFactsOf(() => packed.decode(each)),
+          );
+        }
+        earlier = packed.decodeLike?.(after, earlier);
+      }
+    });
+    fc.assert(property, { seed: SEED, numRuns: 60, includeErrorInReport: true });
+  });
+
+  test(`${name}: the index after a small change skims few entries`, (context) => {
+    const stored = latticeNamed(lattice.name) as Lattice<unknown>;
+    const earlier = stored.decode(bytes);
+    const after = lattice.encode(lattice.mutate(before, changeOf(changes[0] as Op, at(5000, 2n))));
+    const { mock } = context.mock.method(IndexBuilder.prototype, "addPlain");
+    const size = stored.entriesSize?.(stored.decodeLike?.(after, earlier));
+    assert.ok(mock.callCount() > 0 && mock.callCount() < 10, `${mock.callCount()} entries were skimmed`);
+    assert.equal(size, stored.entriesSize?.(stored.decode(after)));
   });
 
   test(`${name}: damaged bytes are refused exactly if whole decoding refuses them`, () => {
