@@ -34,6 +34,7 @@ const METERED: readonly (readonly [probe: string, metric: string, labels?: Label
   ["a replica had the cached collection", "murmur_conditional_reads_total", { outcome: "same" }],
   ["requests were gathered", "murmur_requests_gathered_total"],
   ["increments were written together", "murmur_increments_coalesced_total"],
+  ["edits shared a write", "murmur_edits_coalesced_total"],
   ["a large request waited", "murmur_queue_wait_seconds_total"],
   ["a large request was refused", "murmur_shed_total", { work: "large" }],
   ["a breaker opened", "murmur_breaker_openings_total"],

@@ -338,7 +338,7 @@ export class Workload {
     const { op, context } = attempt;
     const done = this.expect(change, asked.name, node, tryNumber);
     const id = change.isNamed ? changeIdOf(asked.operationId, op) : undefined;
-    const request = { ...addressOf(key, type), op, context, id, level, timeoutMs };
+    const request = { ...addressOf(key, type), op, context, id, level, timeoutMs, isMinimal: change.isMinimal };
     cluster.member(node).write(
       request,
       (outcome) => {

@@ -138,7 +138,7 @@ export interface WriteRequest extends Checked {
    * The identity of the change, if it has an idempotency key. A change that is sent again with the same id counts once.
    */
   readonly id?: ChangeId | undefined;
-  /** Other clients' increments, which are applied after this one and share its outcome (coalesced-increments.ts). */
+  /** Other clients' changes, which follow this one and share its outcome (coalesced-increments.ts, shared-edits.ts). */
   readonly further?: readonly FurtherChange[];
   /** The condition under which the change is made. Only agreed buckets have conditions. */
   readonly condition?: Condition | undefined;

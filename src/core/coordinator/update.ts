@@ -83,6 +83,12 @@ export class UpdatePath {
     return this.undecided.size > 0;
   }
 
+  /** The operations of all changes that share this write. */
+  private get ops(): readonly Op[] {
+    const { op, further } = this.request;
+    return further === undefined ? [op] : [op, ...further.map((change) => change.op)];
+  }
+
   private get readLevel(): Level {
     return readLevelBefore(this.request.level, this.replicas.length);
   }
@@ -113,7 +119,7 @@ export class UpdatePath {
   }
 
   private readsFirst(lattice: AnyLattice): boolean {
-    if (!lattice.readsFirst(this.request.op, this.request.context)) return false;
+    if (!this.ops.some((op) => lattice.readsFirst(op, this.request.context))) return false;
     // Siblings stay deletable without a majority. Such a delete removes what its one replica has.
     return lattice.name !== "siblings" || this.needsMajority;
   }
@@ -234,6 +240,8 @@ export class UpdatePath {
    */
   private onRefused(replica: NodeId, change: KeyChange, { kind, detail }: OpRefusal): void {
     const lattice = this.deps.latticeOf(this.request.bucket);
+    // The changes of a shared write are made again in parts, until the refused one is alone.
+    if (this.request.further !== undefined) return this.host.onNotUpdated(kind, detail);
     const isFinal = change.hasRead || !this.needsMajority || this.isRefusedForNewKey(lattice, change);
     if (isFinal) return this.host.onNotUpdated(kind, detail);
     this.candidates.unshift(replica);

@@ -215,6 +215,7 @@ const READS_AND_WRITES: Metrics = {
   murmur_increments_coalesced_total: counter(
     "Increments that were added to an earlier one and written together with it.",
   ),
+  murmur_edits_coalesced_total: counter("Changes of a set or map that shared the write of an earlier one."),
   murmur_any_by_hints_total: counter("Writes with the consistency level ANY that were acknowledged by hints alone."),
   murmur_relayed_writes_total: counter("Writes sent to another datacenter through one of the replicas there."),
   murmur_relay_fallbacks_total: counter("Relayed writes that also had to be sent to the replicas directly.", {

@@ -9,7 +9,7 @@
 import type { Level } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
 import { COUNTERS, PAIR, REGISTERS, REMOVABLE, SETS } from "../checkers/map-model.js";
-import type { FieldEdit, ScriptStep, Shape, UpdatedType, UpdateRequest } from "./script.js";
+import type { FieldEdit, Script, ScriptStep, Shape, UpdatedType, UpdateRequest } from "./script.js";
 import { collectsWithinSeconds, forgettingIds } from "./short-limits.js";
 
 const UPDATES_CHANCE = 0.4;
@@ -23,6 +23,8 @@ const CHANGES_MAX = 400;
 const EDITS_MAX = 200;
 /** How often a client retries a change with an id while its outcome is unknown. */
 const NAMED_RETRIES = 3;
+/** In this share of the runs with sets or maps, so many bursts of so many edits each come to one node. */
+const BURSTS = { chance: 0.8, count: 6, editsMin: 3, editsMax: 9 };
 const TTL_MS_MAX = 5000;
 export const ELEMENTS = ["a", "b", "c", "d", "e", "f"];
 /** The first key of each type. Registers begin at 0. */
@@ -104,6 +106,24 @@ export function withElementReads(random: Random, { steps, shape }: DrawnChanges)
   if (!hasCollections || happens(random, 0.3)) return { steps, shape };
   const cacheBounds = { collectionBytesMin: pick(random, [0, 0, 20]), bytesMax: pick(random, [1500, 1_000_000]) };
   return { steps, shape: { ...shape, cacheBounds, nodesWithoutDigests: pick(random, [0, 0, 1]) } };
+}
+
+/** Lets further edits of its key follow some edits at once, through the same node, so that they share writes there. */
+export function withEditBursts(random: Random, script: Script): Script {
+  const edits = script.steps.flatMap(({ atMs, deed }) =>
+    "change" in deed && deed.change.kind.startsWith("edit-") ? [{ atMs, change: deed.change }] : [],
+  );
+  if (edits.length === 0 || !happens(random, BURSTS.chance)) return script;
+  const steps = [...script.steps];
+  for (let bursts = BURSTS.count; bursts > 0; bursts--) {
+    const { atMs, change: first } = pick(random, edits);
+    const minimalShare = pick(random, [0, 0.5, 1]);
+    for (let left = between(random, BURSTS.editsMin, BURSTS.editsMax); left > 0; left--) {
+      const own = { client: below(random, CLIENTS), isAware: false, isMinimal: happens(random, minimalShare) };
+      steps.push({ atMs, deed: { change: { ...first, ...own, ...drawEdit(random, first.type, 0) } } });
+    }
+  }
+  return { ...script, steps: steps.sort((a, b) => a.atMs - b.atMs) };
 }
 
 /** Lets some siblings expire, in some runs. */

@@ -15,6 +15,7 @@ import {
   drawChanges,
   FIRST_KEY,
   withCoalescing,
+  withEditBursts,
   withElementReads,
   withExpiry,
   withIds,
@@ -96,7 +97,8 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
   const dropped = withDrops(random.fork("drops"), followed, durationMs);
   const agreed = withAgreedClients(random.fork("agreed clients"), dropped, durationMs);
-  return withHeavyCaller(random.fork("heavy"), withSessions(random.fork("sessions"), agreed, durationMs));
+  const heavy = withHeavyCaller(random.fork("heavy"), withSessions(random.fork("sessions"), agreed, durationMs));
+  return withEditBursts(random.fork("bursts of edits"), heavy);
 }
 
 const HEDGES: readonly HedgePolicy[] = [

@@ -200,6 +200,8 @@ export interface UpdateRequest extends Request {
   readonly fields?: readonly FieldEdit[];
   /** Whether the change has an id: then all its tries count once. */
   readonly isNamed?: boolean;
+  /** Whether the client does without the new value. */
+  readonly isMinimal?: boolean;
 }
 
 /** What an edit does to one field of a map. */

@@ -107,13 +107,16 @@ test("changes and reads of a large set wait, also in its first burst, but not th
     return { ...HOW, bucket: "tags", key: utf8(key), op, context: EMPTY_CONTEXT, level: "ALL", isMinimal: true };
   };
   const elements = Array.from({ length: 1000 }, (_, index) => `${index}`.padEnd(200));
-  assert.ok(cluster.write("n2", addTo("large", elements)).ok);
+  const filled = cluster.write("n2", addTo("large", elements));
+  assert.ok(filled.ok);
+  // Edits with a context share no write, so each is a request of its own.
+  const alone = (element: string) => ({ ...addTo("large", [element]), context: filled.context });
 
   const node = cluster.member("n1");
   const storage = cluster.storage("n1");
   Object.assign(storage, { sizeOf: (key: Uint8Array) => storage.durable(key)?.length ?? 0 });
   const outcomes: (WriteOutcome | ReadOutcome)[] = [];
-  for (let index = 0; index < 24; index++) node.write(addTo("large", [`e${index}`]), (one) => outcomes.push(one));
+  for (let index = 0; index < 24; index++) node.write(alone(`e${index}`), (one) => outcomes.push(one));
   const queued = queuedOf(cluster);
   assert.ok(queued >= 12, `${queued} wait`);
   node.write(addTo("small", ["e"]), (one) => outcomes.push(one));

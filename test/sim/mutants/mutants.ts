@@ -25,6 +25,7 @@ import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
 import { SESSION_MUTANTS } from "./session-mutants.js";
+import { SHARED_EDIT_MUTANTS } from "./shared-edit-mutants.js";
 import { SLOW_MUTANTS } from "./slow-mutants.js";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { TABLE_MUTANTS } from "./table-mutants.js";
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REAPER_MUTANTS,
   ...LATTICE_MUTANTS,
   ...MINTING_MUTANTS,
+  ...SHARED_EDIT_MUTANTS,
   ...INDEX_MUTANTS,
   ...DIRECTED_INDEX_MUTANTS,
   ...TABLE_MUTANTS,

@@ -1,0 +1,239 @@
+/** Concurrent edits of one set or map share writes, and each keeps its own outcome and its place in the order. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
+import { changeIdOf } from "../../../src/core/coordinator/update.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import type { View } from "../../../src/core/crdt/lattice.js";
+import type { EditMap, Op } from "../../../src/core/crdt/operation.js";
+import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
+import { textOf, utf8 } from "../../../src/util/bytes.js";
+import { SEED } from "../../seed.js";
+
+const ADDRESS = { bucket: "b", key: utf8("followers"), level: "QUORUM", timeoutMs: 2000 } as const;
+const NOTHING: EditMap = { kind: "edit-map", set: [], counters: [], sets: [], maps: [], remove: [] };
+
+function started(type: "set" | "map", options: Partial<SimClusterOptions> = {}): SimCluster {
+  const cluster = new SimCluster({ seed: 1, partitions: 4, bucket: { type }, ...options });
+  cluster.startAll();
+  return cluster;
+}
+
+const change = (op: Op): WriteRequest => ({ ...ADDRESS, op, context: EMPTY_CONTEXT, isMinimal: true });
+const add = (...elements: string[]) => change({ kind: "edit-set", add: elements, remove: [] });
+const remove = (element: string) => change({ kind: "edit-set", add: [], remove: [element] });
+const assign = (name: string, json: string) => change({ ...NOTHING, set: [[name, json]] });
+const count = (name: string) => change({ ...NOTHING, counters: [[name, { kind: "add", by: 1 }]] });
+const withId = (request: WriteRequest, name: string) => ({ ...request, id: changeIdOf(name, request.op) });
+const shown = (request: WriteRequest) => ({ ...request, isMinimal: false });
+const names = (length: number, prefix = "e") => Array.from({ length }, (_, index) => `${prefix}${1000 + index}`);
+const additions = (length: number, prefix?: string) => names(length, prefix).map((name) => add(name));
+
+/** Sends all requests at once, and returns their outcomes in the same order. */
+function outcomesOf(cluster: SimCluster, requests: readonly WriteRequest[], node = "n1"): WriteOutcome[] {
+  const outcomes = new Map<number, WriteOutcome>();
+  for (const [index, request] of requests.entries()) {
+    cluster.member(node).write(request, (outcome) => {
+      assert.ok(!outcomes.has(index), "an edit has one outcome");
+      outcomes.set(index, outcome);
+    });
+  }
+  cluster.runUntil(() => outcomes.size === requests.length);
+  return requests.map((_, index) => outcomes.get(index) as WriteOutcome);
+}
+
+function failuresOf(cluster: SimCluster, requests: readonly WriteRequest[], node?: string): [number, string][] {
+  return outcomesOf(cluster, requests, node).flatMap((each, index) => (each.ok ? [] : [[index, each.failure.kind]]));
+}
+
+function valueIn(view: View | undefined) {
+  const content = view?.contents[0];
+  return content && JSON.parse(textOf(content.value) as string).value;
+}
+
+function storedValue(cluster: SimCluster) {
+  const outcome = cluster.read("n1", { ...ADDRESS, hedge: DEFAULT_HEDGE, readRepair: true });
+  assert.ok(outcome.ok);
+  return valueIn(outcome.view);
+}
+
+function updatesOf(cluster: SimCluster): number {
+  return cluster.ids.reduce((sum, id) => sum + cluster.meter(id).sum("murmur_updates_total", { status: "updated" }), 0);
+}
+
+test("fifty edits make two updates, also through a node that is no replica", () => {
+  const cluster = started("set", { nodes: 4 });
+  assert.ok(cluster.write("n1", add("first")).ok);
+  for (const node of cluster.ids) assert.deepEqual(failuresOf(cluster, additions(50, node), node), []);
+  assert.equal(updatesOf(cluster), 1 + 2 * 4);
+  assert.equal(cluster.meter("n1").sum("murmur_edits_coalesced_total"), 48);
+  assert.equal(storedValue(cluster).length, 201);
+});
+
+test("the edits of a set that is large for the request queue share writes of a bounded size", () => {
+  const cluster = started("set");
+  assert.ok(cluster.write("n1", add(...names(10_000, "old"))).ok);
+  assert.deepEqual(failuresOf(cluster, additions(200)), []);
+  assert.deepEqual([updatesOf(cluster), storedValue(cluster).length], [1 + 3, 10_200]);
+});
+
+test("an edit that is refused fails alone, with its own reason, and the others still share writes", () => {
+  const cluster = started("map", { limits: { elementBytesMax: 20 } });
+  assert.ok(cluster.write("n1", assign("name", '"Ada"')).ok);
+  const edits = names(60).map(() => count("visits"));
+  const outcomes = outcomesOf(cluster, edits.with(7, count("name")).with(40, assign("x".repeat(21), "1")));
+  const failures = outcomes.flatMap((each, index) => (each.ok ? [] : [[index, each.failure.kind]]));
+  assert.deepEqual(failures, [
+    [7, "type-mismatch"],
+    [40, "too-large"],
+  ]);
+  assert.deepEqual(storedValue(cluster), { name: "Ada", visits: 58 });
+  assert.ok(updatesOf(cluster) < 20, `${updatesOf(cluster)} updates`);
+});
+
+test("a set takes as many of the shared additions as fit, and a refusal counts the whole set", () => {
+  const cluster = started("set", { limits: { stateBytesMax: 15 * 210 } });
+  assert.ok(cluster.write("n1", add(...names(200, "o"))).ok);
+  const failures = outcomesOf(cluster, additions(30)).flatMap((each) => (each.ok ? [] : [each.failure]));
+  assert.deepEqual([failures.length, storedValue(cluster).length], [20, 210]);
+  for (const { detail, mayHaveApplied } of failures) {
+    assert.match(detail, /would have 3165 bytes; at most 3150/);
+    assert.equal(mayHaveApplied, false);
+  }
+});
+
+test("an id counts once if it is twice in a shared write, in those of other nodes, or at slow replicas", () => {
+  const cluster = started("map", { nodes: 4, commitMs: 30, limits: { mintRepeatAfterMs: 1 } });
+  assert.ok(cluster.write("n1", change({ ...NOTHING, set: names(300).map((name) => [name, "1"]) })).ok);
+  const edits = names(20).map((name) => withId(count("visits"), name));
+  for (const node of cluster.ids) assert.deepEqual(failuresOf(cluster, [...edits, ...edits], node), []);
+  assert.deepEqual(failuresOf(cluster, edits.with(5, withId(count("other"), "e1005"))), [[5, "id-reused"]]);
+  cluster.run(1000);
+  assert.equal(storedValue(cluster).visits, 20);
+});
+
+test("a caller that gets the value sees its own edit in it, and one that does without gets none", () => {
+  const sets = outcomesOf(started("set"), [add("first"), shown(add("a")), add("b"), shown(remove("a"))]);
+  const values = sets.map((outcome) => outcome.ok && valueIn(outcome.view));
+  assert.deepEqual(values, [undefined, ["a", "b", "first"], undefined, ["b", "first"]]);
+
+  const cluster = started("map");
+  assert.ok(cluster.write("n1", count("visits")).ok);
+  const maps = outcomesOf(
+    cluster,
+    names(4).map(() => shown(count("visits"))),
+  );
+  assert.deepEqual(
+    maps.map((outcome) => outcome.ok && valueIn(outcome.view).visits),
+    [2, 3, 4, 5],
+  );
+});
+
+test("edits and deletes that are sent together take effect in their order, whatever keeps them apart", () => {
+  const element = fc.constantFrom("a", "b", "c");
+  const edit = fc.record({
+    request: fc.oneof(
+      { weight: 4, arbitrary: element.map((name) => add(name)) },
+      { weight: 4, arbitrary: element.map(remove) },
+      fc.constant(add("x".repeat(21))),
+    ),
+    level: fc.constantFrom("QUORUM", "QUORUM", "ALL", "ONE" as const),
+    isMinimal: fc.boolean(),
+  });
+  const cluster = started("set", { limits: { elementBytesMax: 20 } });
+  const property = fc.property(fc.array(edit, { maxLength: 12 }), fc.nat(40), (edits, deleteAt) => {
+    assert.ok(cluster.write("n1", { ...change({ kind: "delete" }), level: "ALL" }).ok);
+    const requests: WriteRequest[] = edits.map(({ request, ...options }) => ({ ...request, ...options }));
+    if (deleteAt < requests.length) requests.splice(deleteAt, 0, change({ kind: "delete" }));
+    const outcomes = outcomesOf(cluster, requests);
+    const expected = new Set<string>();
+    for (const [index, { op }] of requests.entries()) {
+      const isValid = op.kind !== "edit-set" || op.add.every((name) => name.length <= 20);
+      assert.equal(outcomes[index]?.ok, isValid);
+      if (op.kind !== "edit-set") expected.clear();
+      else if (isValid)
+        for (const name of [...op.add, ...op.remove]) expected[op.add.length > 0 ? "add" : "delete"](name);
+    }
+    assert.deepEqual(storedValue(cluster) ?? [], [...expected].sort());
+  });
+  fc.assert(property, { seed: SEED, numRuns: 150, includeErrorInReport: true });
+});
+
+test("an addition does not overtake the removal of its element, which reads first", () => {
+  const cluster = started("set");
+  assert.ok(cluster.write("n1", add("first")).ok);
+  const atOne = [add("other"), remove("a"), add("a")].map((edit) => ({ ...edit, level: "ONE" }) as const);
+  assert.deepEqual(failuresOf(cluster, atOne), []);
+  assert.deepEqual(storedValue(cluster), ["a", "first", "other"]);
+});
+
+test("the last of the assignments to one field wins, also if their shared write is refused", () => {
+  const cluster = started("map", { commitMs: 20 });
+  assert.ok(cluster.write("n1", assign("name", "0")).ok);
+  const edits = names(200).map((_, index) => assign("latest", String(index)));
+  assert.deepEqual(failuresOf(cluster, edits.with(3, count("name"))), [[3, "type-mismatch"]]);
+  assert.equal(storedValue(cluster).latest, 199);
+});
+
+test("a batch does not pass the edits that wait", () => {
+  const cluster = started("map");
+  assert.ok(cluster.write("n1", assign("latest", "0")).ok);
+  for (const json of ["1", "2", "3"]) cluster.member("n1").write(assign("latest", json), () => {});
+  assert.ok(cluster.batch("n1", { reads: [], writes: [assign("latest", "4")] }).writes[0]?.ok);
+  cluster.run(100);
+  assert.equal(storedValue(cluster).latest, 4);
+});
+
+test("a removal in a shared write takes away what its replica has missed", () => {
+  const cluster = started("set");
+  assert.ok(cluster.write("n1", { ...add("first"), level: "ALL" }).ok);
+  cluster.network.cut("n2", "n1");
+  assert.ok(cluster.write("n2", add("missed")).ok);
+  assert.deepEqual(failuresOf(cluster, [add("a"), add("b"), remove("missed")]), []);
+  assert.deepEqual(storedValue(cluster), ["a", "b", "first"]);
+});
+
+test("an edit shares neither the level of another, nor its need of a majority, nor its short timeout", () => {
+  const cluster = started("set", { commitMs: 30 });
+  assert.ok(cluster.write("n1", add("first")).ok);
+  const hasty = { ...add("hasty"), timeoutMs: 10 };
+  assert.deepEqual(failuresOf(cluster, [add("a"), hasty, add("b"), add("c")]), [[1, "timeout"]]);
+  cluster.crash("n2");
+  cluster.crash("n3");
+  const atOne = [add("d"), add("e"), remove("a"), add("f")].map((edit) => ({ ...edit, level: "ONE" }) as const);
+  const failed = failuresOf(cluster, [...atOne, add("g")]).map(([index]) => index);
+  assert.deepEqual(failed, [2, 4]);
+});
+
+test("an edit of a small set does not wait for a write that hangs", () => {
+  const cluster = started("set");
+  assert.ok(cluster.write("n1", add("first")).ok);
+  cluster.network.cut("n1", "n3");
+  let hasEnded = false;
+  cluster.member("n1").write({ ...add("a"), level: "ALL" }, () => {
+    hasEnded = true;
+  });
+  const beforeMs = cluster.clock.nowMs();
+  assert.deepEqual(failuresOf(cluster, additions(5)), []);
+  assert.ok(!hasEnded && cluster.clock.nowMs() - beforeMs < 20);
+});
+
+test("the edits of one session share writes, and each tells what the session has seen", () => {
+  const cluster = started("set");
+  const first = cluster.write("n2", { ...add("first"), seen: EMPTY_CONTEXT });
+  assert.ok(first.ok && first.seen !== undefined);
+  const { seen } = first;
+  const outcomes = outcomesOf(cluster, [...additions(20).map((edit) => ({ ...edit, seen })), add("outside")]);
+  const tellSeen = outcomes.map((outcome) => outcome.ok && outcome.seen !== undefined);
+  assert.deepEqual(tellSeen, [...names(20).map(() => true), false]);
+  assert.equal(updatesOf(cluster), 1 + 3);
+});
+
+test("beside a replica of an earlier release, each edit is written by itself", () => {
+  const cluster = started("set");
+  cluster.network.lacking.set("n3", ["shared-edits"]);
+  assert.deepEqual(failuresOf(cluster, additions(10)), []);
+  assert.deepEqual([updatesOf(cluster), storedValue(cluster).length], [10, 10]);
+});
