@@ -49,8 +49,14 @@ const OUR_COMMANDS: readonly (readonly [RegExp, string])[] = [
   [/^toppartitions$/, "top"],
 ];
 
+/** The word that follows an unknown option, behind a space or an `=`. */
+function wordAfter({ args }: Command, given: string): string | undefined {
+  const words = args.flatMap((word) => word.split("="));
+  return words.includes(given) ? words[words.indexOf(given) + 1] : undefined;
+}
+
 /** The options of this command that may be meant, as its help shows them. */
-function meantOptions({ options }: Command, given: string): string[] {
+function meantOptions({ options }: Command, given: string, givenValue: string | undefined): string[] {
   const flagsOf = (names: readonly (string | undefined)[]) =>
     names.flatMap((name) => options.find(({ long }) => long === name)?.flags ?? []);
   const ofOtherProgram = flagsOf([OUR_OPTIONS.find(([others]) => others.test(given))?.[1] ?? ""]);
@@ -62,7 +68,7 @@ function meantOptions({ options }: Command, given: string): string[] {
   if (ofCount.length > 0) return ofCount;
   const ofOrder = letter === "r" ? flagsOf(["--reverse"]) : [];
 
-  const { ours = "", value } = foreignSetting(letter ?? given) ?? {};
+  const { ours = "", value } = foreignSetting(letter ?? given, givenValue) ?? {};
   const ofSetting = flagsOf([`--${ours}`, ...(OPTIONS_OF_SETTING[ours] ?? [])]);
   if (ofSetting.length > 0) {
     const meant = ofSetting.slice(0, ours === "consistency" ? 2 : 1);
@@ -73,9 +79,10 @@ function meantOptions({ options }: Command, given: string): string[] {
 }
 
 function optionRemedy(command: Command, given: string): string | undefined {
-  const meant = meantOptions(command, given);
+  const value = wordAfter(command, given);
+  const meant = meantOptions(command, given, value);
   if (meant.length > 0) return `Did you mean ${meant.join(" or ")}?`;
-  const setting = foreignSetting(given);
+  const setting = foreignSetting(given, value);
   if (setting !== undefined && setting.ours === undefined) return needlessText(setting);
   const ours = setting?.ours ?? given.slice(2);
   return Object.hasOwn(PLACES, ours) ? PLACES[ours] : undefined;

@@ -66,15 +66,39 @@ const SETTINGS: readonly (readonly [names: string, setting: ForeignSetting])[] =
   ["storagebackend backend compaction partitioner", { note: "there is one storage engine, and one partitioner" }],
 ];
 
-/** Riak's `consistent` is a bucket's setting, and other stores have it as an option of a read. The later row wins. */
-const BY_NAME: ReadonlyMap<string, ForeignSetting> = new Map(
-  SETTINGS.flatMap(([names, setting]) => names.split(" ").map((name) => [name, setting] as const)),
-);
+/** The settings that mean something else when their value disables them. */
+const DISABLED_SETTINGS: typeof SETTINGS = [
+  ["allowmult siblings", { ours: "type", value: "register" }],
+  [
+    "lastwritewins lww dvvenabled",
+    { note: "a bucket's type alone decides: siblings keeps all concurrent writes, and register only the last" },
+  ],
+  ["consistent strongconsistency", { note: "a bucket needs no consensus by default" }],
+  ["defaulttimetolive timetolive defaultttl expiry bitcaskexpiry expirysecs", { note: "no value expires by default" }],
+  ["pr pw dw", { note: "one consistency level of reads and one of writes say how many replicas are needed" }],
+  [
+    "readrepair readrepairchance dclocalreadrepairchance antientropy",
+    { note: "no setting disables read repair or anti-entropy" },
+  ],
+];
+const DISABLING = /^(false|off|no|none|passive|0)$/i;
 
-/** What a name such as `n_val`, `--replication-factor` or `buckets.default.allow_mult` means here. */
-export function foreignSetting(name: string): ForeignSetting | undefined {
-  const plain = name.toLowerCase().replace(/^buckets\.default\./, "");
-  return BY_NAME.get(plain.replace(/[-_.]/g, ""));
+/** Riak's `consistent` is a bucket's setting, and other stores have it as an option of a read. The later row wins. */
+const BY_NAME = byName(SETTINGS);
+const DISABLED_BY_NAME = byName(DISABLED_SETTINGS);
+
+function byName(settings: typeof SETTINGS): ReadonlyMap<string, ForeignSetting> {
+  return new Map(settings.flatMap(([names, setting]) => names.split(" ").map((name) => [name, setting] as const)));
+}
+
+/** What a name such as `n_val`, `--replication-factor` or `buckets.default.allow_mult` means here, with that value. */
+export function foreignSetting(name: string, value?: unknown): ForeignSetting | undefined {
+  const plain = name
+    .toLowerCase()
+    .replace(/^buckets\.default\./, "")
+    .replace(/[-_.]/g, "");
+  const isDisabled = typeof value !== "object" && DISABLING.test(String(value));
+  return (isDisabled ? DISABLED_BY_NAME.get(plain) : undefined) ?? BY_NAME.get(plain);
 }
 
 /** The remedy for a setting that has no counterpart here. */

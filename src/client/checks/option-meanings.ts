@@ -142,8 +142,8 @@ function sortedLetters(word: string): string {
 }
 
 /** The remedy for an option that is Cassandra's or Riak's name for a setting. `names` are the options of the call. */
-export function foreignRemedy(name: string, names: readonly string[]): string | undefined {
-  const setting = foreignSetting(name);
+export function foreignRemedy(name: string, names: readonly string[], given?: unknown): string | undefined {
+  const setting = foreignSetting(name, given);
   if (setting === undefined) return undefined;
   const { ours, value } = setting;
   if (ours === undefined) return needlessText(setting);

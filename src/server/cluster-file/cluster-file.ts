@@ -293,8 +293,10 @@ function refuseIssue(file: YamlFile, issue: z.core.$ZodIssue): void {
   const path = issue.path as Path;
   const key = String(path.at(-1));
   const known = issue.code === "custom" ? (issue.params as { known?: KnownKeys } | undefined)?.known : undefined;
-  if (known === undefined) file.refuse(path, issue.message);
-  else file.refuseKey(path, unknownKey(key, known));
+  if (known === undefined) return file.refuse(path, issue.message);
+
+  const given = path.reduce<unknown>((outer, name) => Object(outer)[name], file.value);
+  file.refuseKey(path, unknownKey(key, given, known));
 }
 
 /** Removes the wrong parts, so that the rules can check the rest. */

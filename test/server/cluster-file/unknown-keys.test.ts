@@ -18,7 +18,7 @@ test("another store's name for a setting points to ours, and to its place", () =
   assertRemedies([
     ["replication_factor: 1", "did you mean replication?"],
     ["N: 1", "did you mean replication?"],
-    ["r: 1", "did you mean consistency: { read: QUORUM }?"],
+    ["r: default", "did you mean consistency: { read: QUORUM }?"],
     ["cluster_name: c", "did you mean cluster?"],
     ["speculative_retry: 99p", "did you mean hedge: { after: p99 }?"],
     ["vnodes: 8", "did you mean partitions? It counts those of the whole ring, not of one node"],
@@ -44,6 +44,31 @@ test("another store's name for a setting points to ours, and to its place", () =
   assert.match(sentenceOf("", "name: a"), /did you mean id\?$/);
   assert.match(sentenceOf("", "dc: east"), /did you mean datacenter\?$/);
   assert.match(sentenceOf("", "num_tokens: 16"), /did you mean partitions at the top of the file\?/);
+});
+
+test("the advice for another store's setting fits its value", () => {
+  const needless = (reason: string) => `there is no such setting, because ${reason}; remove it`;
+  const byType = needless(
+    "a bucket's type alone decides: siblings keeps all concurrent writes, and register only the last",
+  );
+  assertRemedies([
+    ["buckets: { b: { allow_mult: false } }", "did you mean type: register?"],
+    ["buckets: { b: { allow_mult: {} } }", "did you mean type: siblings?"],
+    ["buckets.default.allow_mult: 'false'", "did you mean type: register in a bucket under buckets?"],
+    ["buckets: { b: { last_write_wins: true } }", "did you mean type: register?"],
+    ["buckets: { b: { last_write_wins: false } }", byType],
+    ["buckets: { b: { dvv_enabled: false } }", byType],
+    ["buckets: { b: { consistent: false } }", needless("a bucket needs no consensus by default")],
+    ["strong_consistency: off", needless("a bucket needs no consensus by default")],
+    ["bitcask.expiry: off", needless("no value expires by default")],
+    ["anti_entropy: passive", needless("no setting disables read repair or anti-entropy")],
+    ["read_repair: true", needless("read repair is on already")],
+    ["r: 1", "did you mean consistency: { read: 1 }?"],
+    ["w: all", "did you mean consistency: { write: ALL }?"],
+    ["pw: one", "did you mean consistency: { write: QUORUM }?"],
+    ["pr: all", "did you mean consistency: { read: ALL }?"],
+    ["pr: 0", needless("one consistency level of reads and one of writes say how many replicas are needed")],
+  ]);
 });
 
 test("a key of another section is told its place, and only an unknown one is to be removed", () => {
