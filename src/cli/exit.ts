@@ -70,12 +70,12 @@ const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 export function onStopSignals(
   onFirst: () => void,
   onSecond = (): void => process.exit(EXIT.failure),
-  ignored?: NodeJS.Signals,
+  ignored: readonly NodeJS.Signals[] = [],
 ): () => void {
   let firstMs: number | undefined;
   let isSecondDone = false;
   const onSignal = (signal: NodeJS.Signals) => {
-    if (signal === ignored) return;
+    if (ignored.includes(signal)) return;
     const nowMs = performance.now();
     if (firstMs === undefined) {
       firstMs = nowMs;

@@ -18,6 +18,7 @@ import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals } from "../
 import { printJson, sayFailure } from "../output/terminal.js";
 import { startTrouble } from "../setup/check-security-files.js";
 import { keepDataReadable } from "./default-cluster.js";
+import { endsNode } from "./hangup.js";
 import { STARTED_BY_UP, type StartupReport } from "./startup-report.js";
 
 interface NodeOptions {
@@ -51,8 +52,7 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   let stop = () => {};
   const stopRequested = new Promise<undefined>((resolve) => {
     stop = () => resolve(undefined);
-    // Ctrl-C in the terminal reaches `murmur up` too, which decides when its nodes stop.
-    onStopSignals(stop, () => process.exit(EXIT.failure), isStartedByUp ? "SIGINT" : undefined);
+    onStopSignals(stop, () => process.exit(EXIT.failure), ignoredSignals(isStartedByUp));
     process.once("disconnect", stop);
     // `murmur up` may have died while this process was still loading.
     if (isStartedByUp && !process.connected) stop();
@@ -98,6 +98,12 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   if (isDrained) log.info("stopped");
   else log.warn("stopped without finishing all requests: they took too long");
   return isDrained ? EXIT.ok : EXIT.failure;
+}
+
+function ignoredSignals(isStartedByUp: boolean): NodeJS.Signals[] {
+  // The signals of the terminal reach `murmur up` too, which decides when its nodes stop.
+  if (isStartedByUp) return ["SIGINT", "SIGHUP"];
+  return endsNode() ? [] : ["SIGHUP"];
 }
 
 /** The playground of `murmur up` slows its nodes down and cuts them off, with the commands of `murmurdb/testing`. */

@@ -12,6 +12,7 @@ import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../exit.js";
 import { commandLine, paint, print, printJson, say, shown, table, type WordedOptions } from "../output/terminal.js";
 import { openPlayground, playgroundPort } from "../playground/open.js";
 import { keepDataReadable } from "./default-cluster.js";
+import { endsCluster } from "./hangup.js";
 import { NodeProcess } from "./node-process.js";
 import type { ReadyReport } from "./startup-report.js";
 
@@ -241,7 +242,7 @@ class Stopping {
       say("\nstopping all nodes; Ctrl-C again stops them at once");
       this.begin();
     };
-    onStopSignals(onFirst, () => this.force());
+    onStopSignals(onFirst, () => this.force(), endsCluster() ? [] : ["SIGHUP"]);
   }
 
   begin(): void {

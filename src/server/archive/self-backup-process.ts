@@ -49,5 +49,7 @@ function releaseSnapshot(dataDir: string): void {
 // The node may have died while this process was loading its code.
 if (!process.connected) end();
 // A terminal or a service manager sends its signal to all processes of the node.
-for (const event of ["disconnect", "SIGINT", "SIGTERM", "SIGHUP"]) process.on(event, end);
+for (const event of ["disconnect", "SIGINT", "SIGTERM"]) process.on(event, end);
+// The node may outlive this signal. If it does not, it disconnects.
+process.on("SIGHUP", () => {});
 process.on("message", begin);
