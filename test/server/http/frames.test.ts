@@ -6,6 +6,7 @@ import { Agent, request } from "node:http";
 import { connect as dial } from "node:net";
 import { after, before, test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { KEEPS_UPGRADE_BODIES } from "../../../src/server/http/server/declined-upgrades.js";
 import { packFrames } from "../../../src/util/frames.js";
 import { CANCEL, DIRECT_FRAMES, encodeRequest, REQUEST_FRAMES } from "../../../src/util/request-frames.js";
 import { eventually } from "../../eventually.js";
@@ -199,20 +200,31 @@ test("requests that ask for such a protocol are answered in their order, and the
   const asking = "Host: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c";
   const value = `PUT ${ADA} HTTP/1.1\r\n${asking}\r\nContent-Length: 3\r\n\r\ntwo`;
   const last = `GET ${ADA} HTTP/1.1\r\n${asking}\r\nConnection: close\r\n\r\n`;
-  const text = await edge.raw(`GET /v1/nothing HTTP/1.1\r\nHost: localhost\r\n\r\n${value}${last}`);
-  assert.deepEqual(text.match(/(?<=HTTP\/1\.1 )\d+/g), ["404", "204", "200"]);
-  assert.match(text, /two$/);
+  const statusesOf = (text: string) => text.match(/(?<=HTTP\/1\.1 )\d+/g);
+  const nothing = `GET /v1/nothing HTTP/1.1\r\n${asking}\r\n\r\n`;
   const many = `PUT ${ADA} HTTP/1.1\r\n${asking}\r\n${"a:\r\n".repeat(1100)}Content-Length: 5\r\n\r\nthree`;
-  assert.match(await edge.raw(`${many}${last}`), / 204 .* 200 .*three$/s);
+  for (const [put, end] of [
+    [value, /two$/],
+    [many, /three$/],
+  ] as const) {
+    const text = await edge.raw(`GET /v1/nothing HTTP/1.1\r\nHost: localhost\r\n\r\n${put}${last}`);
+    // Later versions of Node.js drop what follows the body in its packet, so the client must be told to send it again.
+    assert.deepEqual(statusesOf(text), KEEPS_UPGRADE_BODIES ? ["404", "204"] : ["404", "204", "200"]);
+    assert.match(text, KEEPS_UPGRADE_BODIES ? / 204 .*Connection: close/s : end);
+    const withoutBodies = await edge.raw(`${nothing}${last}`);
+    assert.deepEqual(statusesOf(withoutBodies), ["404", "200"]);
+    assert.match(withoutBodies, end);
+  }
   const warnings: Error[] = [];
   const warn = (warning: Error) => warnings.push(warning);
   process.on("warning", warn);
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-  for (let round = 0; round < 12; round++) {
+  for (let round = 0; round < 36; round++) {
     const headers = { Connection: "Upgrade", Upgrade: "websocket" };
-    const asked = request({ port: edge.server.port, host: "127.0.0.1", path: ADA, headers, agent }).end();
+    const [method, body, status] = round % 3 === 0 ? ["GET", undefined, 200] : ["PUT", "four", 204];
+    const asked = request({ port: edge.server.port, host: "127.0.0.1", method, path: ADA, headers, agent }).end(body);
     const [response] = await once(asked, "response");
-    assert.deepEqual([response.statusCode, asked.reusedSocket], [200, round > 0]);
+    assert.deepEqual([response.statusCode, asked.reusedSocket], [status, round > 0]);
     await once(response.resume(), "end");
   }
   agent.destroy();
