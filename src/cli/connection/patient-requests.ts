@@ -16,7 +16,11 @@ const BACKOFF = { backoffMs: 100, backoffMsMax: Number.POSITIVE_INFINITY };
 export class PatientRequests {
   private readonly sized: SizedRequests;
 
-  constructor(cluster: Cluster) {
+  /** `onOutage` is awaited before each retry, and may change what the request asks for. */
+  constructor(
+    cluster: Cluster,
+    private readonly onOutage?: () => Promise<void>,
+  ) {
     this.sized = new SizedRequests(cluster);
   }
 
@@ -33,6 +37,7 @@ export class PatientRequests {
         return successOf<Body>(response);
       } catch (error) {
         if (!isOutage(error) || attempt >= ATTEMPTS_MAX) throw error;
+        await this.onOutage?.();
         await backOff(attempt);
       }
     }

@@ -45,6 +45,7 @@ import {
   positionOfText,
   textOfPosition,
 } from "./position.js";
+import { Rescue } from "./rescue.js";
 import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 
@@ -60,7 +61,7 @@ export async function clusterSource(
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const settings = bucketSettingsIn(status, bucket);
-  const reader = new BucketReader(cluster, bucket, settings, options.consistency);
+  const reader = new BucketReader(cluster, bucket, settings, options.consistency, new Rescue(cluster, status));
   return {
     cluster: status.cluster,
     type: settings.type,
@@ -166,8 +167,9 @@ export class BucketReader {
     readonly bucket: string,
     { type, cells }: ClusterStatus["defaults"],
     private readonly level: string | undefined,
+    private readonly rescue?: Rescue,
   ) {
-    this.requests = new PatientRequests(cluster);
+    this.requests = new PatientRequests(cluster, rescue?.onOutage);
     this.hasCells = type === "row";
     this.type = this.hasCells ? (cells ?? "") : type;
   }
@@ -180,12 +182,17 @@ export class BucketReader {
   async entries(after: string | undefined, prefix?: string): Promise<KeyPageResponse | undefined> {
     const query = { entries: "true", merge: "never", details: "true", after, prefix, r: this.level };
     const { headers } = this.distance;
-    const request = { method: "GET", path: `/v1/buckets/${this.bucket}/keys`, query, headers } as const;
+    const path = `/v1/buckets/${this.bucket}/keys`;
+    const request = () =>
+      ({
+        method: "GET",
+        path,
+        query: { ...query, rescue: this.rescue?.isNeeded ? "true" : undefined },
+        headers,
+      }) as const;
     try {
-      const page = await this.requests.ask<KeyPageResponse>(
-        () => request,
-        "listKeysMax",
-        (response) => this.distance.onPage(response.elapsedMs, response.header("murmur-took")),
+      const page = await this.requests.ask<KeyPageResponse>(request, "listKeysMax", (response) =>
+        this.distance.onPage(response.elapsedMs, response.header("murmur-took")),
       );
       return page.entries === undefined ? undefined : page;
     } catch (error) {

@@ -178,6 +178,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 
   protected respond(): void {
     const { current, isDecided } = latestOf(this.responses, acceptorsOf(this.deps.ring, this.place.storageKey));
+    if (this.request.isRescue) return this.succeed(current, this.deps.hybridClock.nowMs());
     if (isDue(current, this.deps.hybridClock.nowMs())) return this.askProposer();
     if (isDecided) return this.respondWith(current);
     if (this.plan.groups.some((group) => this.canReplaceLimping(group))) return this.readWithoutLimping();
@@ -220,7 +221,12 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     // Another lock than the one that was met has come during this read, so the value below it is new enough.
     if (slot?.kind === "lock" && mayBeOutdated && this.request.waiter?.isWaitingFor(slot) !== false)
       return this.waitFor(slot);
-    this.done({ ok: true, view: agreed.view(state, 0), replicas: this.calls.report(), repaired: [] });
+    this.succeed(state, 0);
+  }
+
+  /** A value that is due at `nowMs` is hidden. At the time 0 none is due. */
+  private succeed(state: Agreed | undefined, nowMs: number): void {
+    this.done({ ok: true, view: agreed.view(state, nowMs), replicas: this.calls.report(), repaired: [] });
   }
 }
 

@@ -33,7 +33,7 @@ type Counts = Pick<Plan | NoPlan, "required" | "alive">;
 
 /** The detail of a failure of the kind `data-lost`. */
 export const DATA_LOST_DETAIL: string =
-  "no replica has this key, but all their disks were replaced at the same time, so it may be lost: write it again from a backup, or run `murmur accept-data-loss`, and missing keys are answered as not found";
+  "no replica has this key, but all their disks were replaced at the same time, so it may be lost: bring the old disks back, write it again from a backup, or run `murmur accept-data-loss`, and missing keys are answered as not found";
 
 /** A failure before anything was sent. */
 export function failureBeforeSending(
@@ -78,6 +78,8 @@ export interface ReadRequest extends Checked {
   readonly hedge: Hedge;
   /** Whether replicas that are behind are repaired. If not, the read takes the first responses that the level needs. */
   readonly readRepair: boolean;
+  /** An agreed value is read without consensus, and so not linearizably: see `ListRequest.isRescue`. */
+  readonly isRescue?: boolean | undefined;
   /** Whether the caller looks at parts of a collection only. The view is then that of `Lattice.viewInParts`. */
   readonly isInParts?: boolean | undefined;
   /** A node for which the client has waited in vain. Other replicas are asked first, to avoid a second wait. */

@@ -8,7 +8,7 @@ export type Complete<Request, LeftOut extends keyof Request = never> = Request &
   EveryField<Request, LeftOut | (SetByCore & keyof Request)>;
 
 /** The core fills these fields for itself, so no client can ask for them. */
-type SetByCore = "restarts" | "known" | "found" | "follows" | "further" | "arrival";
+type SetByCore = "restarts" | "known" | "isRescue" | "found" | "follows" | "further" | "arrival";
 
 /** budgeted-reads.ts adds these fields to every read. */
 export type SetByBudget = "allowance" | "checkedAtVersion";

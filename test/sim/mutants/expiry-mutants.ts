@@ -13,7 +13,11 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
     name: "read-expires-by-its-clock",
     defect: "a read hides a value that the proposer has kept",
     edits: [
-      { file: AGREEMENT, find: "agreed.view(state, 0)", replace: "agreed.view(state, this.deps.hybridClock.nowMs())" },
+      {
+        file: AGREEMENT,
+        find: "this.succeed(state, 0)",
+        replace: "this.succeed(state, this.deps.hybridClock.nowMs())",
+      },
     ],
     killedBy: [CLUSTERS, "in random walks"],
   },

@@ -65,6 +65,11 @@ export interface ListRequest extends Checked {
   readonly prefix?: Uint8Array | undefined;
   /** Lists each key, or each cell of a row, with its value. The outcome then has `entries`, and its `keys` are empty. */
   readonly wantsValues?: boolean | undefined;
+  /**
+   * Lists without a write, for replicas whose disks take none. It shows the latest state that the responding replicas
+   * have, which is neither repaired nor decided first, and lets values expire by this node's clock.
+   */
+  readonly isRescue?: boolean | undefined;
   readonly keysMax: number;
   readonly level: Level;
   readonly timeoutMs: number;
@@ -284,7 +289,7 @@ class ListPath {
   }
 
   private read(records: readonly Found[], onRead: () => void): void {
-    const { bucket, level, hedge, allowance, wantsValues } = this.request;
+    const { bucket, level, hedge, allowance, wantsValues, isRescue } = this.request;
     const timeoutMs = this.time.remainingMs;
     const reads = records.map(({ storageKey }) => ({
       bucket,
@@ -294,7 +299,8 @@ class ListPath {
       hedge,
       allowance,
       timeoutMs,
-      readRepair: true,
+      readRepair: !isRescue,
+      isRescue,
       isInParts: !wantsValues,
     }));
     const onOutcome = (outcome: BatchOutcome) => {

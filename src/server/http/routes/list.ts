@@ -55,9 +55,9 @@ function begin(call: HttpCall<string>): Problem | undefined {
   if (query.after && after === undefined) {
     return badParameter("after", " takes the next of a page of this bucket, unchanged");
   }
-  const { level, timeoutMs, keysMax, hedge, prefix } = query;
+  const { level, timeoutMs, keysMax, hedge, prefix, isRescue } = query;
 
-  const asked = { bucket, after, prefix, keysMax, level, timeoutMs, hedge, wantsValues: query.hasEntries };
+  const asked = { bucket, after, prefix, keysMax, level, timeoutMs, hedge, isRescue, wantsValues: query.hasEntries };
   asked satisfies Complete<ListRequest, SetByBudget>;
   if (query.hasEntries) return listEntries(call, query, asked);
   return exchange.run(edge.reads.list, asked, (outcome, startedMs) => {
