@@ -46,6 +46,7 @@ import { MUST_REJOIN, type Rejoining, startRejoining } from "./rejoining.js";
 import { noteRemoval, removalText } from "./removal.js";
 import { type Host, type NodeReports, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
+import { realDirectory } from "./storage/files.js";
 import { abortWarning } from "./storage/sqlite-library.js";
 import { openStorage, type SqliteStorage } from "./storage/storage.js";
 import { Certificate } from "./system/certificate.js";
@@ -195,8 +196,9 @@ class Starting {
   }
 
   private openStore(node: NodeConfig): void {
-    const { id, dataDir, log } = this.options;
+    const { id, log } = this.options;
     const { config, clock, meter } = this;
+    const dataDir = realDirectory(this.options.dataDir);
     const last = config.archive && lastFileBeforeStop(dataDir);
     try {
       const storage = openStorage({
@@ -440,13 +442,14 @@ class Starting {
 
   private host(localNode: Node, peerSettings: PeerSettings, connections: () => number): Host {
     const data = resolve(this.options.dataDir);
+    const storeFile = this.storage?.file as string;
     return {
       version: VERSION,
       file: this.config,
       fileSettings: fileSettingsOf(this.options.config, this.options.id, this.options.file),
       peerSettings,
       describe: () => {
-        const storeBytes = statSync(resolve(data, "store.db"), { throwIfNoEntry: false })?.size;
+        const storeBytes = statSync(storeFile, { throwIfNoEntry: false })?.size;
         const memoryBytes = process.memoryUsage.rss();
         return { pid: process.pid, data, memoryBytes, connections: connections(), storeBytes };
       },

@@ -1,9 +1,10 @@
 /** What operators and load balancers learn of real nodes whose disks refuse writes, or whose files are deleted. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync, rmSync, statSync } from "node:fs";
+import { readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { VALUE_JSON } from "../../src/core/crdt/redis/redis-value.js";
 import type { ClusterOptions } from "../../src/testing/options.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
@@ -126,6 +127,60 @@ test("a lone node whose folder is deleted refuses writes, and its data can be ex
   }
 });
 
+for (const [name, nodes, losers] of [
+  ["a lone node has", 1, ["n1"]],
+  ["the peers of the node that is asked have", 3, ["n2", "n3"]],
+] as const) {
+  test(`an export saves agreed keys beside expired ones, when ${name} lost the files`, async (context) => {
+    // The second export learns of the disks when a page has timed out.
+    const options = { nodes, buckets: { codes: { writes: "agreed" } }, limits: { requestDeadlineMs: 2000 } } as const;
+    const { cluster, ask, untilDisk } = await start(context, options);
+    const isPut = async (path: string, init: RequestInit = { body: "1" }) =>
+      (await ask("n1", `/v1/buckets/codes/keys/${path}`, { method: "PUT", ...init })).status === 204;
+    for (const key of KEYS) await eventually(() => isPut(key));
+    let dueMs = 0;
+    await eventually(async () => {
+      dueMs = Date.now() + 3000;
+      const body = JSON.stringify({ type: "set", entries: [["a", ""]], expiresAtMs: dueMs });
+      return (await isPut("of-redis", { headers: { "Content-Type": VALUE_JSON }, body })) && isPut("one-time?ttl=3s");
+    });
+    const lastDueMs = Date.now() + 3000;
+    for (const id of losers) rmSync(cluster.node(id).folder, { recursive: true });
+    for (const id of losers) await untilDisk(id, "deleted");
+    // On a very busy machine the values may have expired while the disks still took writes.
+    const needsRescue = Date.now() < dueMs;
+    await eventually(() => Date.now() > lastDueMs);
+
+    const { code, stdout, stderr } = await murmur(["export", "codes", "--node", cluster.node("n1").url]);
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(stdout.match(/(?<="key":")[^"]+/g)?.sort(), KEYS.toSorted());
+    if (!needsRescue) return;
+
+    assert.match(stderr, /no write is stored at .*, so the export goes on without read repair/);
+    // An ordinary read still needs the consensus that the value has expired.
+    assert.ok((await ask("n1", "/v1/buckets/codes/keys/one-time?timeout=300ms")).status >= 500);
+  });
+}
+
+test("a volume that appears under a running node is to be kept, and a restart serves it", async (context) => {
+  const { cluster, ask, put, untilLogged, untilPrinted } = await start(context, { nodes: 1 });
+  const { folder } = cluster.node("n1");
+  assert.equal(await put("n1", "ada"), 204);
+  // After a kill, the volume's write-ahead log has the only copy.
+  await cluster.kill("n1");
+  renameSync(folder, `${folder}.volume`);
+  await cluster.start("n1");
+  renameSync(folder, `${folder}.beneath`);
+  renameSync(`${folder}.volume`, folder);
+
+  const { stdout } = await untilPrinted("status", /^Another store lies in the data directory of n1/);
+  assert.doesNotMatch(stdout, /empty/);
+  await untilLogged(/another store lies in the data directory.*keep those files/);
+  await cluster.drain("n1");
+  await cluster.start("n1");
+  assert.equal((await ask("n1", "/v1/buckets/users/keys/ada")).text, "ada");
+});
+
 test("a node whose folder is deleted leaves the balancer, and a restart fetches its data", async (context) => {
   const { cluster, ask, put, untilDisk, untilServing, untilPrinted } = await start(context, { nodes: 3 });
   assert.equal(await put("n1", "ada"), 204);
@@ -143,7 +198,7 @@ test("a node whose folder is deleted leaves the balancer, and a restart fetches 
 });
 
 test("when all nodes lose their files, each one's own data can be exported, or copied back", async (context) => {
-  const { cluster, ask, put, untilDisk, untilPrinted } = await start(context, { nodes: 3 });
+  const { cluster, ask, run, put, untilDisk, untilPrinted } = await start(context, { nodes: 3 });
   for (const { id, folder } of cluster.nodes) {
     await ask(id, `/v1/buckets/users/keys/before-${id}?w=ONE`, { method: "PUT", body: "1" });
     await eventually(async () => (await ask(id, `/v1/buckets/users/keys/before-${id}?r=ONE`)).status === 200);
@@ -156,6 +211,9 @@ test("when all nodes lose their files, each one's own data can be exported, or c
   for (const { url } of cluster.nodes)
     exported += (await murmur(["export", "users", "--node", url, "--consistency", "ONE"])).stdout;
   for (const { id } of cluster.nodes) assert.ok(exported.includes(`before-${id}`), exported);
+  // The replicas differ, and none of them can be repaired.
+  const atAll = await run("export users --consistency ALL");
+  for (const { id } of cluster.nodes) assert.ok(atAll.stdout.includes(`before-${id}`), atAll.stderr);
   if (process.platform !== "linux") return;
 
   const manual = readFileSync(new URL("../../../docs/disks.md", import.meta.url), "utf8");

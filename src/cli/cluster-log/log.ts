@@ -28,7 +28,7 @@ export async function recover(options: ClusterOptions): Promise<ExitCode> {
   if (options.json) printJson(report);
   else
     say(
-      `a new cluster log has begun; ${votersText(report)}\nreplace the lost nodes with murmur layout, or start them with empty folders`,
+      `a new cluster log has begun; ${votersText(report)}\nreplace the lost nodes with murmur layout, or move their data directories aside and start them`,
     );
   return EXIT.ok;
 }

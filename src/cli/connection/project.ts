@@ -103,7 +103,7 @@ export function expectNoDataInPackage(path: string | undefined, data: string): v
   const to = shellWord(home);
   const keep = `mv ${from} ${to} && cp ${shellWord(join(folder, CLUSTER_FILE))} ${to}`;
   const sentence = `${oldData} holds data of an earlier release, and the next install deletes them`;
-  throw failure(`${sentence}. To keep them: ${keep}. To start without them: rm -r ${from}`);
+  throw failure(`${sentence}. To keep them: ${keep}. To start without them: mv ${from} ${shellWord(`${oldData}.old`)}`);
 }
 
 /** The cluster.yaml of the package, which is the pattern for that of a project. */

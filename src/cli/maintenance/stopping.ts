@@ -142,7 +142,7 @@ function lastCopies(
   const isLost = (id: string) => deleted.includes(id) || (isDisk && stopped.includes(id));
   const keeps = (node: string) => !isLost(node) && ready.some(({ id }) => id === node);
   const gone = `the files of ${deleted.join(", ")} were deleted, moved or replaced`;
-  // A read at QUORUM repairs the replicas that differ, and fails if they take no writes.
+  // An export at QUORUM fails if too few replicas are up, and on releases up to 0.10.0 if they differ.
   const remedy =
     "first save each bucket with murmur export; if that fails, export it from each node, with --node URL --consistency ONE";
   if (placements.some(({ owners }) => shortageOf(owners, keeps, survivorsOf) !== undefined))

@@ -146,7 +146,7 @@ function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string
   const down = nodes.find(({ state }) => state === "down")?.node;
   if (down === undefined || change !== undefined || waiting.length > 0) return lines;
   return [
-    `if ${down} is lost for good, start it on any host with an empty folder, or stage murmur layout remove ${down}`,
+    `if ${down} is lost for good, start it on any host with a new data directory, or stage murmur layout remove ${down}`,
   ];
 }
 
@@ -200,7 +200,7 @@ function lossOf({ dataLoss }: ClusterStatus): string[] {
       : `the disks of ${nodes.join(", ")} were replaced at the same time`;
   return [
     `writes may be lost in ${counted(partitions, "partition")}: ${cause}${all}`,
-    "  write again what a backup still has; then: murmur accept-data-loss",
+    "  bring the old disks back if they exist; otherwise write again what a backup still has; then: murmur accept-data-loss",
   ];
 }
 

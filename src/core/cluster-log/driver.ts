@@ -170,8 +170,8 @@ export class RaftDriver {
     }
     if (known !== undefined && state.topology.step < known.topology.step) {
       const remedy =
-        "if the whole cluster was set back on purpose, start this node with an empty folder; " +
-        "if only another node was restored from an old backup, keep this node's folder, and empty that node's";
+        "if the whole cluster was set back on purpose, move this node's data directory aside and start it; " +
+        "if only another node was restored from an old backup, keep this node's directory, and move that node's aside";
       this.fail(`the cluster log was recovered without changes that this node knows: ${remedy}`);
       return false;
     }

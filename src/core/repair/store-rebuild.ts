@@ -78,7 +78,9 @@ export class StoreRebuild {
   private warnOfBrokenDisk(damage: string): void {
     if (this.hasWarned || this.deps.readiness.isBlocked) return;
     this.hasWarned = true;
-    this.deps.log.warn(`the store is damaged again soon after its rebuild (${damage}): replace this node's disk`);
+    this.deps.log.warn(
+      `the store is damaged again soon after its rebuild (${damage}): replace this node's disk once \`murmur ok-to-stop --disk\` agrees`,
+    );
   }
 
   private onRebuilt(damage: string, entries: number | undefined): void {

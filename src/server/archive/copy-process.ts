@@ -40,6 +40,8 @@ export function copyInProcess(order: CopyOrder, listener: CopyListener): Cancel 
     PROCESS_FILE.checkRelease();
     child = fork(PROCESS_URL, {
       execArgv: [],
+      // A deployment may have removed the directory in which the node was started.
+      cwd: order.dataDir,
       serialization: "advanced",
       // Whoever waits for the end of the node's output, to delete its folder, thus waits for the copy's end too.
       stdio: ["ignore", "ignore", "inherit", "ipc"],

@@ -32,6 +32,8 @@ export interface StoreDisk {
   /** By how much the store may still grow. */
   readonly roomBytes: number;
   readonly isNearlyFull: boolean;
+  /** A copy opens the store by its path, and would take whatever lies there for this node's records. */
+  readonly hasLostFiles?: boolean;
 }
 
 export interface CopyCondition {

@@ -6,12 +6,12 @@
  * later, the path may be an empty mount point, so the changes wait until it is back, or until an operator creates it.
  */
 
-import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { ArchiveRoom } from "../../api/reports/reports.js";
 import { FOLDER_MISSING, lastCutMs } from "../../core/config/archive.js";
 import { messageOf } from "../../util/text.js";
-import { syncDirectory, syncFile } from "../storage/files.js";
+import { realDirectory, syncDirectory, syncFile } from "../storage/files.js";
 import { backupNotesIn, neededSince } from "./backup-notes.js";
 import { type ArchiveFile, encodeFile, exists, type Header, pathOf, runsIn } from "./files.js";
 import { checkRoom } from "./room.js";
@@ -52,7 +52,11 @@ export interface WriteResponse {
   readonly isBreak?: boolean;
   readonly ownBackups?: OwnBackupsReport;
   readonly room?: ArchiveRoom | undefined;
+  /** Where the archive lies, if the symbolic link that led to it has been removed. */
+  readonly realPlace?: Place;
 }
+
+type Place = Pick<FolderOptions, "root" | "nodeFolder">;
 
 /** This file in the data folder has the path of the node's folder in the archive, once that exists. */
 const FOLDER_NOTE = "archive-folder.txt";
@@ -60,10 +64,28 @@ const FOLDER_NOTE = "archive-folder.txt";
 export class ArchiveFolder {
   private last: ArchiveFile | undefined;
   private hasHadFolder = false;
+  /** The paths without symbolic links, when the folder was last found under its given name. */
+  private realPlace: Place | undefined;
+  private options: FolderOptions;
 
-  constructor(private readonly options: FolderOptions) {}
+  constructor(private readonly given: FolderOptions) {
+    this.options = given;
+  }
 
-  write({ header, changes = new Uint8Array(), keepSinceMs, inspect }: WriteRequest): WriteResponse {
+  /** A link that points elsewhere is followed, as to a new volume. Only one that is gone is done without. */
+  write(request: WriteRequest): WriteResponse {
+    const { given, realPlace } = this;
+    const isLinkGone = realPlace !== undefined && isAbsent(given.root) && existsSync(realPlace.nodeFolder);
+    this.options = isLinkGone ? { ...given, ...realPlace } : given;
+    const response = this.writeInPlace(request);
+    if (isLinkGone) return { ...response, realPlace };
+
+    if (response.error === undefined)
+      this.realPlace = { root: realDirectory(given.root), nodeFolder: realDirectory(given.nodeFolder) };
+    return response;
+  }
+
+  private writeInPlace({ header, changes = new Uint8Array(), keepSinceMs, inspect }: WriteRequest): WriteResponse {
     const { nodeFolder, diskReserveBytes } = this.options;
     let found: WriteResponse = {};
     try {
@@ -167,6 +189,15 @@ export class ArchiveFolder {
         if (file.number < firstNeeded && file.endMs < sinceMs) rmSync(pathOf(nodeFolder, file), { force: true });
       }
     }
+  }
+}
+
+/** Whether nothing has this name, not even a link that leads nowhere. */
+function isAbsent(path: string): boolean {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false }) === undefined;
+  } catch {
+    return false;
   }
 }
 

@@ -97,5 +97,6 @@ function storeDiskOf({ config, dataDir, storage }: NodeArchiveDeps): StoreDisk {
     // The store's own figure includes its free pages, which the write-ahead log cannot use.
     roomBytes: Math.min(freeBytes, storage.roomBytes ?? freeBytes),
     isNearlyFull: freeBytes < Math.min(bytes / 10, 4 * config.limits.diskReserveBytes),
+    hasLostFiles: storage.failingDisk?.state === "deleted",
   };
 }

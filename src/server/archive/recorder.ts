@@ -65,6 +65,8 @@ export class Recorder {
   ownBackups: OwnBackupsReport | undefined;
   /** The room on the volume, when the folder was last read. */
   room: ArchiveRoom | undefined;
+  /** See `WriteResponse.realPlace`. */
+  realPlace: WriteResponse["realPlace"];
   /** The folder is read again while the first of these numbers is the higher one. */
   private readonly inspections = { wanted: 1, done: 0 };
   private readonly writer: FileWriter;
@@ -150,6 +152,8 @@ export class Recorder {
     this.cancelTick();
     this.readStore();
     this.isStopping = true;
+    // The note would let another store at that path continue this run.
+    const mayNote = storage.isInPlace;
 
     storage.close(() => {
       const last = this.current && { ...this.current, endMs: this.cutMs };
@@ -157,7 +161,7 @@ export class Recorder {
       const awaitWrites = (): void => {
         if (this.isWriting && !this.writer.isHung) return void clock.after(STOP_POLL_MS, awaitWrites);
         if (this.queue.length > 0) this.endRun("the node has stopped before its last files were written");
-        if (last !== undefined && this.current !== undefined) noteStop(dataDir, last);
+        if (mayNote && last !== undefined && this.current !== undefined) noteStop(dataDir, last);
         this.queue = [];
         this.writer.close();
         onClosed();
@@ -304,6 +308,7 @@ export class Recorder {
         this.ownBackups = response.ownBackups;
         this.room = response.room;
       }
+      this.realPlace = response.realPlace;
       this.onWritten(file, response);
     });
   }

@@ -15,7 +15,8 @@ import type { CopyOrder, CopyOutcome } from "./own-copy.js";
 import type { Recorder } from "./recorder.js";
 
 interface SelfBackupDeps extends Pick<World, "clock" | "log" | "meter"> {
-  readonly recorder: Pick<Recorder, "ownBackups" | "isFolderWorking" | "inspect">;
+  readonly recorder: Pick<Recorder, "ownBackups" | "isFolderWorking" | "inspect"> &
+    Partial<Pick<Recorder, "realPlace">>;
   readonly order: Omit<CopyOrder, "nowMs" | "clusterId">;
   /** Undefined while the node is not ready. */
   membership(): Membership | undefined;
@@ -117,6 +118,8 @@ export class SelfBackup {
       this.obstacle = `it waits until it has seen all members run 0.7.0 or later, also ${earlierMembers.join(", ")}`;
     } else if (clusterId === undefined) {
       if (dueForMs > BRIEF_MS) this.obstacle = "it waits until the cluster has its log";
+    } else if (this.deps.storeDisk().hasLostFiles) {
+      this.obstacle = "the files of its store are not in their place";
     } else if (this.deps.storeDisk().isNearlyFull) {
       this.obstacle = STORE_DISK_LOW;
       this.refusal = undefined;
@@ -142,10 +145,10 @@ export class SelfBackup {
   }
 
   private copy(clusterId: string): void {
-    const { clock, order, storeDisk } = this.deps;
+    const { clock, order, recorder, storeDisk } = this.deps;
     this.noteAttempts(this.attempts + 1);
     const cancel = this.startCopy(
-      { ...order, clusterId, nowMs: clock.wallMs() },
+      { ...order, ...recorder.realPlace, clusterId, nowMs: clock.wallMs() },
       { onProgress: () => this.onProgress(), onEnd: (outcome) => this.onEnd(outcome) },
     );
     this.running = {

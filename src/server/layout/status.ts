@@ -81,7 +81,7 @@ function remedyFor({ state, reports }: ClusterView, node: NodeId): string {
   const { new: coming, dead } = topology;
   const down = nodesOf(topology).filter((id) => isBeingRemoved(topology, id) && !reports.has(id));
   const canGiveUp = down.includes(node) && !dead?.includes(node) && !indispensable(state, reports, down).includes(node);
-  const start = "start it, if need be with an empty folder";
+  const start = "start it (with a new data directory if its disk is lost)";
   if (coming === undefined || canGiveUp) return `${start}, or give it up with \`murmur layout remove ${node}\``;
   return canBeCancelled(topology) ? `${start}, or run \`murmur layout cancel\`` : start;
 }

@@ -106,7 +106,7 @@ export function openErrorOf(dir: string, error: unknown): unknown {
 
 /** The end of an error message, after the path of the data directory, like the remedies below. */
 export const IS_DAMAGED =
-  "has a store.db that is damaged or no database: move the directory away and start again; the node then gets its data from its peers";
+  "has a store.db that is damaged or no database: move the directory away, keep it, and start again; the node then gets the data that its peers have";
 
 const NO_SPACE = "has no space left: free some, or choose a directory on another disk";
 

@@ -8,6 +8,12 @@ import { errorCode } from "./errors.js";
 
 type Place = "same" | "other" | "none" | "unknown";
 
+export interface MissingFile {
+  readonly name: string;
+  /** Whether another file lies at its path, as when a volume was mounted over the directory. */
+  readonly isReplaced: boolean;
+}
+
 export class FilePlaces {
   private readonly files: readonly { path: string; descriptor: number; hasInodes: boolean }[];
 
@@ -21,13 +27,14 @@ export class FilePlaces {
     }));
   }
 
-  /** The name of the first file that was deleted, moved or replaced. */
-  missing(): string | undefined {
-    const found = this.files.find(({ path, descriptor, hasInodes }) => {
+  /** The first file that was deleted, moved or replaced. */
+  missing(): MissingFile | undefined {
+    for (const { path, descriptor, hasInodes } of this.files) {
       const place = placeOf(path, descriptor);
-      return place === "none" || (place === "other" && hasInodes);
-    });
-    return found && basename(found.path);
+      const isReplaced = place === "other" && hasInodes;
+      if (isReplaced || place === "none") return { name: basename(path), isReplaced };
+    }
+    return undefined;
   }
 }
 

@@ -13,12 +13,13 @@ import {
   fsyncSync,
   openSync,
   readFileSync,
+  realpathSync,
   renameSync,
   rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 
 /** What is appended to the name of the database file to name the files beside it. */
 export type Suffix = "" | "-wal" | "-shm" | "-name";
@@ -42,6 +43,20 @@ export function putInPlace(file: string, suffix: Suffix = ""): void {
   chmodSync(copyOf(file, suffix), mode);
   renameSync(copyOf(file, suffix), file + suffix);
   syncDirectory(dirname(file));
+}
+
+/**
+ * The path of a directory without symbolic links, as far as it exists. A running node goes by this path, because a
+ * deployment may remove the links, or point them elsewhere.
+ */
+export function realDirectory(dir: string): string {
+  const path = resolve(dir);
+  try {
+    return realpathSync(path);
+  } catch {
+    // Whatever is wrong with the rest of the path is reported when the directory is opened.
+    return dirname(path) === path ? path : join(realDirectory(dirname(path)), basename(path));
+  }
 }
 
 export function syncFile(path: string): void {

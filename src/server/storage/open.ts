@@ -150,13 +150,15 @@ export function lockDirectory(path: string): Connection {
   }
 }
 
-/** Opens the lock file. Nothing is ever stored in it, so a damaged one can be deleted. */
+/** Opens the lock file. Nothing is ever stored in it, so a damaged one can be moved aside. */
 export function openLock(file: string): Connection {
   try {
     return connect(file);
   } catch (error) {
     if (!/^SQLITE_(NOTADB|CORRUPT)/.test(errorCode(error))) throw error;
-    throw new StorageOpenError(`${file} should be empty and is not: delete that file alone, nothing is kept in it`);
+    throw new StorageOpenError(
+      `${file} should be empty and is not: move that file alone aside, nothing of the store is kept in it`,
+    );
   }
 }
 

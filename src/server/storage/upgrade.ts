@@ -62,7 +62,7 @@ function writeCopy({ file, writer }: StoreFiles, bytes: number): void {
     raiseFormat(to, formatOf(writer));
     if (!copy.hasLost) return;
     throw new StorageOpenError(
-      `${file} is damaged: start the node and run \`murmur repair\` first, or give it an empty folder`,
+      `${file} is damaged: start the node and run \`murmur repair\` first, or move its data directory aside if other replicas have its records`,
     );
   });
 }

@@ -7,6 +7,8 @@
  */
 import type { FailingDisk } from "../../api/reports/reports.js";
 import type { Log, Meter, StorageError } from "../../core/ports.js";
+import type { MissingFile } from "./file-places.js";
+import { lostFilesAdvice } from "./lost-files-advice.js";
 
 /** The shortest pause between two trials. */
 const TRIAL_PAUSE_MS = 400;
@@ -58,17 +60,22 @@ export class WriteWatch {
     if (this.trouble !== undefined && error !== undefined) this.meter?.count("murmur_disk_refusals_total");
   }
 
-  /** `missing` is the name of a file of the store that its path no longer leads to, or undefined if all are there. */
-  onFiles(missing: string | undefined): void {
-    if ((missing !== undefined) === (this.trouble?.state === "deleted")) return;
-    if (missing === undefined) return this.recover("the store's files are in their place again");
+  /** `missing` is a file of the store that its path no longer leads to, or undefined if all are there. */
+  onFiles(missing: MissingFile | undefined): void {
+    const wasMissing = this.trouble?.state === "deleted";
+    if (missing === undefined)
+      return wasMissing ? this.recover("the store's files are in their place again") : undefined;
+    // A directory may be empty for a moment before another store appears in it, which changes the advice.
+    const { name, isReplaced } = missing;
+    if (wasMissing && isReplaced === (this.trouble?.isReplaced === true)) return;
 
-    this.trouble = { state: "deleted", detail: `${missing} was deleted, moved or replaced` };
+    const detail = isReplaced ? `${name} was replaced by another file` : `${name} was deleted, moved or replaced`;
+    this.trouble = { state: "deleted", detail, ...(isReplaced && { isReplaced }) };
     this.trialBytes = TRIAL_BYTES_MIN;
-    this.logError(
-      "the store's files were deleted, moved or replaced: this node takes no writes, and its data end with its process; move the files back if you can; otherwise run `murmur ok-to-stop` for this node, save each bucket with `murmur export` if that says no, and only then restart the node with an empty data folder",
-      { file: missing },
-    );
+    const what = isReplaced
+      ? "another store lies in the data directory, as when a volume is mounted late: this node takes no writes"
+      : "the store's files were deleted, moved or replaced: this node takes no writes, and its data may end with its process";
+    this.logError(`${what}; ${lostFilesAdvice("NODE", isReplaced)}`, { file: name });
   }
 
   private onGoodRound(): void {

@@ -8,6 +8,7 @@ import { FOLDER_MISSING } from "../../core/config/archive.js";
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
 import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
+import { lostFilesAdvice } from "../storage/lost-files-advice.js";
 
 type Troubles =
   | "phase"
@@ -182,7 +183,8 @@ function lossOf(reports: Reports): Finding[] {
   const loss = reports.find(({ dataLoss }) => dataLoss !== undefined)?.dataLoss;
   if (loss === undefined) return [];
   const what = `Writes may be lost in ${counted(loss.partitions, "partition")}, with the disks of ${named(loss.nodes)}`;
-  const remedy = "write again what a backup still has, then run `murmur accept-data-loss`";
+  const remedy =
+    "bring the old disks back if they exist; otherwise write again what a backup still has, then run `murmur accept-data-loss`";
   return [finding("error", "data-loss", loss.nodes, `${what}: ${remedy}`)];
 }
 
@@ -242,11 +244,17 @@ function refusingDisksOf(reports: Reports): Finding[] {
 }
 
 function deletedFilesOf(reports: Reports): Finding[] {
-  const ids = idsOf(reports, ({ failingDisk }) => failingDisk?.state === "deleted");
-  if (ids.length === 0) return [];
-  const what = `The files of ${named(ids)} were deleted, moved or replaced, so no write is stored there, and a stop loses what is stored`;
-  const remedy = `move them back, or restart ${ids[0]} with an empty data folder, but first save each bucket with \`murmur export\` unless \`murmur ok-to-stop ${ids[0]}\` agrees`;
-  return [finding("error", "deleted-files", ids, `${what}: ${remedy}`)];
+  return [true, false].flatMap((isReplaced) => {
+    const ids = idsOf(
+      reports,
+      ({ failingDisk: disk }) => disk?.state === "deleted" && !!disk.isReplaced === isReplaced,
+    );
+    if (ids[0] === undefined) return [];
+    const what = isReplaced
+      ? `Another store lies in the data directory of ${named(ids)}, as when a volume is mounted late, so no write is stored there`
+      : `The files of ${named(ids)} were deleted, moved or replaced, so no write is stored there, and a stop may lose what is stored`;
+    return finding("error", "deleted-files", ids, `${what}: ${lostFilesAdvice(ids[0], isReplaced)}`);
+  });
 }
 
 function slowDisksOf(reports: Reports): Finding[] {

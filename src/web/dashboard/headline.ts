@@ -30,7 +30,7 @@ const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   "slow-disk": ({ nodes, level }) =>
     `The disk ${level === "error" ? "hangs" : "is slow"} at ${list(nodes, NAMED_MAX)}.`,
   "failing-disk": ({ nodes }) => `The disk refuses writes at ${list(nodes, NAMED_MAX)}.`,
-  "deleted-files": ({ nodes }) => `The store's files are gone at ${list(nodes, NAMED_MAX)}.`,
+  "deleted-files": ({ nodes }) => `The store's files are gone or replaced at ${list(nodes, NAMED_MAX)}.`,
   certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate expires soon."),
   authority: ({ level }) =>
     level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon.",

@@ -220,7 +220,7 @@ test("a cluster that is restored twice keeps its layout when a later member star
     refusal = message;
   });
   await eventually(() => refusal !== "");
-  assert.match(refusal, /start this node with an empty folder/);
+  assert.match(refusal, /move this node's data directory aside/);
   if (running.has(3)) await stop(3);
   await ready();
   assert.doesNotMatch(await run(1, "layout status"), /n3 +member/);

@@ -1,12 +1,13 @@
 /** Folders with more than one past: copies, clusters of one name and leftovers; and the cluster file of a restore. */
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { instantText, lastArrivedCutMs } from "../../../src/cli/stores/as-of.js";
 import type { Leftover } from "../../../src/cli/stores/leftovers.js";
 import { encodeFile, markRecord, pathOf, runsIn } from "../../../src/server/archive/files.js";
 import { forksIn, type History, relationOf } from "../../../src/server/archive/histories.js";
+import { lastFileBeforeStop } from "../../../src/server/archive/stop-note.js";
 import { backupsIn } from "../../../src/server/storage/backup-folder.js";
 import { Writer } from "../../../src/util/bytes.js";
 import { murmur, type Ran, temporaryFolder } from "../../cli/harness.js";
@@ -323,4 +324,16 @@ test("a restore that would give no member any data is refused, with or without -
   const { stdout, stderr } = await restore(cluster.dir, "n3", "--as-of", "latest", "--json");
   assert.match(stderr, /n3 gets an empty store/);
   assert.deepEqual(JSON.parse(stdout).differences, ["n4 was no member"]);
+});
+
+test("a store that appears in a running node's directory does not continue that node's run", {
+  skip: process.platform === "win32",
+}, async (context) => {
+  const cluster = await started(context);
+  const [n1, n2] = cluster.nodes;
+  renameSync(n1.dataDir, `${n1.dataDir}.beneath`);
+  cpSync(`${n1.dataDir}.beneath`, n1.dataDir, { recursive: true });
+  await cluster.stop();
+  assert.equal(lastFileBeforeStop(n1.dataDir), undefined);
+  assert.notEqual(lastFileBeforeStop(n2.dataDir), undefined);
 });

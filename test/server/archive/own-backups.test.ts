@@ -52,7 +52,7 @@ class Schedule {
     inspect() {},
   };
   membership: Membership | undefined = MEMBERSHIP;
-  readonly disk = { walBytes: 0, roomBytes: 100, isNearlyFull: false };
+  readonly disk = { walBytes: 0, roomBytes: 100, isNearlyFull: false, hasLostFiles: false };
   copies = 0;
   cancelled = 0;
   backup = this.start();
@@ -106,6 +106,15 @@ test("a copy waits for a ready node, a working folder, and all members' upgrade"
   schedule.recorder.isFolderWorking = true;
   assert.equal(schedule.run(1000), 1);
   assert.equal(schedule.backup.status().problem, undefined);
+});
+
+test("a node copies no store that lies in the place of its own", () => {
+  const schedule = new Schedule();
+  schedule.disk.hasLostFiles = true;
+  assert.equal(schedule.run(MINUTE_MS), 0);
+  assert.match(schedule.backup.status().problem ?? "", /not in their place/);
+  schedule.disk.hasLostFiles = false;
+  assert.equal(schedule.run(1000), 1);
 });
 
 test("a node copies at its time of day, never twice at once, and ends the copy when it stops", () => {

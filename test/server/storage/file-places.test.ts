@@ -1,6 +1,6 @@
 /** A store whose files are deleted, moved or replaced while it is open. */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { WalEngine } from "../../../src/server/storage/engine.js";
@@ -48,7 +48,8 @@ describe("open files", { concurrency: true, skip: process.platform === "win32" }
       await errorOfPut(storage, "large", "x".repeat(2 * TIGHT_LIMITS.walBytesMax));
 
       await eventually(() => storage.failingDisk?.state === "deleted");
-      assert.match((await errorOfPut(storage, "after")) ?? "", /^store\.db.* was deleted, moved or replaced/);
+      assert.match((await errorOfPut(storage, "after")) ?? "", /^store\.db.* was .*replaced/);
+      assert.equal(storage.failingDisk?.isReplaced, name.endsWith("replaced") || undefined);
       assert.ok(storage.durable(text("before")));
       assert.equal(storage.latest(text("after")), undefined);
       assert.deepEqual(existsSync(dir) && readdirSync(dir), files);
@@ -83,6 +84,21 @@ describe("open files", { concurrency: true, skip: process.platform === "win32" }
     await eventually(() => polls > pollsBefore);
     assert.deepEqual([storage.failingDisk, await errorOfPut(storage, "after")], [undefined, undefined]);
     await close(storage);
+  });
+
+  test("checkpoints and rebuilds go on when the link that led to the store is removed", async () => {
+    const link = join(root, "pruned");
+    mkdirSync(join(root, "shared"));
+    symlinkSync(join(root, "shared"), link);
+    const storage = open(join(link, "data", "n1"));
+    rmSync(link);
+
+    assert.equal(await errorOfPut(storage, "large", "x".repeat(2 * TIGHT_LIMITS.walBytesMax)), undefined);
+    await eventually(() => statSync(join(root, "shared/data/n1/store.db")).size > TIGHT_LIMITS.walBytesMax);
+    assert.equal(await rebuild(storage), 1);
+    assert.deepEqual([storage.isInPlace, await errorOfPut(storage, "after")], [true, undefined]);
+    await close(storage);
+    assert.equal(existsSync(link), false);
   });
 });
 

@@ -139,7 +139,7 @@ describe("opening a data directory", () => {
       join(dir, "lock.db"),
       "garbage that is no database at all, and long enough to be looked at".repeat(10),
     );
-    refuses(dir, /lock.db should be empty and is not: delete that file alone/);
+    refuses(dir, /lock.db should be empty and is not: move that file alone aside/);
   });
 
   test("says what to do when the native part of better-sqlite3 is missing or of another Node.js", () => {

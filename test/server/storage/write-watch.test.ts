@@ -12,7 +12,8 @@ const STEPS = {
   damage: (watch: WriteWatch) => watch.onFailed(DAMAGE, 100, 1),
   bad: (watch: WriteWatch) => watch.onTrial(QUOTA, 0),
   good: (watch: WriteWatch) => watch.onTrial(undefined, 0),
-  gone: (watch: WriteWatch) => watch.onFiles("store.db"),
+  gone: (watch: WriteWatch) => watch.onFiles({ name: "store.db", isReplaced: false }),
+  other: (watch: WriteWatch) => watch.onFiles({ name: "store.db", isReplaced: true }),
   there: (watch: WriteWatch) => watch.onFiles(undefined),
 };
 
@@ -48,10 +49,11 @@ test("failures are reported when they last, and trials go on until they have end
 });
 
 test("the log has one line for each change", () => {
-  assert.deepEqual(after("commit bad bad bad bad good good good gone gone there there").lines, [
+  assert.deepEqual(after("commit bad bad bad bad good good good gone gone other other there there").lines, [
     "the disk refuses writes",
     "the disk takes writes again",
     "the store's files were deleted, moved or replaced",
+    "another store lies in the data directory, as when a volume is mounted late",
     "the store's files are in their place again",
   ]);
 });

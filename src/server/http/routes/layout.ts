@@ -105,7 +105,9 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     async handle(call) {
       const { member, node, weight } = call.query;
       if (member === node)
-        return badRequest(`${node} needs no change to get a new disk: start it with an empty folder`);
+        return badRequest(
+          `${node} needs no change to get a new disk: once \`murmur ok-to-stop ${node} --disk\` agrees, start it on the new disk with an empty folder`,
+        );
       await awaitNewNodes(call, [node]);
       return stage(call, (view) => {
         const { members } = view.state.staged ?? view.state.topology.old;
