@@ -4,50 +4,15 @@
  * As the script `dependencies`, which follows each change of node_modules, it only corrects the lock file.
  */
 import { spawnSync } from 'node:child_process'
-import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { writeForwarders } from './build-forwarders.mjs'
 
 const root = dirname(fileURLToPath(import.meta.url))
 const command = join(root, 'dist/src/cli/main.js')
 const { npm_lifecycle_event: event, npm_execpath: npm, MURMUR_INSTALLS: isWithinInstall } = process.env
-
-const SQLITE_PACKAGES = ['better-sqlite3', 'better-sqlite3-13']
-
-const ONE_SQLITE = 'server/earlier-releases/one-sqlite.js'
-const CHECKPOINTS = [ONE_SQLITE, 'server/earlier-releases/checkpoint-worker.js']
-const REBUILDS = [ONE_SQLITE, 'server/storage/rebuild-worker.js']
-/**
- * Running nodes of release 0.2.0 and earlier load some files late, so after an install they get ours. These are their
- * paths below dist/src, each with the modules that it forwards to; it has the exports of the last one. A `copyOf` imports
- * the neighbours at the old path, which such a node has loaded already. test/cluster/upgrade/install.long.ts tries them.
- */
-const FORWARDERS = {
-  'real/storage-worker.js': CHECKPOINTS,
-  'real/storage/checkpoint-worker.js': CHECKPOINTS,
-  'real/storage-salvage-worker.js': REBUILDS,
-  'real/storage/rebuild-worker.js': REBUILDS,
-  'real/read-ahead/worker.js': [ONE_SQLITE, 'server/storage/read-ahead/worker.js'],
-  'real/merge-thread.js': ['server/merge-function/worker.js'],
-  'merge-function/worker.js': ['server/merge-function/worker.js'],
-  'cluster-file/new-bucket.js': { copyOf: 'server/cluster-file/new-bucket.js' },
-  'cluster-file/cluster-file.js': ['server/cluster-file/cluster-file.js'],
-  'testing/warden-process.js': ['testing/cleanup-process.js'],
-}
-
-/**
- * Files of util/ that the pages use too, by the paths at which the pages load them. They are copied over the compiled
- * stubs at these paths, because a node serves only web/, and a running node of 0.2.0 only the paths that it had.
- */
-const COPIES_FOR_PAGES = {
-  'web/parts/words.js': 'util/words.js',
-  'web/parts/field-words.js': 'util/field-words.js',
-  'web/parts/trace.js': 'util/trace.js',
-  'web/parts/events.js': 'util/event-parser.js',
-}
-
-process.exitCode = build()
 
 function build() {
   // A packed package has its compiled files, and no sources.
@@ -65,10 +30,9 @@ function build() {
   // The pages come second: they take the types of the API from what is compiled.
   const status = compile('tsconfig.json') || compile('tsconfig.web.json')
   if (status !== 0) return status
-  cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
-  for (const [page, util] of Object.entries(COPIES_FOR_PAGES)) cpSync(join(root, 'dist/src', util), join(root, 'dist/src', page))
+  completePages()
   chmodSync(command, 0o755)
-  writeForwarders()
+  writeForwarders(join(root, 'dist/src'))
   // Only other projects need the client in CommonJS.
   if (event !== 'prepare' && event !== 'build:cjs') return 0
   const cjsStatus = compile('tsconfig.cjs.json')
@@ -76,15 +40,20 @@ function build() {
   return cjsStatus
 }
 
-function writeForwarders() {
-  const compiled = join(root, 'dist/src')
-  for (const [path, target] of Object.entries(FORWARDERS)) {
-    const top = '../'.repeat(path.split('/').length - 1)
-    const lineOf = (module, index) => `${index === target.length - 1 ? 'export * from' : 'import'} "${top}${module}";\n`
-    const code = Array.isArray(target) ? target.map(lineOf).join('') : readFileSync(join(compiled, target.copyOf), 'utf8')
-    mkdirSync(dirname(join(compiled, path)), { recursive: true })
-    writeFileSync(join(compiled, path), `// Running nodes of earlier releases load this path: see build.mjs.\n${code}`)
-  }
+/**
+ * Files of util/ that the pages use too, by the paths at which the pages load them. They are copied over the compiled
+ * stubs at these paths, because a node serves only web/, and a running node of 0.2.0 only the paths that it had.
+ */
+const COPIES_FOR_PAGES = {
+  'web/parts/words.js': 'util/words.js',
+  'web/parts/field-words.js': 'util/field-words.js',
+  'web/parts/trace.js': 'util/trace.js',
+  'web/parts/events.js': 'util/event-parser.js',
+}
+
+function completePages() {
+  cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
+  for (const [page, util] of Object.entries(COPIES_FOR_PAGES)) cpSync(join(root, 'dist/src', util), join(root, 'dist/src', page))
 }
 
 /** `npm install ../murmurdb` links this folder and installs none of its dependencies. `npm ci` does, and compiles. */
@@ -94,6 +63,8 @@ function install() {
   const env = { ...process.env, MURMUR_INSTALLS: '1' }
   return spawnSync(process.execPath, argv, { cwd: root, env, stdio: 'inherit' }).status ?? 1
 }
+
+const SQLITE_PACKAGES = ['better-sqlite3', 'better-sqlite3-13']
 
 /**
  * npm would compile better-sqlite3 12 for minutes also where version 13 has brought its binary, and would run node-gyp
@@ -137,3 +108,5 @@ function folderOf(name) {
     return undefined
   }
 }
+
+process.exitCode = build()

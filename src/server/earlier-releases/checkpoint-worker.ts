@@ -1,6 +1,6 @@
 /**
  * The thread of checkpoints for a running node of release 0.2.0 or earlier, over which this release was installed.
- * Such a node loads it by the old path at its first checkpoint: see `FORWARDERS` in build.mjs.
+ * Such a node loads it by the old path at its first checkpoint: see `FORWARDERS` in build-forwarders.mjs.
  *
  *     release   workerData       orders                     count of copied frames
  *     a813caa   the file         "fold", "end"              folded
