@@ -35,7 +35,7 @@ export function hiddenRedisKeys(storage: Readable, { redis }: ClusterConfig): st
   }
   return (
     `the bucket ${REDIS_BUCKET} has keys, which ${EXACT_LINE} would hide. Start without that line, and run ` +
-    `\`murmur export ${REDIS_BUCKET} --consistency ALL > keys.ndjson\` and \`murmur bucket clear ${REDIS_BUCKET} --consistency ALL\`; then start with it, ` +
+    `\`murmur export ${REDIS_BUCKET} --consistency ALL > keys.ndjson\` and, only if that succeeds, \`murmur bucket clear ${REDIS_BUCKET} --consistency ALL\`; then start with it, ` +
     `and run \`murmur import keys.ndjson --bucket ${EXACT_BUCKET}\` (docs/redis.md)`
   );
 }
