@@ -27,7 +27,8 @@ export class Rescue {
   /** Looks for such disks after a page has failed. */
   readonly onOutage = async (): Promise<void> => {
     if (this.isNeeded) return;
-    const others = this.status.nodes.filter(({ node, state }) => state === "up" && node !== this.status.self);
+    const { nodes = [], self } = this.status;
+    const others = nodes.filter(({ node, state }) => state === "up" && node !== self);
     const asked = [this.cluster, ...others.map((node) => new Cluster([urlOf(node)], REPORT_TIMEOUT_MS))];
     const reports = await Promise.all(
       asked.map((each) => askJson<ClusterStatus>(each, "/v1/cluster").catch(ignoreFailure)),
