@@ -61,6 +61,18 @@ test("a bucket that has come back with another type is read as that type", async
   assert.ok(reads[0]?.ok && !("plain" in reads[0]));
 });
 
+test("a lock outlasts the ttl with which its bucket has come back", async (context) => {
+  await real.db.createBucket("leases", { writes: "agreed" });
+  const db = await runningClient(context);
+  await real.db.dropBucket("leases");
+  await real.db.createBucket("leases", { writes: "agreed", ttl: "10m" });
+  const beforeMs = Date.now();
+  const lock = await db.bucket("leases").lock("job", { ttl: "1h" });
+  const { expiresAt } = await db.bucket("leases").get("job");
+  await lock.release();
+  assert.ok(Number(expiresAt) > beforeMs + 3_600_000, String(expiresAt));
+});
+
 /** A client that has just read a key in a response of version 2. Its node is silent about the cluster until `release`. */
 async function outdatedClient(context: TestContext) {
   const cluster = await FakeCluster.start(1);
