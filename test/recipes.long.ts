@@ -139,6 +139,34 @@ const CASES: Record<string, (functions: Functions, own: string) => Promise<void>
     assert.deepEqual(await newest(own, "2026-11", 2), { values: [], next: undefined });
   },
 
+  async "queue.mjs"({ queues, newId, send, drain }, own) {
+    const sent = new Map<string, string>();
+    const handled = new Map<string, string>();
+    let calls = 0;
+    const handle = (message: string, id: string) => {
+      if (++calls % 10 === 0) throw new RangeError("the consumer crashes");
+      handled.set(id, message);
+    };
+    const pass = () =>
+      retried(() => drain(own, handle)).catch((error) => assert.ok(error instanceof RangeError, error));
+    const produce = async (name: string, id = newId()) => {
+      await hammer([id], () => send(own, id, name));
+      sent.set(id, name);
+    };
+
+    // One producer is so late that the consumer has handled later messages than its own.
+    const lateIds = NAMES.map(() => newId());
+    const late = eventually(() => handled.size > 0).then(() => Promise.all(lateIds.map((id) => produce("late", id))));
+    const producers = NAMES.slice(0, 4).map(async (name) => {
+      for (let count = 0; count < 5; count++) await produce(name);
+    });
+    const consumer = eventually(() => pass().then(() => sent.size === NAMES.length + 20));
+    await Promise.all([late, ...producers, consumer]);
+    await eventually(pass, (count) => count === 0);
+
+    assert.deepEqual([sent.size, handled, await queues.countCells(own)], [NAMES.length + 20, sent, 0]);
+  },
+
   async "likes.mjs"({ likes, countLike }, own) {
     await hammer([...NAMES, "x".repeat(300)], (eventId) => countLike(own, eventId));
     assert.equal((await likes.count(own)).value, NAMES.length + 1);
