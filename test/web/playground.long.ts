@@ -225,6 +225,13 @@ describe("the playground", { skip }, () => {
     await button("Race").click();
     await seen(section("The slow one in a hundred"), /hedging on: 1 in 100 took \d/);
     await tab.look("playground-measured");
+    assert.equal(await page.getByText("no spare replica").count(), 0);
+    await disturb("Stop n3", "Start n3");
+    await button("Race").click();
+    await seen(section("The slow one in a hundred"), /n3 was not healthy. So no spare replica was left/);
+    await tab.look("playground-no-spare");
+    await button("Start n3").click();
+    await button("Stop n3").waitFor();
     const json = { kind: "tail", off: [1, 400], on: [1, 430], failed: 0, unmade: 996 };
     await page.route("**/api/race", (route) => route.fulfill({ json }));
     await button("Race").click();

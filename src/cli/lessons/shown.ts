@@ -57,6 +57,8 @@ export interface TailPicture {
   readonly failed: number;
   /** The reads for which the time ran out. */
   readonly unmade: number;
+  /** Why reads had no spare replica to ask, if they had none. */
+  readonly withoutSpare?: string | undefined;
 }
 
 /** A value that became several, and perhaps one again. */

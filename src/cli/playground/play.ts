@@ -9,6 +9,7 @@ import { ringPictureOf } from "../lessons/ring-picture.js";
 import type { FreshPicture, Level, RingPicture, TailPicture, TracePicture } from "../lessons/shown.js";
 import type { Outcome, PlayScene } from "./api.js";
 import { Refusal } from "./refusal.js";
+import { whyNoSpare } from "./spare-replicas.js";
 import type { Stage } from "./stage.js";
 import { hintsKept, Watch } from "./watch.js";
 
@@ -89,8 +90,11 @@ export class Play {
     return this.experiment(DISTANCE, measureFreshness);
   }
 
-  race(): Promise<TailPicture> {
-    return this.experiment(HICCUPS, (target) => raceHedging(target, RACE_READS));
+  async race(): Promise<TailPicture> {
+    const withoutSpare = () => whyNoSpare(this.stage.nodes, this.owners.length);
+    const atStart = withoutSpare();
+    const picture = await this.experiment(HICCUPS, (target) => raceHedging(target, RACE_READS));
+    return { ...picture, withoutSpare: atStart ?? withoutSpare() };
   }
 
   close(): void {

@@ -85,7 +85,7 @@ export function Fresh({ levels }: { readonly levels?: readonly Freshness[] | und
 
 export function Race({ picture }: { readonly picture?: TailPicture | undefined }): VNode {
   const [ref, widthPx] = useWidth();
-  const { off = [], on = [], failed = 0, unmade = 0 } = picture ?? {};
+  const { off = [], on = [], failed = 0, unmade = 0, withoutSpare } = picture ?? {};
   const named = (name: string, times: readonly number[]) =>
     times.length === 0 ? name : `${name}: 1 in 100 took ${ms(times[Math.floor(times.length * 0.99)])}`;
   const curves = [
@@ -94,6 +94,7 @@ export function Race({ picture }: { readonly picture?: TailPicture | undefined }
   ] as const;
   return html`<div ref=${ref}>
     ${widthPx > 0 && h(Tail, { curves, widthPx, heightPx: TAIL_HEIGHT_PX })}
+    ${withoutSpare && html`<p class="small wrong cut-short">${withoutSpare}</p>`}
     ${
       unmade > 0 &&
       html`<p class="small wrong cut-short">The time ran out after ${counted(off.length + on.length + failed, "read")}, and ${grouped(unmade)} were

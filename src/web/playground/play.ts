@@ -164,7 +164,7 @@ function Overlap({ written, read, copies }: { written: number; read: number; cop
     <div aria-hidden="true">${Array.from({ length: copies }, column)}</div>
     <p class="small quiet">
       Of N = ${copies} replicas, a write waits for W = ${written} and a read for R = ${read}.
-      <b>R + W ${isSure ? ">" : "≤"} N: ${read} + ${written} is ${isSure ? "" : "not "}more than ${copies},</b>${" "}
+      <strong><b>R + W ${isSure ? ">" : "≤"} N:</b> <b>${read} + ${written} is ${isSure ? "" : "not "}more than ${copies},</b></strong>${" "}
       so a read ${isSure ? "always meets" : "may miss"} the last write.
     </p>
   </div>`;
