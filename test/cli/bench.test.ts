@@ -84,7 +84,7 @@ test("on real reads of one policy, split in two, a gain is claimed in at most on
     // As in a run: two seconds are a round, and chance decides which side gets the first.
     const pairs = Array.from({ length: 20 }, (_, round) => shuffled(random, RECORDED.slice(2 * round, 2 * round + 2)));
     const { kind, sentence } = judge([0, 1].map((index) => side(pairs.map((pair) => pair[index] as Counts)))).verdict;
-    if (kind === "unknown") assert.match(sentence, /the spread of their ratio .* includes 1/);
+    if (kind === "unknown") assert.match(sentence, /the confidence interval of their ratio .* includes 1/);
     return kind;
   });
   assert.ok(kinds.filter((kind) => kind === "gain").length <= 2, kinds.join());
@@ -96,10 +96,13 @@ test("one burst is no gain, however many reads it has; a difference in every rou
   const { sentence } = judge([STALLED, HEDGED]).verdict;
   assert.match(
     sentence,
-    /^With hedging the slowest read in a thousand took 9\.0 ms in place of 1[45]\d, for 3\.0 % more reads\.$/,
+    /^With hedging the slowest read in a thousand \(p99\.9\) took 9\.0 ms in place of 1[45]\d, for 3\.0 % more reads\.$/,
   );
   assert.match(judge([HEDGED, STALLED]).verdict.sentence, /^Hedging did harm/);
-  assert.match(judge([STALLED, burst]).verdict.sentence, /^With hedging the slowest read in a hundred took 9\.0 ms/);
+  assert.match(
+    judge([STALLED, burst]).verdict.sentence,
+    /^With hedging the slowest read in a hundred \(p99\) took 9\.0 ms/,
+  );
 });
 
 test("nothing is told of a run that was not sound, and only errors and a stop fail it", () => {

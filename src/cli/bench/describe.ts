@@ -94,15 +94,15 @@ export function tableRows(result: BenchResult): string[][] {
   const all = [...ratios.values()];
   const comparison = [
     [`reads, ${names.join(" / ")}`, ...all.map((ratio) => figure(ratio?.value))],
-    ["  spread, from", ...all.map((ratio) => figure(ratio?.spread?.[0]))],
-    ["  spread, to", ...all.map((ratio) => figure(ratio?.spread?.[1]))],
+    ["  confidence interval, from", ...all.map((ratio) => figure(ratio?.spread?.[0]))],
+    ["  confidence interval, to", ...all.map((ratio) => figure(ratio?.spread?.[1]))],
   ];
   return [
     ["ms", ...PERCENTILES.map(([name]) => name), "longest", "requests"],
     ...rowsOf("reads"),
     ...rowsOf("writes"),
     ...rowOf(FLOOR, floorFigures.reads),
-    // A ratio without its spread would be taken for a result.
+    // A ratio without its confidence interval would be taken for a result.
     ...(all.some((ratio) => ratio?.spread !== undefined) ? comparison : []),
   ];
 }

@@ -18,7 +18,7 @@ const METHOD =
   "Requests are sent when they are due, whatever the answers do, and their time counts from then. " +
   `The floor is ${FLOOR_TEXT}. A percentile is shown if ten requests lie above it.`;
 const SPREAD =
-  "The spread has 99.8 % of the ratios that come from drawing the rounds again; a difference counts if 1 is outside of it.";
+  "The confidence interval has 99.8 % of the ratios that come from drawing the rounds again; a difference counts if 1 is outside of it.";
 
 export function resultSvg(result: BenchResult): string {
   return curveChart({ title: "How long reads took", panels: [panelOf(result)], footer: machineText() });

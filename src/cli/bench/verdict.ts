@@ -1,6 +1,6 @@
 /**
  * What a measurement allows to say: its figures, what was wrong with the run, and one sentence. The sentence claims a
- * difference only if the run was sound and the spread of the ratio does not include 1.
+ * difference only if the run was sound and the confidence interval of the ratio does not include 1.
  */
 
 import { IDLE_PERCENT_TARGET, type Trial } from "../../testing/load/fit-rate.js";
@@ -190,17 +190,17 @@ function aboutTwo(figures: readonly Figures[], ratios: BenchResult["ratios"], fl
   // One pause of the machine can hide a gain at the highest percentile, so the next one is looked at too.
   const known = SLOWEST.flatMap(([name, share, among]) => {
     const ratio = ratios.get(name);
-    return ratio?.spread === undefined ? [] : [{ share, among, value: ratio.value, spread: ratio.spread }];
+    return ratio?.spread === undefined ? [] : [{ name, share, among, value: ratio.value, spread: ratio.spread }];
   }).slice(0, 2);
   const clear = known.find(({ spread: [least, most] }) => least > 1 || most < 1);
   const told = clear ?? known[0];
   if (told === undefined) return unknown(`a comparison needs at least 100 reads and --seconds ${ROUNDS_MIN}`);
   const [withMs, withoutMs] = [hedged, never].map(({ reads }) => rounded(reads.quantile(told.share)));
-  const took = `the slowest read in ${told.among} took ${withMs} ms`;
+  const took = `the slowest read in ${told.among} (${told.name}) took ${withMs} ms`;
   if (clear === undefined) {
     const spread = told.spread.map(figure).join(" to ");
     return unknown(
-      `${took} with hedging and ${withoutMs} without, but the spread of their ratio (${spread}) includes 1`,
+      `${took} with hedging and ${withoutMs} without, but the confidence interval of their ratio (${spread}) includes 1`,
     );
   }
   const cost = `for ${hedged.extraPercent < 0.1 ? "less than 0.1" : rounded(hedged.extraPercent)} % more reads`;
