@@ -508,11 +508,17 @@ export class MurmurClient {
   ): Promise<TypedResult<BatchResult<Value>, Read>>;
   async batch(items: object, options?: BatchSettings): Promise<BatchResult> {
     const result = await this.asOneCall("batch", items, (deps) =>
-      withBucketNames(deps, items, ["reads", "writes"], (named: BatchOptions) => {
-        const batch = checkedBatch(named, options);
-        if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
-        return runBatch(deps, batch);
-      }),
+      withBucketNames(
+        deps,
+        items,
+        ["reads", "writes"],
+        options?.signal ?? (items as BatchOptions)?.signal,
+        (named: BatchOptions) => {
+          const batch = checkedBatch(named, options);
+          if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
+          return runBatch(deps, batch);
+        },
+      ),
     );
     explainFailedItems(this.shared, items, result);
     return result;
@@ -553,7 +559,9 @@ export class MurmurClient {
   ): Promise<TransactResult>;
   async transact(items: object, options: TransactOptions = {}): Promise<TransactResult> {
     return await this.asOneCall("transact", items, (deps) =>
-      withBucketNames(deps, items, ["writes", "checks"], (named: TransactItems) => transact(deps, named, options)),
+      withBucketNames(deps, items, ["writes", "checks"], options?.signal, (named: TransactItems) =>
+        transact(deps, named, options),
+      ),
     );
   }
 

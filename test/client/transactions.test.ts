@@ -74,6 +74,8 @@ describe("transactions on a node", () => {
       (wait, options) => db.transaction((tx) => tx.put(slowly(wait), "waits", 2), options),
       (wait, options) => slowly(wait).update("waits", () => 2, options),
       (wait, options) => slowly(wait).put("waits", 2, options),
+      (wait, options) => db.transact({ writes: [{ bucket: slowly(wait), key: "waits", value: 2 }] }, options),
+      (wait, options) => db.batch({ writes: [{ bucket: slowly(wait), key: "waits", value: 2 }], ...options }),
     ];
     await accounts.put("waits", 1);
     for (const call of calls) {

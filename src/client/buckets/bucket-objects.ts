@@ -5,6 +5,8 @@ import type { Levels } from "../checks/arguments.js";
 import { badRequest } from "../errors.js";
 import { SESSION_BUCKET_OBJECTS } from "../sessions/session.js";
 import type { ClientDeps } from "../shared.js";
+import { unlessAborted } from "../time/waiting.js";
+import type { Abort } from "../types/options.js";
 import { EDITS_REFUSAL, SchemaBucket } from "../values/schema.js";
 import { ClientBucket } from "./bucket.js";
 
@@ -32,6 +34,7 @@ export function withBucketNames<Items, Result>(
   shared: ClientDeps,
   given: object,
   lists: readonly List[],
+  signal: Abort | undefined,
   use: (items: Items) => Promise<Result>,
 ): Promise<Result> {
   const typed = lists.filter((list) => itemsIn(given, list).some((item) => typeof item?.bucket === "object"));
@@ -40,7 +43,7 @@ export function withBucketNames<Items, Result>(
   const goOn = (all: readonly unknown[]): Promise<Result> =>
     use({ ...given, ...Object.fromEntries(typed.map((list, at) => [list, all[at]])) } as Items);
   if (!named.flat().some((item) => item instanceof Promise)) return goOn(named);
-  return Promise.all(named.map((items) => Promise.all(items))).then(goOn);
+  return unlessAborted(signal, Promise.all(named.map((items) => Promise.all(items)))).then(goOn);
 }
 
 function itemsIn(given: object, list: List): readonly Item[] {
