@@ -1,14 +1,28 @@
 /** Values: what is put comes back as it was, or is refused with its place. */
 import assert from "node:assert/strict";
+import { PassThrough, Readable } from "node:stream";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
+import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { decodeValue, encodeValue } from "../../src/client/values/values.js";
 
 const circle: { self?: unknown } = {};
 circle.self = [circle];
 let deep: unknown = 1;
 for (let level = 0; level < 100_000; level++) deep = [deep];
+
+test("a stream is stored by its fields, with a warning that names the remedy", (context) => {
+  const { mock } = context.mock.method(process, "emitWarning", () => {});
+  forgetWarnings();
+  context.after(forgetWarnings);
+  for (const value of [Readable.from(["tea"]), { file: new PassThrough() }])
+    assert.equal(encodeValue(value, undefined).contentType, "application/json");
+  assert.deepEqual(
+    mock.calls.map(({ arguments: [text] }) => /class (\w+) is a stream.*buffer\(stream\)/.exec(String(text))?.[1]),
+    ["Readable", "PassThrough"],
+  );
+});
 
 test("what JSON would change or lose is refused, and the message names its place", () => {
   const table: [value: unknown, says: RegExp][] = [

@@ -105,7 +105,7 @@ test("a dropped bucket is gone until it is created, and the line of a declared o
   assert.equal((await cluster.command(["bucket", "create", "trial", "--writes", "agreed"])).code, 0);
   assert.equal((await cluster.get("n2", "trial", "old")).status, 404);
 
-  for (const name of ["carts", "visits"]) assert.match((await drop(name)).err, /goes on empty/);
+  for (const name of ["carts", "visits"]) assert.match((await drop(name)).err, /still exists as an empty bucket/);
   assert.equal((await cluster.get("n3", "carts", "ada")).status, 404);
   const changed = [...BUCKETS.slice(0, 2), "  carts: { writes: agreed }"];
   await restart("n1", changed);

@@ -27,7 +27,7 @@ export async function dropBucket(
   else if (!report.declared) say(`bucket ${name} is dropped`);
   else
     say(
-      `bucket ${name} is dropped, and goes on empty for the cluster file; until it is written, its line there may change or go`,
+      `bucket ${name} is dropped, but still exists as an empty bucket, because the cluster file declares it; to remove it or change its type, edit that file before anything writes to the bucket, and restart the nodes`,
     );
   return EXIT.ok;
 }

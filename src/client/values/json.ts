@@ -155,6 +155,7 @@ function lossInClass(value: object): string | undefined {
   if (kind === "Number") return lossIn(Number(value));
   // The plain objects of another realm have another prototype, which is also the last one.
   if (kind === "Object" && Object.getPrototypeOf(prototype) !== null) warnIfEmpty(value);
+  if (kind === "Object" && Symbol.asyncIterator in value) warnOfStream(value);
   const isEmptied = !EXPRESSED.has(kind) && Object.keys(value).length === 0;
   return isEmptied || kind === "Error" ? refusal(value, REMEDIES[kind] ?? "put its content") : undefined;
 }
@@ -165,6 +166,14 @@ function warnIfEmpty(instance: object): void {
   warnOnce(
     `an instance of the class ${instance.constructor?.name} has no public fields, and is stored as {}`,
     () => ": JSON keeps neither #private fields nor getters; give the class a method toJSON",
+  );
+}
+
+/** An instance of the application's own class may be iterable and have its content in fields. So this is no refusal. */
+function warnOfStream(instance: object): void {
+  warnOnce(
+    `an instance of the class ${instance.constructor?.name} is a stream, and is stored as its inner fields`,
+    () => ": JSON keeps nothing of what it yields; read it first, as with buffer(stream) of node:stream/consumers",
   );
 }
 

@@ -8,6 +8,7 @@ import { withFields } from "../../util/with-fields.js";
 import type { Limits } from "../config/limits.js";
 import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreement/agreed.js";
 import { type KnownChanges, NO_CHANGES } from "../crdt/agreement/known-changes.js";
+import { ID_REUSED } from "../crdt/idempotency/idempotency.js";
 import type { ChangeId, Delete, Put } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Condition, ProposeReply } from "../rpc/agreement-messages.js";
@@ -95,5 +96,5 @@ export function unmetText(condition: Condition, state: Versioned | undefined): s
 
 export const REFUSAL_DETAILS = {
   fenced: "the key has seen a higher fencing token: another holder has the lock now",
-  "id-reused": "this Idempotency-Key was used for another operation on this key: use a new one",
+  "id-reused": ID_REUSED,
 } as const;
