@@ -7,6 +7,7 @@ import type { Cancel } from "../../core/ports.js";
 import { messageOf } from "../../util/text.js";
 import { LateFile } from "../system/late-file.js";
 import { hasTag, type IsOwn, onOwnMessage } from "../system/own-messages.js";
+import { leaveDeletedDirectory } from "../system/working-directory.js";
 import type { CopyMessage, CopyOrder, CopyOutcome } from "./own-copy.js";
 
 export interface CopyListener {
@@ -38,10 +39,9 @@ export function copyInProcess(order: CopyOrder, listener: CopyListener): Cancel 
 
   try {
     PROCESS_FILE.checkRelease();
+    leaveDeletedDirectory();
     child = fork(PROCESS_URL, {
       execArgv: [],
-      // A deployment may have removed the directory in which the node was started.
-      cwd: order.dataDir,
       serialization: "advanced",
       // Whoever waits for the end of the node's output, to delete its folder, thus waits for the copy's end too.
       stdio: ["ignore", "ignore", "inherit", "ipc"],

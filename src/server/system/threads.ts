@@ -9,6 +9,7 @@ import { Worker, type WorkerOptions } from "node:worker_threads";
 import { messageOf } from "../../util/text.js";
 import { LateFile } from "./late-file.js";
 import { type IsOwn, onOwnMessage } from "./own-messages.js";
+import { leaveDeletedDirectory } from "./working-directory.js";
 
 export interface ThreadListener<Message> {
   onMessage(message: Message): void;
@@ -33,6 +34,7 @@ export class ThreadFile extends LateFile {
     try {
       this.checkRelease();
       this.check?.();
+      leaveDeletedDirectory();
       // This throws when the process has reached its limit of threads.
       worker = new Worker(this.url, options);
     } catch (error) {
