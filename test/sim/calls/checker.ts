@@ -1,0 +1,159 @@
+/**
+ * Checks what callers have seen against docs/guarantees.md and docs/internals/retries.md.
+ *
+ * Every effect of a successful call lies between its beginning and its end. A retried put may take effect twice within
+ * that time, so a register is *regular* (Lamport 1986), and not linearizable. A read must be explained by some write
+ * that nothing has ruled out. Each excuse is a row of docs/known-problems.md.
+ */
+import type { FeedChange, History, Read, Span, Write } from "./history.js";
+import type { Fault } from "./script.js";
+
+/** The faults that the manual names as conditions of its promises. */
+export interface Conditions {
+  /** The most by which the clocks of two nodes differ. */
+  readonly skewMs: number;
+  readonly faults: readonly Fault[];
+}
+
+type Entry = Read | Write;
+
+/** A retry may replace a value that was written within this time after its call began. */
+const WINDOW_MS = 200;
+/** Timestamps count whole milliseconds, and requests take a little time. */
+const SLACK_MS = 12;
+const NEVER = Number.POSITIVE_INFINITY;
+
+export function violationsOf({ entries, feed }: History, conditions: Conditions): string[] {
+  return [...new Set(entries.map(({ key }) => key))].flatMap((key) => {
+    const checker = new KeyChecker(
+      entries.filter((entry) => entry.key === key),
+      conditions,
+    );
+    return [...checker.ofReads(), ...checker.ofFeed(feed?.filter((change) => change.key === key) ?? [])];
+  });
+}
+
+/** Whether the replicas of any two requests at these levels have one in common. */
+function overlap(a: Entry, b: Entry): boolean {
+  if (a.level === "ALL" || b.level === "ALL") return true;
+  return a.level === b.level && (a.level === "QUORUM" || (a.level === "LOCAL_QUORUM" && a.datacenter === b.datacenter));
+}
+
+/** The span in which a write is ordered. A delete of what a read has seen is ordered where that read is. */
+function spanOf(write: Write): Entry {
+  return write.seen === undefined || write.seen === "itself" ? write : write.seen;
+}
+
+class KeyChecker {
+  private readonly reads: readonly Read[];
+  private readonly writes: readonly Write[];
+  /** A killed node continues with timestamps that are ahead, as if its clock were wrong. */
+  private readonly areStampsRight: boolean;
+  /** Nodes cannot measure their clocks over a link that is slow or paused, and then doubt them. */
+  private readonly areClocksTrusted: boolean;
+
+  constructor(
+    entries: readonly Entry[],
+    private readonly conditions: Conditions,
+  ) {
+    const has = (...kinds: Fault["kind"][]) => conditions.faults.some(({ kind }) => kinds.includes(kind));
+    this.reads = entries.filter((entry) => entry.kind === "read");
+    this.writes = entries.filter((entry) => entry.kind === "write");
+    this.areStampsRight = conditions.skewMs === 0 && !has("restart");
+    this.areClocksTrusted = this.areStampsRight && !has("slow-link", "pause");
+  }
+
+  ofReads(): string[] {
+    return this.reads.flatMap((read) => {
+      const sources = this.writes.filter(({ value, beganMs }) => value === read.value && beganMs <= read.endedMs);
+      const reasons = sources.map((source) => this.whyNotFrom(read, source));
+      if (read.value === undefined) reasons.push(this.whyNotUnwritten(read));
+      if (reasons.includes(undefined)) return [];
+      return `${read.name} has read ${read.value ?? "nothing"}, but ${reasons.join("; ") || "no call has written that"}`;
+    });
+  }
+
+  /** A key never goes back to an older state in a feed. */
+  ofFeed(changes: readonly FeedChange[]): string[] {
+    const puts = changes.flatMap((change) => this.writes.find(({ value }) => value && value === change.value) ?? []);
+    const unwritten = changes.filter(({ value }) => value !== undefined && !puts.some((put) => put.value === value));
+    const backward = puts.flatMap((put, index) => {
+      const later = puts.slice(0, index).find((other) => other.isAcknowledged && this.replaces(other, put));
+      return later === undefined ? [] : `the feed has gone back from ${later.name} to ${put.name}`;
+    });
+    return [...unwritten.map(({ value }) => `the feed has ${value}, which no call has written`), ...backward];
+  }
+
+  private whyNotUnwritten(read: Read): string | undefined {
+    const earlier = [...this.writes, ...this.reads].find((entry) => entry.value && this.isVisibleTo(read, entry));
+    return earlier && `${earlier.name} shows that the key was written`;
+  }
+
+  /** Why a read cannot return the result of this write; undefined if it can. */
+  private whyNotFrom(read: Read, source: Write): string | undefined {
+    if (this.isStampedAboveConcurrent(source, read)) return undefined;
+
+    const replacing = this.writes.find((write) => this.isVisibleTo(read, write) && this.replaces(write, source));
+    if (replacing !== undefined) return `${replacing.name} has replaced ${source.name}`;
+
+    const earlier = this.reads.filter((other) => other.value !== read.value && this.isVisibleTo(read, other));
+    const afterEnd = earlier.find((other) => this.isOverBefore(source, other) && overlap(spanOf(source), other));
+    if (afterEnd !== undefined && source.seen === undefined)
+      return `${afterEnd.name} had found ${afterEnd.value ?? "nothing"} after the end of ${source.name}`;
+
+    const newer = this.writes.find((write) => this.isVisibleTo(read, write) && this.followsEffect(write, source));
+    return newer && `${newer.name} has replaced ${source.name} more than ${WINDOW_MS} ms after that call began`;
+  }
+
+  /** Whether a read must find what this entry has written or read, or something newer. */
+  private isVisibleTo(read: Read, entry: Entry): boolean {
+    if (entry.endedMs >= read.beganMs || !overlap(entry, read)) return false;
+    // Only reads at majorities are monotonic.
+    return entry.kind === "write" ? entry.isAcknowledged : entry.level === read.level && read.level !== "ONE";
+  }
+
+  /** Whether `later` must win over every effect of `write`. */
+  private replaces(later: Write, write: Write): boolean {
+    if (later === write) return false;
+    if (later.seen === write) return this.effectsEndMs(write) <= later.beganMs;
+
+    const [earlierSpan, laterSpan] = [spanOf(write), spanOf(later)];
+    if (!this.isOverBefore(earlierSpan, laterSpan)) return false;
+    const isSeenByLevels = overlap(earlierSpan, laterSpan) && this.isDurable(earlierSpan);
+    const isOrderedByClocks =
+      later.seen === undefined && this.areStampsRight && this.isOverBefore(earlierSpan, laterSpan, SLACK_MS);
+    return isSeenByLevels || isOrderedByClocks;
+  }
+
+  /** Whether the replicas of an entry's level hold what it has written or read. */
+  private isDurable(entry: Entry): boolean {
+    return entry.kind === "write" ? entry.seen === undefined : entry.level !== "ONE";
+  }
+
+  private isOverBefore(entry: Entry, later: Span, marginMs = 0): boolean {
+    return (entry.kind === "read" ? entry.endedMs : this.effectsEndMs(entry)) + marginMs < later.beganMs;
+  }
+
+  /** Whether `later` has replaced a value that `write` had stored, at a time that no retry may mistake. */
+  private followsEffect(later: Write, write: Write): boolean {
+    const isJudged = this.areClocksTrusted && write.isAcknowledged && !write.isPlain && !write.wasDelayed;
+    if (!isJudged || write.value === undefined || later.seen !== undefined) return false;
+    const isStoredBy = (read: Read) => read.value === write.value && read.endedMs < later.beganMs;
+    return later.beganMs > write.beganMs + WINDOW_MS + SLACK_MS && overlap(write, later) && this.reads.some(isStoredBy);
+  }
+
+  /** Until when a write may take effect. */
+  private effectsEndMs(write: Write): number {
+    if (!write.isAcknowledged) return NEVER;
+    if (write.attempts === 1) return write.endedMs;
+    // A caller that resends without the required wait has only the order of arrival, and only with trusted clocks.
+    if (write.isPlain) return this.areClocksTrusted ? Math.max(write.endedMs, write.lastReadMs() + WINDOW_MS) : NEVER;
+    // The clocks differ by more than a twentieth of the timeout.
+    return this.conditions.skewMs > write.timeoutMs / 20 ? NEVER : write.endedMs;
+  }
+
+  /** Whether an attempt that was given up had met the value of a call that was not over, and was stamped right above it. */
+  private isStampedAboveConcurrent(_write: Write, _read: Read): boolean {
+    return false;
+  }
+}

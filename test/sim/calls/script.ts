@@ -1,0 +1,184 @@
+/**
+ * The script of one history: a small cluster, the programs of its callers, and the faults. A seed draws it.
+ *
+ * Times are drawn as shares of a call's timeout too, because the rules for retries change at such shares. Most faults
+ * belong to one request, since a fault at a random moment would rarely meet a call that takes two milliseconds.
+ */
+import { between, fraction, happens, pick, type Random, SeededRandom } from "../../../src/util/seeded-random.js";
+
+export type CallLevel = "ONE" | "QUORUM" | "LOCAL_QUORUM" | "ALL";
+
+/** `delete-seen` has the context of the caller's last successful get or put of its key. */
+export type CallKind = "put" | "get" | "delete" | "delete-seen" | "batch" | "deleteAllCells" | "clearCells";
+
+/** `slow-link` delays a node's messages by about `forMs`, where `partition` loses them. */
+export type FaultKind = "partition" | "slow-link" | "pause" | "restart" | "hung-disk" | "full-queue";
+
+export interface Fault {
+  readonly kind: FaultKind;
+  readonly forMs: number;
+}
+
+/** What happens to one request between its caller and its node. */
+export interface Fate {
+  readonly requestMs?: number;
+  readonly responseMs?: number;
+  readonly breaksAfterMs?: number;
+  /** The node does not notice that the caller has gone, as behind a proxy. */
+  readonly livesOn?: boolean;
+  /** A fault of the node that gets the request, at this time after its arrival. With 0, it comes just before. */
+  readonly ambush?: Fault & { readonly afterMs: number };
+}
+
+export interface Call {
+  readonly kind: CallKind;
+  readonly key: number;
+  /** The time since the caller's previous call has ended. */
+  readonly afterMs: number;
+  readonly level: CallLevel;
+  readonly timeoutMs: number;
+  readonly isLarge?: boolean;
+  /** The fates of the call's first requests. Further ones pass unharmed. */
+  readonly fates: readonly Fate[];
+}
+
+export interface Program {
+  /** A plain caller sends HTTP requests, and sends them again at once after a broken connection. */
+  readonly caller: "client" | "plain";
+  readonly datacenter: string;
+  readonly calls: readonly Call[];
+}
+
+export interface Script {
+  readonly seed: number;
+  /** `two-datacenters` has three nodes in the first one, and the fourth in the second. All four are replicas. */
+  readonly shape: "three-nodes" | "four-nodes" | "two-datacenters";
+  readonly type: "register" | "row";
+  /** Whether the bucket is created after the clients have learned the cluster. */
+  readonly isCreated: boolean;
+  readonly hasFeed: boolean;
+  readonly commitMs: number;
+  /** How far the clock of each node is ahead. */
+  readonly offsetsMs: readonly number[];
+  readonly programs: readonly Program[];
+  readonly faults: readonly (Fault & { readonly node: number; readonly atMs: number })[];
+}
+
+export const KEYS = 2;
+
+const FAULTS: readonly FaultKind[] = ["partition", "slow-link", "pause", "restart", "hung-disk", "full-queue"];
+const ON_KEYS: readonly CallKind[] = ["put", "put", "put", "get", "get", "delete", "delete-seen", "batch"];
+const ON_ROWS: readonly CallKind[] = [...ON_KEYS, "deleteAllCells", "clearCells"];
+const OF_PLAIN_CALLER: readonly CallKind[] = ["put", "put", "get", "delete"];
+
+/** Each history has only some kinds of faults and calls, so that they meet often (swarm testing: Groce et al. 2012). */
+interface Swarm {
+  readonly kinds: readonly CallKind[];
+  readonly faults: readonly FaultKind[];
+  readonly levels: readonly CallLevel[];
+  readonly timeoutMs: number;
+  readonly keys: number;
+  readonly largeShare: number;
+  readonly harmedShare: number;
+}
+
+export function drawScript(seed: number): Script {
+  const random = new SeededRandom(`calls/${seed}`);
+  const shape = pick(random, ["three-nodes", "three-nodes", "four-nodes", "four-nodes", "two-datacenters"] as const);
+  const nodes = shape === "three-nodes" ? 3 : 4;
+  const type = happens(random, 0.25) ? "row" : "register";
+  const swarm = drawSwarm(random, type, shape === "two-datacenters" ? "LOCAL_QUORUM" : "QUORUM");
+
+  const programs = Array.from({ length: between(random, 2, 3) }, (_, index): Program => {
+    const caller = index > 0 && happens(random, 0.2) ? "plain" : "client";
+    const datacenter = shape === "two-datacenters" && index === 2 ? "dc2" : "dc1";
+    return { caller, datacenter, calls: drawCalls(random, caller === "plain" ? OF_PLAIN_CALLER : swarm.kinds, swarm) };
+  });
+  const faults = Array.from({ length: swarm.faults.length === 0 ? 0 : between(random, 0, 2) }, () => ({
+    ...drawFault(random, swarm),
+    node: between(random, 0, nodes - 1),
+    atMs: drawMs(random, swarm.timeoutMs),
+  }));
+  const wrongClock = happens(random, 0.25) ? between(random, 0, nodes - 1) : undefined;
+  const offsetMs = pick(random, [-1000, -150, -15, 15, 90, 150, 400, 1000, 1000]);
+  const isCreated = happens(random, 0.05);
+
+  return {
+    ...{ seed, shape, type, isCreated, programs, faults },
+    hasFeed: !isCreated && happens(random, 0.05),
+    commitMs: pick(random, [1, 1, 5]),
+    offsetsMs: Array.from({ length: nodes }, (_, index) => (index === wrongClock ? offsetMs : 0)),
+  };
+}
+
+function drawSwarm(random: Random, type: Script["type"], usual: CallLevel): Swarm {
+  const faults = FAULTS.filter((kind) => happens(random, kind === "full-queue" ? 0.15 : 0.4));
+  return {
+    kinds: type === "row" ? ON_ROWS : ON_KEYS,
+    faults,
+    levels: happens(random, 0.7) ? [usual] : [usual, "QUORUM", "ONE", "ALL"],
+    timeoutMs: pick(random, [600, 2000, 2000, 2000, 5000]),
+    keys: happens(random, 0.6) ? 1 : KEYS,
+    largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0, 0.4]),
+    harmedShare: pick(random, [0.3, 0.6]),
+  };
+}
+
+/** Callers often read what they have written, and delete what they have read. Such calls follow each other at once. */
+function drawCalls(random: Random, kinds: readonly CallKind[], swarm: Swarm): Call[] {
+  const calls: Call[] = [];
+  for (let left = between(random, 2, 4); left > 0; left--) {
+    const call = drawCall(random, pick(random, kinds), swarm);
+    const following = pick<readonly CallKind[]>(random, [
+      [],
+      ["get"],
+      ["put"],
+      ["delete-seen"],
+      ["get", "delete-seen"],
+    ]);
+    const next = following.filter((kind) => kinds.includes(kind));
+    calls.push(call, ...next.map((kind) => ({ ...call, kind, afterMs: 0, isLarge: false, fates: [] })));
+  }
+  return calls;
+}
+
+function drawCall(random: Random, kind: CallKind, swarm: Swarm): Call {
+  const isHarmed = happens(random, kind === "get" ? 0.1 : swarm.harmedShare);
+  const fates = Array.from({ length: isHarmed ? pick(random, [1, 1, 2, 2, 3]) : 0 }, () => drawFate(random, swarm));
+  return {
+    kind,
+    key: between(random, 0, swarm.keys - 1),
+    afterMs: happens(random, 0.4) ? 0 : drawMs(random, swarm.timeoutMs / 2),
+    level: pick(random, swarm.levels),
+    timeoutMs: happens(random, 0.9) ? swarm.timeoutMs : 1000,
+    isLarge: happens(random, swarm.largeShare),
+    fates,
+  };
+}
+
+function drawFate(random: Random, swarm: Swarm): Fate {
+  const hasAmbush = swarm.faults.length > 0 && happens(random, 0.6);
+  const share = hasAmbush ? 0.25 : 0.5;
+  return {
+    ...(happens(random, share) && { requestMs: drawMs(random, swarm.timeoutMs) }),
+    ...(happens(random, share / 2) && { responseMs: drawMs(random, swarm.timeoutMs) }),
+    ...(happens(random, share) && { breaksAfterMs: pick(random, [1, 10, drawMs(random, swarm.timeoutMs / 4)]) }),
+    ...(happens(random, 0.7) && { livesOn: true }),
+    ...(hasAmbush && { ambush: { ...drawFault(random, swarm), afterMs: pick(random, [0, 0, 0.1, 0.7, 1.5, 3]) } }),
+  };
+}
+
+function drawFault(random: Random, { faults, timeoutMs }: Swarm): Fault {
+  return { kind: pick(random, faults), forMs: drawMs(random, timeoutMs) };
+}
+
+/** A time up to `timeoutMs`. Most lie around the fifth and the quarter of it. */
+function drawMs(random: Random, timeoutMs: number): number {
+  const [least, most] = pick(random, [
+    [0, 0.1],
+    [0.1, 0.35],
+    [0.1, 0.35],
+    [0.25, 1],
+  ] as const);
+  return Math.ceil(timeoutMs * (least + (most - least) * fraction(random)));
+}

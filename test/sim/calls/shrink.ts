@@ -1,0 +1,47 @@
+/** Shrinks the script of a history that fails, by leaving out one thing after the other while it still fails. */
+import type { Call, Fate, Script } from "./script.js";
+import { simulate } from "./simulate.js";
+
+/** The shortest script that was found, with its trace and its violations, as lines of text. */
+export async function shrunkReport(failing: Script): Promise<string> {
+  let script = failing;
+  for (let smaller = await nextFailing(script); smaller !== undefined; smaller = await nextFailing(script))
+    script = smaller;
+  const { trace, violations } = await simulate(script);
+  const { seed, shape, type, offsetsMs } = script;
+  return [`seed ${seed}: ${shape}, ${type}, clocks ahead by ${offsetsMs.join(", ")} ms`, ...trace, ...violations].join(
+    "\n",
+  );
+}
+
+async function nextFailing(script: Script): Promise<Script | undefined> {
+  for (const smaller of smallerScripts(script)) if ((await simulate(smaller)).violations.length > 0) return smaller;
+  return undefined;
+}
+
+function* smallerScripts(script: Script): Generator<Script> {
+  if (script.hasFeed || script.isCreated) yield { ...script, hasFeed: false, isCreated: false };
+  if (script.offsetsMs.some((ms) => ms !== 0)) yield { ...script, offsetsMs: script.offsetsMs.map(() => 0) };
+  for (const index of script.faults.keys()) yield { ...script, faults: script.faults.toSpliced(index, 1) };
+  for (const [index, program] of script.programs.entries()) {
+    for (const calls of smallerCalls(program.calls))
+      yield { ...script, programs: script.programs.with(index, { ...program, calls }) };
+  }
+}
+
+function* smallerCalls(calls: readonly Call[]): Generator<readonly Call[]> {
+  if (calls.length > 1) yield [];
+  for (const index of [...calls.keys()].reverse()) yield calls.toSpliced(index, 1);
+  for (const [index, call] of calls.entries()) {
+    if (call.isLarge) yield calls.with(index, { ...call, isLarge: false });
+    for (const fates of smallerFates(call.fates)) yield calls.with(index, { ...call, fates });
+  }
+}
+
+function* smallerFates(fates: readonly Fate[]): Generator<readonly Fate[]> {
+  if (fates.length > 0) yield fates.slice(0, -1);
+  for (const [index, fate] of fates.entries()) {
+    for (const left of Object.keys(fate))
+      yield fates.with(index, Object.fromEntries(Object.entries(fate).filter(([name]) => name !== left)));
+  }
+}
