@@ -47,6 +47,14 @@ export const BEGAN_PARAMETER = headerParameter(
   "When the client began this write, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. All attempts send the same.",
 );
 
+export const ATTEMPT_PARAMETER = {
+  ...headerParameter(
+    "Murmur-Attempt",
+    "With `repeated`. final: the client has given up all earlier attempts, and this one gets a higher timestamp than they can. hedge: an earlier attempt may still end the call, and this one gets a lower timestamp; after its success, send a final one.",
+  ),
+  schema: { type: "string", enum: ["final", "hedge"] },
+};
+
 export const SENT_PARAMETER = headerParameter(
   "Murmur-Sent",
   "For an idempotent write: when the client sent this attempt, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. It is refused if its bucket was dropped since.",

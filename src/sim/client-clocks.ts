@@ -23,7 +23,7 @@ export class ClientClocks {
     const isFresh = copy !== undefined && nowMs - copy.atMs < REFRESH_MS;
     const offsetMs = isFresh ? copy.offsetMs : this.copy(client, this.cluster.member(node).describe().clockMs);
     const begunUs = Math.floor((begunMs + offsetMs) * US_PER_MS);
-    return { begunUs, repeatedMs: isRepeated ? nowMs - begunMs : undefined };
+    return isRepeated ? { begunUs, repeatedMs: nowMs - begunMs, role: "final" } : { begunUs, repeatedMs: undefined };
   }
 
   /** A response may have the node's time. Every second client ignores it, as those of earlier releases do. */

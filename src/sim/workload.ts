@@ -428,7 +428,9 @@ export class Workload {
   }
 
   private retry(operation: AnyRequest, name: string, tryNumber: number): void {
-    this.later(RETRY_AFTER_MS, () => this.attempt(operation, name, tryNumber));
+    const begunMs = this.firstAttempts.get(name)?.begunMs ?? Number.NEGATIVE_INFINITY;
+    const untilLateMs = begunMs + repeatableAfterMs(operation.deadlineMs) - this.host.cluster.clock.wallMs();
+    this.later(Math.max(RETRY_AFTER_MS, untilLateMs), () => this.attempt(operation, name, tryNumber));
   }
 
   /** Sends a request after a delay. The run does not end before that. */

@@ -21,7 +21,7 @@ import type { Caller } from "../rpc/ticket-messages.js";
 import type { Allowance } from "./allowance.js";
 import type { CoordinatorDeps } from "./deps.js";
 import type { NoPlan, Plan } from "./quorum.js";
-import type { Arrival, Attempt } from "./repeated-write.js";
+import type { Arrival, Attempt, Sender } from "./repeated-write.js";
 
 /**
  * The most expiries that a range, a listing or an index query decides at once. Each costs a write, and between two
@@ -157,6 +157,7 @@ export interface WriteRequest extends Checked {
   readonly sentUs?: number | undefined;
   /** Set if the write may have waited in the request queue. It then counts as made on its arrival (repeated-write.ts). */
   readonly arrival?: Arrival | undefined;
+  readonly sender?: Sender | undefined;
   /** Whether the caller does without the new value, so that the outcome has no view. */
   readonly isMinimal?: boolean | undefined;
   readonly level: Level;

@@ -7,8 +7,8 @@ import type { EveryField } from "../../util/every-field.js";
 export type Complete<Request, LeftOut extends keyof Request = never> = Request &
   EveryField<Request, LeftOut | (SetByCore & keyof Request)>;
 
-/** The core fills these fields for itself, so no client can ask for them. */
-type SetByCore = "restarts" | "known" | "isRescue" | "found" | "follows" | "further" | "arrival";
+/** The node fills these fields for itself, so no client can ask for them. */
+type SetByCore = "restarts" | "known" | "isRescue" | "found" | "follows" | "further" | "arrival" | "sender";
 
 /** budgeted-reads.ts adds these fields to every read. */
 export type SetByBudget = "allowance" | "checkedAtVersion";

@@ -4,6 +4,8 @@
  * A command on keys only plans: it checks its arguments, and says what to do with each key. key-queue.ts does that, so
  * the same entry serves merged and agreed buckets, pipelines and transactions.
  */
+
+import type { CommandTimes } from "./arrivals.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import type { Target } from "./keyspace.js";
 import type { Levels } from "./levels.js";
@@ -134,6 +136,8 @@ export interface CommandCall {
   /** The database of the command's keys. After MULTI it is the database of the last SELECT that was queued. */
   readonly db: number;
   readonly bytes: number;
+  /** Undefined for a command that has not come by itself, as from a script. */
+  readonly times?: CommandTimes;
   /** The keys of the command, once they are found. The log of slow requests shows them. */
   targets?: readonly Target[] | undefined;
   /** Whether a command on keys may write any. It is set when the command has begun. */

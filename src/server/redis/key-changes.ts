@@ -7,6 +7,7 @@
  */
 
 import type { Level } from "../../core/config/limits.js";
+import type { Sender } from "../../core/coordinator/repeated-write.js";
 import { failureBeforeSending } from "../../core/coordinator/requests.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import { bytesOfView, type Content, ceilingRemedy, type View } from "../../core/crdt/lattice.js";
@@ -19,6 +20,7 @@ import { retryConflicts } from "../edge/queues/conflict-retries.js";
 import { KeyTickets } from "../edge/queues/key-tickets.js";
 import { TimeSlices } from "../edge/queues/time-slices.js";
 import type { Claim } from "../edge/read-budget.js";
+import { type CommandSender, senderOf } from "./arrivals.js";
 import type { CommandStep } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
@@ -42,6 +44,7 @@ export interface Job {
   readonly watched: string | undefined;
   /** The id of the connection that has sent the job. */
   readonly session: number;
+  readonly sender?: CommandSender | undefined;
   readonly bytes: number;
   /** Pays for the replies. The first of the jobs that run together also pays for the key's value. */
   readonly claim: Claim;
@@ -100,7 +103,7 @@ export class KeyChanges {
       isLargeCollection(view) || jobs.some(hasScript)
         ? await this.workInSlices(target, view, jobs)
         : this.work(target, view, jobs);
-    if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
+    if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view, senderOf(jobs));
     for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
     return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
   }
@@ -150,15 +153,15 @@ export class KeyChanges {
     return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, replicaLooks);
   }
 
-  private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
-    if (target.kind === "redis") return this.saveEdits(target, level, draft);
-    if (target.kind === "register") return this.saveRegister(target, level, draft, view);
+  private save(target: Target, level: Level, draft: Draft, view: View, sender: Sender): Promise<unknown> | undefined {
+    if (target.kind === "redis") return this.saveEdits(target, level, draft, sender);
+    if (target.kind === "register") return this.saveRegister(target, level, draft, view, sender);
     // A proposer of an earlier release does not delete a key that has expired.
     const hasExpired = draft.value === undefined && view.contents.length > 0;
     return draft.changes.length === 0 && !hasExpired ? undefined : this.saveAgreed(target, level, draft, view);
   }
 
-  private async saveEdits(target: Target, level: Level, draft: Draft): Promise<void> {
+  private async saveEdits(target: Target, level: Level, draft: Draft, sender: Sender): Promise<void> {
     const { edits, nowMs } = draft;
     const isPlain = edits.every((edit) => edit.kind === "set" && !edit.keepsExpiry && !edit.returnsOld);
     const last = edits.at(-1);
@@ -169,6 +172,7 @@ export class KeyChanges {
     const { responses = draft.responses } = await this.requests.write(target, level, {
       op,
       context: EMPTY_CONTEXT,
+      sender,
     });
     if (responses.length !== edits.length)
       throw new Refusal("INCOMPLETE a replica has answered other edits than these");
@@ -212,7 +216,13 @@ export class KeyChanges {
     return hasRoom || this.edge.node.expiryRefusal() !== undefined ? json : contentBesideExpiry(value);
   }
 
-  private saveRegister(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
+  private saveRegister(
+    target: Target,
+    level: Level,
+    draft: Draft,
+    view: View,
+    sender: Sender,
+  ): Promise<unknown> | undefined {
     const { changes } = draft;
     const value = valueToStore(target, draft);
     const {
@@ -222,7 +232,11 @@ export class KeyChanges {
     // A delete is written even if nothing was found: the read may have missed a value.
     const isReplaced = draft.edits.some(({ kind }) => kind === "delete") || changes.some(({ kind }) => kind === "set");
     if (isReplaced) {
-      return this.requests.write(target, level, { op: value === undefined ? DELETE : put(contentOf(value)), context });
+      return this.requests.write(target, level, {
+        op: value === undefined ? DELETE : put(contentOf(value)),
+        context,
+        sender,
+      });
     }
     if (content === undefined || changes.length === 0) return undefined;
     const op = value === undefined ? DELETE : put({ ...content, expiresAtMs: value.expiresAtMs });

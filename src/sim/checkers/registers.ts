@@ -33,6 +33,7 @@ interface Held extends ReplicaCount {
 
 /** An acknowledged put: the tick and the true time of its response, and when its call began. */
 interface CompletedWrite {
+  readonly stamp: Stamp;
   readonly tick: number;
   readonly atMs: number;
   readonly begunMs: number;
@@ -78,6 +79,11 @@ export interface Vanishing {
   readonly expiresAtMs: number | undefined;
 }
 
+interface StampedWrite {
+  readonly stamp: Stamp;
+  readonly tick: number;
+}
+
 interface KeyHistory {
   /** For each datacenter, era and number of replicas, the highest stamp that so many are known to store. */
   held: readonly Held[];
@@ -89,7 +95,7 @@ interface KeyHistory {
   /** The retried puts that no read has followed since they were overwritten. */
   readonly retried: Set<CompletedWrite>;
   /** The acknowledged writes, with the tick at which each began. */
-  readonly written: { readonly stamp: Stamp; readonly tick: number }[];
+  readonly written: StampedWrite[];
   /** For each value, the number of tries that were not refused. */
   readonly attempted: Map<string, number>;
   /** Deletes and expiring writes that may have happened. */
@@ -102,6 +108,9 @@ interface KeyHistory {
 
 /** How much later than its attempt a write may be stamped: its deadline, and the error of clocks. */
 const ATTEMPT_MS_MAX = 3000;
+
+/** A retry may replace what was written within this time after its call began (docs/internals/retries.md). */
+const WINDOW_MS = 200;
 
 const GONE = "-";
 
@@ -211,6 +220,7 @@ export class Checker {
     const { completed, retried, written } = this.historyOf(opStart.key);
     if (value !== undefined) {
       const response = {
+        stamp,
         tick: this.tick,
         atMs: this.time.nowMs(),
         begunMs: opStart.atMs,
@@ -234,18 +244,28 @@ export class Checker {
     this.onHeld(opStart, stamp);
   }
 
-  /**
-   * Checks a new stamp. A write that comes late must not be stamped above what was written after its client had got its
-   * response.
-   */
+  /** Checks a new stamp. No attempt may get above both the stamp with which its call has ended and a write that follows. */
   private onNewStamp(opStart: OperationStart, stamp: Stamp, value: string): void {
     const { completed, written } = this.historyOf(opStart.key);
     const response = completed.get(value);
-    if (response === undefined || this.time.mayHideDelay(response.begunMs, response.timeoutMs)) return;
-    // An attempt that came in time wins too if its stamp was ahead, as any write with an unknown outcome may.
-    if (stamp.timeUs <= this.time.latestStampMs(response.atMs) * 1000) return;
-    if (written.some((later) => later.tick > response.tick && isBelow(later.stamp, stamp)))
+    if (response === undefined || !isBelow(response.stamp, stamp)) return;
+    if (this.time.mayHideDelay(response.begunMs, response.timeoutMs)) return;
+    if (this.wasRaised(opStart.key, stamp, response)) return;
+    // A delete of an earlier value is below the call too, and removes none of its attempts.
+    const follows = (later: StampedWrite) => later.tick > response.tick && isBelow(response.stamp, later.stamp);
+    if (written.some((later) => follows(later) && isBelow(later.stamp, stamp)))
       this.violate(opStart, `came back above a later write: ${value}`, stamp);
+  }
+
+  /**
+   * Whether an attempt was stamped right above another value before its call had ended, as docs/known-problems.md allows.
+   * A value whose stamp was ahead of the time may never have been read.
+   */
+  private wasRaised(key: number, { timeUs }: Stamp, response: CompletedWrite): boolean {
+    const isAhead = timeUs > response.atMs * 1000;
+    if (isAhead) return timeUs <= this.time.latestStampMs(response.atMs) * 1000;
+    const isConcurrent = ({ stamp, tick }: StampedWrite) => stamp.timeUs === timeUs - 1 && tick <= response.tick;
+    return timeUs > (response.begunMs + WINDOW_MS) * 1000 && this.historyOf(key).written.some(isConcurrent);
   }
 
   /** A late attempt that loses is never seen. So `onNewStamp` counts as made when a read could have shown one. */
@@ -268,6 +288,7 @@ export class Checker {
     this.checks.count("taken");
     if (!isExact) this.violate(opStart, "deleted more than it had seen", stamp);
     this.onValue(opStart, stamp, idOf(stamp), GONE);
+    this.historyOf(opStart.key).written.push({ stamp, tick: opStart.tick });
     this.onHeld(opStart, stamp);
   }
 

@@ -8,7 +8,8 @@ export async function shrunkReport(failing: Script): Promise<string> {
   for (let smaller = await nextFailing(script); smaller !== undefined; smaller = await nextFailing(script))
     script = smaller;
   const { trace, violations } = await simulate(script);
-  const { seed, shape, type, offsetsMs } = script;
+  const { seed, shape, offsetsMs } = script;
+  const type = `${script.isCreated ? "new " : ""}${script.type}`;
   return [`seed ${seed}: ${shape}, ${type}, clocks ahead by ${offsetsMs.join(", ")} ms`, ...trace, ...violations].join(
     "\n",
   );

@@ -43,7 +43,7 @@ async function play(site: Site, script: Script, history: History): Promise<strin
   await site.begin();
   if (script.hasFeed) void observer.followFeed();
   await Promise.all(callers.map((caller) => caller.run()));
-  while (site.nowMs < site.calmAtMs) await site.time.sleep(site.calmAtMs - site.nowMs + SETTLE_MS);
+  await site.time.until(() => site.nowMs > site.calmAtMs + SETTLE_MS);
 
   let problem: string | undefined;
   for (let tries = 0; tries < TRIES_MAX; tries++) {

@@ -66,8 +66,7 @@ export class Site {
       const member = cluster.member(node);
       return member.waitsFor() === undefined && (member.clusterLog === undefined || member.clusterLog.clusterId);
     };
-    do await this.time.sleep(100);
-    while (!cluster.ids.every(isReady));
+    await this.time.until(() => cluster.ids.every(isReady));
   }
 
   /** Creates the bucket if the script says so, and sets off the faults. The times of the trace count from here. */
@@ -76,7 +75,12 @@ export class Site {
     const log = cluster.member("n1").clusterLog;
     if (script.isCreated && log?.state !== undefined) {
       const settings = { ...cluster.config.defaults, ...settingsOf(script) };
-      const command = { kind: "bucket", name: BUCKET, settings, isDisposable: true } as const;
+      const command = {
+        kind: "bucket",
+        name: BUCKET,
+        settings,
+        ...(script.type === "row" && { isDisposable: true }),
+      } as const;
       const { revision } = log.state;
       await new Promise((resolve) => log.propose(command, revision, "n1", this.time.ofCaller(resolve)));
     }

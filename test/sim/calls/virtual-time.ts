@@ -8,6 +8,7 @@
 import { performance } from "node:perf_hooks";
 import type { SimClock } from "../../../src/sim/clock.js";
 
+const LOOK_MS = 100;
 const realSetImmediate = setImmediate;
 
 export class VirtualTime {
@@ -25,6 +26,13 @@ export class VirtualTime {
 
   sleep(forMs: number): Promise<void> {
     return new Promise((resolve) => this.clock.after(forMs, this.ofCaller(resolve)));
+  }
+
+  until(isReached: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const look = () => this.clock.after(LOOK_MS, () => (isReached() ? this.ofCaller(resolve)() : look()));
+      look();
+    });
   }
 
   /** Runs events until the promise has settled. Only one history of a process may do this at a time. */

@@ -91,14 +91,14 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     name: "beaten-counts",
     defect: "a superseded write is acknowledged, and not sent again with a higher stamp",
     killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
-    edits: [{ file: WRITE, find: "supersededByUs === 0 || isFinal", replace: "supersededByUs >= 0 || isFinal" }],
+    edits: [{ file: WRITE, find: "supersededBy === undefined ||", replace: "true ||" }],
   },
   {
     name: "beaten-sent-again-as-it-was",
     defect: "the second round of a superseded write gets no higher stamp than the newer write",
     killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
     edits: [
-      { file: WRITE, find: "this.stampAndSend(supersededByUs);", replace: "this.stampAndSend(0);" },
+      { file: WRITE, find: "attempt.onSuperseded(supersededBy);", replace: "attempt.proceed();" },
       { file: WRITE, find: "this.deps.hybridClock.observe(by);", replace: "" },
     ],
   },

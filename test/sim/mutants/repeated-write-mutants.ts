@@ -2,6 +2,7 @@
 import type { Mutant } from "./mutant.js";
 
 const REPEATED = "core/coordinator/repeated-write.js";
+const RULE = "core/coordinator/stamp-rule.js";
 const FINISHED_CALLS = "core/coordinator/finished-calls.test";
 const TESTS = "core/coordinator/repeated-writes.test";
 
@@ -16,9 +17,7 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "late-stamp-is-used",
     defect: "an attempt that has come in time is stamped above a write that follows its call",
     killedBy: [FINISHED_CALLS, "a batch whose stamp waits for the disk"],
-    edits: [
-      { file: "core/coordinator/write.js", find: "this.repeated?.isStampLate(stamp) === true", replace: "false" },
-    ],
+    edits: [{ file: RULE, find: " && clockUs <= ceilingUs(facts)", replace: "" }],
   },
   {
     name: "write-with-id-is-stamped-ahead",
@@ -30,7 +29,7 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "unchanged-value-counts-as-newer",
     defect: "a repeated write is left out for a value from before its call, whose stamp is ahead",
     killedBy: [TESTS, "unless that changes"],
-    edits: [{ file: REPEATED, find: "next.timeUs > last.timeUs + 1", replace: "true" }],
+    edits: [{ file: REPEATED, find: "next.timeUs > met.timeUs + 1", replace: "true" }],
   },
   {
     name: "late-write-is-new",
@@ -42,19 +41,19 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "repeated-write-is-skipped",
     defect: "a repeated write is acknowledged and not made, although the present value may be older",
     killedBy: [TESTS, "which only the owners have noticed"],
-    edits: [{ file: REPEATED, find: '? "unknown" : "older";', replace: '? "newer" : "newer";' }],
+    edits: [{ file: RULE, find: 'met.hasPassed || met.clocks === "right" ?', replace: "true ?" }],
   },
   {
     name: "overtaken-write-is-made",
     defect: "a second attempt replaces what was written after the first attempt had ended the call",
     killedBy: [TESTS, "a second attempt that the first has overtaken"],
-    edits: [{ file: REPEATED, find: "return timeUs > sentUs;", replace: "return false;" }],
+    edits: [{ file: RULE, find: " && !mayFollowCall", replace: "" }],
   },
   {
     name: "skipped-by-the-clients-clock",
     defect: "a write is left out because the value is newer by the clock of its client",
     killedBy: [TESTS, "the clock of its client is behind"],
-    edits: [{ file: REPEATED, find: "timeUs > latestUs + TOLERANCE_US", replace: "timeUs > begunUs + TOLERANCE_US" }],
+    edits: [{ file: RULE, find: "latestBeginningUs(facts) + WINDOW_US", replace: "facts.begunUs + WINDOW_US" }],
   },
   {
     name: "skipped-only-by-both-clocks",
@@ -62,9 +61,9 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     killedBy: [TESTS, "the clock of its client is ahead"],
     edits: [
       {
-        file: REPEATED,
-        find: "timeUs > latestUs + TOLERANCE_US",
-        replace: "timeUs > Math.max(begunUs, latestUs) + TOLERANCE_US",
+        file: RULE,
+        find: "latestBeginningUs(facts) + WINDOW_US",
+        replace: "Math.max(facts.begunUs, latestBeginningUs(facts)) + WINDOW_US",
       },
     ],
   },
@@ -72,13 +71,13 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "call-begins-with-its-repetition",
     defect: "a node takes the arrival of a repeated attempt for the beginning of its call",
     killedBy: [TESTS, "leaves what another client has written since"],
-    edits: [{ file: REPEATED, find: "(arrivedMs - repeatedMs)", replace: "arrivedMs" }],
+    edits: [{ file: RULE, find: "(arrivedUs - repeatedMs * US_PER_MS)", replace: "(arrivedUs)" }],
   },
   {
     name: "made-between-two-clocks",
     defect: "a write is not refused although the clocks of client and node disagree about its order",
     killedBy: [TESTS, "what another client wrote before it was sent"],
-    edits: [{ file: REPEATED, find: "timeUs > begunUs + TOLERANCE_US", replace: "false" }],
+    edits: [{ file: RULE, find: "met.timeUs > facts.begunUs + WINDOW_US", replace: "false" }],
   },
   {
     name: "own-clock-jump-is-ignored",

@@ -26,6 +26,7 @@ import type { CoordinatorDeps } from "../deps.js";
 import { hereOf, locate, locateRecord } from "../locate.js";
 import { countedResponses, planFor, readLevelBefore } from "../quorum.js";
 import { QuorumRequest } from "../quorum-request.js";
+import { cannotStamp } from "../repeated-write.js";
 import { ReplicaCalls } from "../replica-calls.js";
 import type { Checked } from "../requests.js";
 import {
@@ -37,7 +38,7 @@ import {
   refusalToBegin,
   type WriteOutcome,
 } from "../requests.js";
-import { cannotStamp, writeState } from "../write.js";
+import { writeState } from "../write.js";
 
 export interface ClearDeps extends CoordinatorDeps {
   readonly peers: {
