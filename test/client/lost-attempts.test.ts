@@ -5,13 +5,15 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, beforeEach, test } from "node:test";
 import type { MurmurClient } from "../../src/client/client.js";
+import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 import { SimWorld } from "./sim-world.js";
 
 const TIMEOUT_MS = 2000;
-const QUARTER_MS = TIMEOUT_MS / 4;
+/** A quarter of the timeout that the node is told. */
+const QUARTER_MS = Math.ceil((TIMEOUT_MS - CLIENT_LIMITS.answerMarginMs) / 4);
 
 let cluster: FakeCluster;
 let world: SimWorld;
@@ -79,6 +81,19 @@ for (const [callName, call] of Object.entries(CALLS)) {
     assert.deepEqual(arrivalsMs, [0, 0]);
   });
 }
+
+test(
+  "a put with a long timeout waits only for a quarter of the timeout that its node was told",
+  OVER_HTTP,
+  async () => {
+    fault = (_asked, response) => response.destroy() !== undefined;
+    const quarterMs = CLIENT_LIMITS.serverTimeoutMsMax / 4;
+    const written = db.bucket("users").put("ada", 1, { timeoutMs: 120_000 });
+    await eventually(() => world.timers.includes(120_000) && world.timers.includes(quarterMs));
+    await world.passing(quarterMs, written);
+    assert.deepEqual(arrivalsMs, [0, quarterMs]);
+  },
+);
 
 test("a write with its own stamp is repeated at once, because all its attempts are equal", OVER_HTTP, async () => {
   fault = (_asked, response) => response.destroy() !== undefined;

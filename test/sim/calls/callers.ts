@@ -62,7 +62,7 @@ export class Caller {
     const requests = new Requests(call.fates);
     this.wire.requests = requests;
     const beganMs = site.nowMs;
-    const what = `${call.kind}${call.isLarge ? " (large)" : ""}${seen ? ` of ${seen.entry.name}` : ""}`;
+    const what = `${call.kind}${call.isLarge ? " (large)" : ""}${call.hasId && call.kind === "put" ? " (with id)" : ""}${seen ? ` of ${seen.entry.name}` : ""}`;
     site.say(`${name} begins: ${what}, key ${call.key}, ${call.level}, ${call.timeoutMs} ms`);
 
     const value = name.padEnd(call.isLarge ? LARGE_BYTES : 0);
@@ -133,7 +133,9 @@ export class Caller {
       case "get":
         return success(await bucket.get(key, { ...options, ...cell }));
       case "put":
-        return success(await bucket.put(key, value, { ...options, ...cell }));
+        return success(
+          await bucket.put(key, value, { ...options, ...cell, ...(call.hasId && { idempotencyKey: true }) }),
+        );
       case "delete":
       case "delete-seen":
         return success(await bucket.delete(key, { ...options, ...cell, ...(context && { context }) }));

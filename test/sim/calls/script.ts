@@ -38,6 +38,8 @@ export interface Call {
   readonly level: CallLevel;
   readonly timeoutMs: number;
   readonly isLarge?: boolean;
+  /** Whether a put of the client has an idempotency key. */
+  readonly hasId?: boolean;
   /** The fates of the call's first requests. Further ones pass unharmed. */
   readonly fates: readonly Fate[];
 }
@@ -79,6 +81,7 @@ interface Swarm {
   readonly timeoutMs: number;
   readonly keys: number;
   readonly largeShare: number;
+  readonly idShare: number;
   readonly harmedShare: number;
 }
 
@@ -120,6 +123,7 @@ function drawSwarm(random: Random, type: Script["type"], usual: CallLevel): Swar
     timeoutMs: pick(random, [600, 2000, 2000, 2000, 5000]),
     keys: happens(random, 0.6) ? 1 : KEYS,
     largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0, 0.4]),
+    idShare: pick(random, [0, 0, 0, 0, 0.7]),
     harmedShare: pick(random, [0.3, 0.6]),
   };
 }
@@ -152,6 +156,7 @@ function drawCall(random: Random, kind: CallKind, swarm: Swarm): Call {
     level: pick(random, swarm.levels),
     timeoutMs: happens(random, 0.9) ? swarm.timeoutMs : 1000,
     isLarge: happens(random, swarm.largeShare),
+    hasId: happens(random, swarm.idShare),
     fates,
   };
 }

@@ -35,6 +35,7 @@ function* smallerCalls(calls: readonly Call[]): Generator<readonly Call[]> {
   for (const index of [...calls.keys()].reverse()) yield calls.toSpliced(index, 1);
   for (const [index, call] of calls.entries()) {
     if (call.isLarge) yield calls.with(index, { ...call, isLarge: false });
+    if (call.hasId) yield calls.with(index, { ...call, hasId: false });
     for (const fates of smallerFates(call.fates)) yield calls.with(index, { ...call, fates });
   }
 }

@@ -79,7 +79,7 @@ export class Site {
         kind: "bucket",
         name: BUCKET,
         settings,
-        ...(script.type === "row" && { isDisposable: true }),
+        ...(script.type === "row" && { isDisposable: true as const }),
       } as const;
       const { revision } = log.state;
       await new Promise((resolve) => log.propose(command, revision, "n1", this.time.ofCaller(resolve)));
