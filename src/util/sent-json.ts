@@ -32,10 +32,14 @@ const CHANGED_WITHIN: Notes = { numbers: undefined, names: undefined };
 
 type Members = Readonly<Record<string | number, unknown>>;
 
-/** Parses JSON and remembers how its members were written. The value and the errors are those of `JSON.parse`. */
-export function parseSentJson(text: string): unknown {
+/**
+ * Parses JSON and remembers how its members were written. The value and the errors are those of `JSON.parse`. If
+ * `needsNotes` is false for the value, the caller will ask for no member's text, which saves the search.
+ */
+export function parseSentJson(text: string, needsNotes?: (value: object) => boolean): unknown {
   const value: unknown = JSON.parse(text);
-  if (!MAY_CHANGE.test(text) || typeof value !== "object" || value === null) return value;
+  if (typeof value !== "object" || value === null) return value;
+  if (needsNotes?.(value) === false || !MAY_CHANGE.test(text)) return value;
   const reader = new Reader(text);
   reader.container(value, 1);
   return reader.isTooDeep ? JSON.parse(text) : value;

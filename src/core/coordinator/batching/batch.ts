@@ -48,6 +48,7 @@ interface Sum {
  * that would take the sum beyond the safe integers begins another one.
  */
 export function batchWrites(writes: readonly WriteRequest[]): BatchWrite[] {
+  if (!writes.some(({ op }) => op.kind === "add")) return writes.map((request, index) => ({ request, items: [index] }));
   const all: Sum[] = [];
   const sums = new OpenSums();
   for (const [index, request] of writes.entries()) {
