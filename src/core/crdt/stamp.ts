@@ -47,7 +47,21 @@ export function writeStamp(writer: Writer, stamp: Stamp): void {
 }
 
 export function readStamp(reader: Reader): Stamp {
-  return { timeUs: reader.u53(), actor: reader.u64() };
+  return { timeUs: reader.u53(), actor: actorOf(reader.u32() | 0, reader.u32() | 0) };
+}
+
+/** The actors that were read last, by their lowest bits. A cluster has few, and to make a BigInt is costly. */
+const RECENT_ACTORS = Array.from({ length: 64 }, () => ({ high: 0, low: 0, actor: 0n }));
+
+/** The actor with these two signed words. */
+export function actorOf(high: number, low: number): Actor {
+  const recent = RECENT_ACTORS[low & (RECENT_ACTORS.length - 1)] as (typeof RECENT_ACTORS)[number];
+  if (recent.high !== high || recent.low !== low) {
+    recent.high = high;
+    recent.low = low;
+    recent.actor = (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);
+  }
+  return recent.actor;
 }
 
 /** A change that has more stamps than one side of a merge knew; see idempotency.ts. */

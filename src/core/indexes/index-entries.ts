@@ -10,6 +10,7 @@
  */
 
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
@@ -125,7 +126,7 @@ export class IndexEntries implements Deriver {
       const entry = entryOf(index, term, storageKey);
       // The record has been given its room already. The claim makes later records find that much less.
       if (needsRoom) this.deps.world.storage.claimRoom(entry.key.length + entry.value.length);
-      batch.push(entry);
+      batch.push({ key: entry.key, value: entry.value, replacesBytesMax: DIGEST_BYTES + EXPIRY_BYTES });
     }
 
     if (removed === "unknown") batch.push(...this.deps.onDoubt(index));

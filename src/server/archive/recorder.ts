@@ -4,6 +4,7 @@
  * Writes never wait for the archive. Files that cannot be written wait in memory. When they are too many, or the clock is
  * wrong, or the store was rebuilt, the run ends. The next run can be restored from the node's next backup on.
  */
+
 import { randomBytes } from "node:crypto";
 import type { ArchiveRoom, ArchiveStatus } from "../../api/reports/reports.js";
 import { ARCHIVE_STEP_MS, type ArchiveConfig, nextCutMs } from "../../core/config/archive.js";
@@ -11,6 +12,7 @@ import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
 import { storedTokens } from "../../core/replica/access-tokens/token-table.js";
 import type { Layout } from "../../core/ring/layout.js";
+import { bytesToMapKey } from "../../util/bytes.js";
 import { BACKED_UP_SPACES } from "../storage/backup-entries.js";
 import { type BackedUpFile, backedUpFile } from "../storage/backup-folder.js";
 import type { SqliteStorage } from "../storage/storage.js";
@@ -170,12 +172,12 @@ export class Recorder {
     });
   }
 
-  private record(writes: ReadonlyMap<string, Write>): void {
+  private record(writes: readonly Write[]): void {
     // The timer may be late, and a change after a cut must not get into the file before it.
     this.cutIfDue();
     if (this.current === undefined) return;
-    for (const [mapKey, write] of writes) {
-      if (BACKED_UP_SPACES.includes(write.key[0] as number)) this.changes.add(mapKey, write);
+    for (const write of writes) {
+      if (BACKED_UP_SPACES.includes(write.key[0] as number)) this.changes.add(bytesToMapKey(write.key), write);
     }
     if (this.changes.bytes >= FILE_BYTES) this.endFile(this.cutMs - 1);
   }

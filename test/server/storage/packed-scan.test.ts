@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { StorageDamage, type StoreEntry } from "../../../src/core/ports.js";
 import { connectReader, writeStore } from "../../../src/server/storage/open.js";
+import { LEFT_OUT } from "../../../src/server/storage/packed-gets.js";
 import { Table } from "../../../src/server/storage/table.js";
 import { below, SeededRandom } from "../../../src/util/seeded-random.js";
 import { SEED } from "../../seed.js";
@@ -97,5 +98,26 @@ for (const format of [1, 3]) {
       kinds.add(typeof rowByRow);
     }
     assert.deepEqual([...kinds].sort(), ["object", "string"]);
+  });
+
+  test(`format ${format}: after a flipped bit, keys that are read together give what each gives alone`, () => {
+    const file = storeOf("gets", format);
+    const sound = readFileSync(file);
+    const random = new SeededRandom(SEED);
+    const keys = ENTRIES.map(({ key }) => key);
+    let compared = 0;
+    for (let flip = 0; flip < FLIPS; flip++) {
+      const at = sound.indexOf(keyOf(below(random, ROWS))) - 4 + below(random, 9);
+      writeFileSync(file, sound.with(at, (sound[at] as number) ^ (1 << below(random, 8))));
+      const connection = connectReader(file);
+      const table = new Table(connection);
+      for (const [index, value] of table.getSmall(keys).entries()) {
+        if (value === LEFT_OUT) continue;
+        compared++;
+        assert.deepEqual(value, table.get(keyOf(index)), `byte ${at}`);
+      }
+      connection.close();
+    }
+    assert.ok(compared > (FLIPS * ROWS) / 2);
   });
 }

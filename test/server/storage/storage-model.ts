@@ -139,6 +139,9 @@ class Model {
     for (const key of KEYS) {
       assert.deepEqual(hex(storage.durable(key)), hex(this.durable.get(hex(key) as string)), "durable");
       assert.deepEqual(hex(storage.latest(key)), hex(latest.get(hex(key) as string)), "latest");
+      assert.deepEqual(hex(storage.latest(key, true)), hex(storage.latest(key)), "latest of a popular key");
+      storage.prefetch?.([key, ...KEYS]);
+      assert.deepEqual(hex(storage.latest(key)), hex(latest.get(hex(key) as string)), "latest after a prefetch");
     }
   }
 

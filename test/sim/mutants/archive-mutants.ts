@@ -11,7 +11,7 @@ export const ARCHIVE_MUTANTS: readonly DirectedMutant[] = [
       {
         file: "server/storage/storage.js",
         find: "const done = error === undefined",
-        replace: "this.onDurable?.(this.groups[0].entries); const done = error === undefined",
+        replace: "this.onDurable?.(this.groups[0].entries.writes); const done = error === undefined",
       },
     ],
     killedBy: [TESTS, "equal the disk"],

@@ -30,6 +30,18 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: "shortcut-takes-ties",
+    defect: "the join in bytes lets a write replace a value with the same microsecond and a higher actor",
+    killedBy: ["core/replica/register-join.test", "a write that is not later"],
+    edits: [
+      {
+        file: "core/replica/register-join.js",
+        find: "earlier.timeUs >= stamp.timeUs",
+        replace: "earlier.timeUs > stamp.timeUs",
+      },
+    ],
+  },
+  {
     name: "tombstone-gives-way",
     defect: "a value wins over a tombstone, whatever their stamps: still a lattice, but deletes are undone",
     edits: [
@@ -68,7 +80,13 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     name: "beaten-is-ok",
     defect: "an owner that has a higher stamp answers ok, and not superseded",
     killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
-    edits: [{ file: REPLICA, find: "const superseded = isFromClient", replace: "const superseded = false" }],
+    edits: [
+      {
+        file: "core/replica/register-join.js",
+        find: "const superseded = isFromClient",
+        replace: "const superseded = false",
+      },
+    ],
   },
   {
     name: "values-expire-early",
@@ -98,9 +116,8 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: "this.commit(entry.storageKey, stored, merged === incoming ? entry.state : lattice.encode(merged), onCommitted);",
-        replace:
-          "this.commit(entry.storageKey, stored, merged === incoming ? entry.state : lattice.encode(merged), () => {}), onCommitted();",
+        find: "this.commit(entry.storageKey, stored, state, onCommitted);",
+        replace: "this.commit(entry.storageKey, stored, state, () => {}), onCommitted();",
       },
     ],
   },

@@ -1,4 +1,4 @@
-/** Mistakes in the choice between the two versions of better-sqlite3. */
+/** Mistakes in the choice between the two versions of better-sqlite3, and in the values that spare a store reads. */
 import type { DirectedMutant } from "./mutant.js";
 
 const file = "server/storage/sqlite-library.js";
@@ -16,5 +16,11 @@ export const SQLITE_MUTANTS: readonly DirectedMutant[] = [
     defect: "a thread opens the store with another copy of SQLite than its node",
     edits: [{ file, find: "setEnvironmentData(CHOICE, name);", replace: "" }],
     killedBy: [TESTS, "loads the version of its node"],
+  },
+  {
+    name: "popular-value-goes-stale",
+    defect: "a store goes on saying that a row has no mark after the mark was written",
+    edits: [{ file: "server/storage/known-values.js", find: "this.popular?.update(group);", replace: "" }],
+    killedBy: ["server/storage/known-values.test", "a popular key follows each write"],
   },
 ];

@@ -17,6 +17,7 @@
 import { compareBytes, Reader, Writer, wordAt } from "../../../util/bytes.js";
 import { DIGEST_BYTES } from "../../../util/hash.js";
 import type { Limits } from "../../config/limits.js";
+import { isLastingValue } from "../../crdt/register.js";
 import type { AnyLattice } from "../../crdt/registry.js";
 import { type NodeId, StorageDamage, type StoreEntry, type World, type Write } from "../../ports.js";
 import { type EntryAges, entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
@@ -122,7 +123,7 @@ export class Schedule {
   /** Adds the changes of a record's entry to the batch that replaces the record. */
   derive(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void {
     const lane = this.laneOfStorageKey(storageKey);
-    if (lane === undefined) return;
+    if (lane === undefined || (isLastingRecord(before) && isLastingRecord(after))) return;
     const lattice = this.deps.latticeOf(bucketIn(storageKey));
     if (before !== undefined) {
       const due = quickDueOf(lattice, before.subarray(DIGEST_BYTES), this.waits);
@@ -176,7 +177,7 @@ export class Schedule {
       due === "unknown"
         ? this.lookKey(lane, storageKey)
         : this.entryKey(lane, storageKey, record, this.notOverdue(due));
-    return { key, value: ENTRY_VALUE };
+    return { key, value: ENTRY_VALUE, replacesBytesMax: ENTRY_VALUE.length };
   }
 
   newBatchKey(lane: Lane, dueMs: number): Uint8Array {
@@ -253,6 +254,11 @@ export class Schedule {
     this.laneOf = layout.owners.map((partitions) => partitions.map(laneWith));
     this.lanes = [...byReplicas.values()];
   }
+}
+
+/** Whether a record has no entry, which two bytes tell of most. */
+function isLastingRecord(record: Uint8Array | undefined): boolean {
+  return record === undefined || isLastingValue(record, DIGEST_BYTES);
 }
 
 /** The due time in the key of an entry or a batch. */

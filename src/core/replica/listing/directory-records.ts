@@ -13,7 +13,7 @@ import { NO_BYTES, newBytes, Reader, Writer } from "../../../util/bytes.js";
 import type { Storage, Write } from "../../ports.js";
 import type { Span } from "../../rpc/messages.js";
 import { unlessUnusable } from "../damage.js";
-import { ALL_RECORDS, ownRecord, readOwnRecord, SPACE } from "../storage-keys.js";
+import { ALL_RECORDS, encodeRecord, ownRecord, readOwnRecord, SPACE } from "../storage-keys.js";
 
 /** The bytes of a placement and a token. */
 const PLACE_BYTES = 9;
@@ -37,7 +37,8 @@ export function entryOf(storageKey: Uint8Array): Uint8Array {
 }
 
 export function putEntry(entry: Uint8Array): Write {
-  return ownRecord(entry, ENTRY_CONTENT);
+  const value = encodeRecord(entry, ENTRY_CONTENT);
+  return { key: entry, value, replacesBytesMax: value.length };
 }
 
 /** The bounds of the records for which an entry stands. */

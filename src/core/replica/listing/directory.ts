@@ -12,7 +12,7 @@ import type { Storage, StoreEntry, Write } from "../../ports.js";
 import type { Span } from "../../rpc/messages.js";
 import { unlessDamaged } from "../damage.js";
 import type { Deriver, RecordChange } from "../derived.js";
-import { bucketIn, isSoundRecord, placementIn, positionAt, TOKEN_MAX, tokenIn } from "../storage-keys.js";
+import { bucketIn, hasSortKey, isSoundRecord, placementIn, positionAt, TOKEN_MAX, tokenIn } from "../storage-keys.js";
 import { entriesBetween, entryOf, recordsOfEntry } from "./directory-records.js";
 import { type DirectoryDeps, DirectoryUpkeep } from "./directory-upkeep.js";
 
@@ -57,7 +57,8 @@ export class KeyDirectory implements Deriver {
     this.checking?.delete(bytesToMapKey(entry));
     // The record got its entry when it was first written, or gets it from the build that is under way.
     if (change.isOverwrite) return;
-    if (unlessDamaged(() => storage.latest(entry), undefined) === undefined)
+    // All cells of a row have the same entry.
+    if (unlessDamaged(() => storage.latest(entry, hasSortKey(change.storageKey)), undefined) === undefined)
       batch.push(this.upkeep.add(change.storageKey));
   }
 

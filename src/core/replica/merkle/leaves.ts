@@ -113,8 +113,6 @@ export class Leaves {
   /** How many bits of a token give the leaf. */
   private readonly bits: number;
   private readonly placements: Partition[][] = [];
-  /** The buffer that `change` reuses for the difference between two records. */
-  private readonly delta = newSum();
 
   /** `perPartition` must be a power of two. */
   constructor(
@@ -137,15 +135,25 @@ export class Leaves {
 
   /** A record has changed; undefined means that there is none. */
   change(storageKey: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
-    for (let word = 0; word < SUM_WORDS; word++) this.delta[word] = 0;
-    if (before !== undefined) removeRecord(this.delta, before);
-    if (after !== undefined) addRecord(this.delta, after);
     const placement = placementIn(storageKey);
     const leaf = this.leafOfStorageKey(storageKey);
     const partition = Math.floor(leaf / this.perPartition);
-    addSum(this.leavesOf(placement, partition), this.delta, (leaf % this.perPartition) * SUM_WORDS);
-    addSum(this.root(placement, partition), this.delta);
-    addSum(this.all, this.delta);
+    const leaves = this.leavesOf(placement, partition);
+    const first = (leaf % this.perPartition) * SUM_WORDS;
+    const root = this.root(placement, partition);
+    const { all } = this;
+    // Each write comes here, so the three sums are changed in one pass.
+    for (let word = 0; word < DIGEST_WORDS; word++) {
+      const bits = (before ? wordAt(before, 4 * word) : 0) ^ (after ? wordAt(after, 4 * word) : 0);
+      leaves[first + word] = (leaves[first + word] as number) ^ bits;
+      root[word] = (root[word] as number) ^ bits;
+      all[word] = (all[word] as number) ^ bits;
+    }
+    const added = Number(after !== undefined) - Number(before !== undefined);
+    if (added === 0) return;
+    leaves[first + COUNT] = (leaves[first + COUNT] as number) + added;
+    root[COUNT] = (root[COUNT] as number) + added;
+    all[COUNT] = (all[COUNT] as number) + added;
   }
 
   /** Takes over the stored leaves of a partition, which has none yet. */

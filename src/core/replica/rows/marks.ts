@@ -85,7 +85,9 @@ export class Marks {
   of(storageKey: Uint8Array, view: "latest" | "durable"): StoredMark {
     const markKey = markKeyOf(storageKey);
     try {
-      const record = this.deps.storage[view](markKey);
+      const { storage } = this.deps;
+      // Each write of a cell asks for the mark of its row.
+      const record = view === "latest" ? storage.latest(markKey, true) : storage.durable(markKey);
       return record === undefined ? undefined : ClearMark.decode(stateOfRecord(markKey, record));
     } catch (error) {
       if (!isUnusable(error)) throw error;

@@ -85,6 +85,14 @@ export class ReadAhead {
     else if (waitedMs > 0) this.onLost(waitedMs);
   }
 
+  /** The same for keys that were read together. The wait is put down to those that were not read lately, if there are any. */
+  onGets(keys: readonly Uint8Array[], waitedMs: number): void {
+    let unread = 0;
+    for (const key of keys) if (!this.recent.add(key)) unread++;
+    if (unread > 0) this.gets.add(unread, waitedMs);
+    else if (waitedMs > 0) this.onLost(waitedMs);
+  }
+
   /** Notes that the event loop has scanned from this key on, and how long it waited for the disk. */
   onScan(from: Uint8Array, waitedMs: number): void {
     this.scans.add(1, waitedMs);
