@@ -1,7 +1,7 @@
 /**
  * The headers of requests for data and of their responses, as /openapi.json describes them.
  */
-import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER } from "../util/priority.js";
+import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER, WAITED_HEADER } from "../util/priority.js";
 import { ROUND_TRIP_HEADER, TOOK_HEADER } from "../util/walk-distance.js";
 import type { Json } from "./json-schemas.js";
 
@@ -72,6 +72,11 @@ export const URGENT_PARAMETER = {
   ...headerParameter(URGENT_HEADER, "true: this background request does not wait, because others wait for it."),
   schema: { type: "string", enum: ["true"] },
 };
+
+export const WAITED_PARAMETER = headerParameter(
+  WAITED_HEADER,
+  "The whole milliseconds for which the request has waited in the client. The request queue takes them off its timeout.",
+);
 
 export const ROUND_TRIP_PARAMETER = headerParameter(
   ROUND_TRIP_HEADER,

@@ -10,6 +10,9 @@ export const PRIORITY_HEADER = "Murmur-Priority";
 /** Marks a background request that others wait for. It is no third priority, since earlier releases would refuse one. */
 export const URGENT_HEADER = "Murmur-Urgent";
 
+/** In a request, how long it has waited for a connection. In a response, how long it has yielded as background work. */
+export const WAITED_HEADER = "Murmur-Waited";
+
 /**
  * A background request waits for at most this share of its timeout. It is well below the share after which a write
  * counts as late (core/coordinator/repeated-write.ts).

@@ -21,11 +21,14 @@ export type BeginPiece = (onEnd: () => void) => void;
 /** The queue as one request sees it. */
 export interface Slicing {
   readonly clientRoundTripMs: number;
-  /** The most weight of the next slice of a batch. Default: `SLICE_WEIGHT`. */
-  readonly sliceWeight?: number;
+  /** The most weight of the next slice of a batch. Without it, slices have `SLICE_WEIGHT`, and grow with distance. */
+  readonly sliceWeight?: number | undefined;
   readonly weightOfItem?: ((item: ReadRequest | WriteRequest) => number) | undefined;
   /** Whether the next piece must be small, and go through `add`. Otherwise it runs as that of a normal request. */
   mustYield(): boolean;
-  /** Calls `begin` now or later. If the request is refused instead, it never does. */
-  add(weight: number, begin: BeginPiece): void;
+  /**
+   * Calls `begin` now or later, unless the request is refused. If the time of a batch runs out after its first slice, it
+   * calls `refuseRest` instead.
+   */
+  add(weight: number, begin: BeginPiece, refuseRest?: () => void): void;
 }

@@ -1,13 +1,33 @@
 /**
- * The rule of the request queue (request-queue.ts): how much may be under way, which request is next, and whether that
- * one begins, waits or is refused.
+ * The rule of the request queue (request-queue.ts): which requests join it, how much may be under way, which request is
+ * next, and whether that one begins, waits or is refused.
  */
 
-/** A request of this weight is passed by smaller ones for half of its timeout. */
+import { SLICE_WEIGHT } from "../coordinator/slicing.js";
+
+/** A request of at most this weight is small, and never waits. */
+const SMALL_WEIGHT_MAX = 2;
+/** Middling requests pass the queue while those in the node weigh at most this much together. */
+export const MIDDLING_WEIGHT_MAX = 256;
+/** No request is passed by those that arrive this much later. */
+const PASSED_MS_MAX = 2000;
+/** A request of this weight is passed by smaller ones for half of that time. */
 const HALFWAY_WEIGHT = 1000;
 /** A request must end this long before its deadline, or a tenth of its timeout, so that its client still gets the response. */
 const RESERVE_MS_MAX = 250;
 const RESERVE_SHARE = 0.1;
+
+/** A small request passes the queue, a large one joins it, and a middling one joins it when there are many like it. */
+export type Size = "small" | "middling" | "large";
+
+export function sizeOf(weight: number): Size {
+  if (weight <= SMALL_WEIGHT_MAX) return "small";
+  return isLarge(weight) ? "large" : "middling";
+}
+
+export function isLarge(weight: number): boolean {
+  return weight > SLICE_WEIGHT;
+}
 
 export interface Pace {
   /** A further piece begins while less than this weight is under way. */
@@ -23,44 +43,40 @@ export interface Pace {
 
 /** A small request then meets a few milliseconds of each coordinator's large work. */
 export const BESIDE_SMALL: Pace = { underWayWeight: 48, sliceWeight: 48, weightPerIdleMs: 8 };
-const WITH_FAR_PEERS: Pace = { ...BESIDE_SMALL, weightPerIdleMs: 64 };
 /** The coordinators share their replicas. One with a longer queue than the others must get a larger share of them. */
-const BEHIND: Pace = { ...WITH_FAR_PEERS, underWayWeight: 3 * BESIDE_SMALL.underWayWeight };
+export const BEHIND: Pace = { underWayWeight: 144, sliceWeight: 48, weightPerIdleMs: 64 };
 /** Larger slices cost less. They are still small enough for requests to end one after the other. */
 export const ALONE: Pace = { underWayWeight: 512, sliceWeight: 128, weightPerIdleMs: 64 };
 
 export interface PaceFacts {
   /** Whether this node has lately coordinated small requests. */
   readonly hasSmallRequests: boolean;
-  readonly hasFarPeers: boolean;
   /** Whether the next request has waited for half of its timeout. */
   readonly isBehind: boolean;
   /** Whether a request has lately waited in vain. To hurry would then only harm the small requests. */
   readonly isOverloaded: boolean;
+  /** Whether a batch that has begun is running out of time, so that its work so far would be in vain. */
+  readonly mustHurry: boolean;
 }
 
-export function paceOf({ hasSmallRequests, hasFarPeers, isBehind, isOverloaded }: PaceFacts): Pace {
+export function paceOf({ hasSmallRequests, isBehind, isOverloaded, mustHurry }: PaceFacts): Pace {
   if (!hasSmallRequests) return ALONE;
-  if (isBehind && !isOverloaded) return BEHIND;
-  return hasFarPeers ? WITH_FAR_PEERS : BESIDE_SMALL;
+  return mustHurry || (isBehind && !isOverloaded) ? BEHIND : BESIDE_SMALL;
 }
 
 export interface Ranked {
   readonly arrivedMs: number;
-  readonly timeoutMs: number;
   readonly weight: number;
   readonly isBackground: boolean;
-  /** Whether an earlier attempt of the same call may be waiting at another node, or have ended there. */
-  readonly isRepeated: boolean;
 }
 
 /**
- * The request with the lowest rank is next. So smaller requests pass larger ones, normal requests pass those of the
- * background, and all pass repeated ones. But they do so only for a share of the timeout of the request that they pass.
+ * The request with the lowest rank is next. So smaller requests pass larger ones, and normal requests pass those of the
+ * background, but only for a while. Neither patience nor a lost attempt costs a request its place.
  */
-export function rankOf({ arrivedMs, timeoutMs, weight, isBackground, isRepeated }: Ranked): number {
-  if (isRepeated) return arrivedMs + timeoutMs;
-  return arrivedMs + timeoutMs * (isBackground ? 1 / 2 : weight / (weight + HALFWAY_WEIGHT));
+export function rankOf({ arrivedMs, weight, isBackground }: Ranked): number {
+  const counted = isBackground ? weight + HALFWAY_WEIGHT : weight;
+  return arrivedMs + (PASSED_MS_MAX * counted) / (counted + HALFWAY_WEIGHT);
 }
 
 /** How long after its arrival a request must have ended. */
@@ -81,6 +97,8 @@ export interface QueueFacts {
   readonly isJoining: boolean;
   readonly timeoutMs: number;
   readonly waitedMs: number;
+  /** By how much its rank is behind that of the next request. In an overload it has to wait about as long. */
+  readonly behindMs: number;
   /** How long such requests have lately taken once they had begun; 0 if that is not known. */
   readonly expectedMs: number;
 }
@@ -88,10 +106,14 @@ export interface QueueFacts {
 export type QueueVerdict = "begin" | "wait" | "refuse";
 
 export function verdictOf(facts: QueueFacts): QueueVerdict {
-  const { hasRoom, isContended, isOverloaded, hasClientLeft, isJoining, timeoutMs, waitedMs, expectedMs } = facts;
+  const { hasRoom, isContended, isOverloaded, hasClientLeft, isJoining, timeoutMs, waitedMs } = facts;
+  const { behindMs, expectedMs } = facts;
   const mustWait = !(isJoining && hasRoom);
   // The client may have gone on, and this request could undo what it has written since.
   if (hasClientLeft && mustWait) return "refuse";
+
+  // A retry has little time, and its refusal at the last moment would reach the client too late.
+  if (isOverloaded && waitedMs + behindMs >= usableMs(timeoutMs)) return "refuse";
 
   // In an overload each request begins at its last moment. Without a margin, half of them would end too late.
   const marginMs = isOverloaded && mustWait ? expectedMs : Math.min(expectedMs / 2, waitedMs);

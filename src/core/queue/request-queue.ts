@@ -10,6 +10,8 @@
  * a whole. A piece makes room for the next when its replicas have responded, or when this node has been idle for as
  * long as their work should take. So far replicas, slow disks and hung peers cost little throughput.
  *
+ * A request of middling weight waits only while the node has many of them.
+ *
  * A background request first yields to all normal ones (background-queue.ts), and then waits here whatever its weight.
  */
 
@@ -17,9 +19,22 @@ import { type BeginPiece, SLICE_WEIGHT, type Slicing } from "../coordinator/slic
 import { LATELY_MS } from "../jobs/client-activity.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
 import type { BackgroundRequest } from "./background-queue.js";
-import { ALONE, type Pace, paceOf, type QueueVerdict, rankOf, usableMs, verdictOf } from "./queue-rule.js";
+import {
+  ALONE,
+  MIDDLING_WEIGHT_MAX,
+  type Pace,
+  paceOf,
+  type QueueVerdict,
+  rankOf,
+  sizeOf,
+  usableMs,
+  verdictOf,
+} from "./queue-rule.js";
 
-/** A piece counts as under way for at most this time, since a node that small requests keep busy is never idle. */
+/**
+ * A node that small requests keep busy is never idle, so it also gives up waiting for a piece after this time. It gives
+ * up only one at a time, because its replicas may simply be short of CPU time.
+ */
 export const PIECE_MS_MAX = 250;
 /** After a wait of this length the queue counts as contended for `CONTENDED_FOR_MS`, and as overloaded if it was in vain. */
 const LONG_WAIT_MS = 100;
@@ -30,6 +45,8 @@ export interface Requester {
   /** Set if the client has said that this request may wait. */
   readonly background?: BackgroundRequest | undefined;
   readonly hasLeft?: boolean;
+  /** How much of its timeout the request has used at its client, waiting for a connection. */
+  readonly ageMs?: number;
   /**
    * Overrides the weight. `small` is for a batch in which a protocol has gathered small requests of many clients. `large`
    * is for a request that is one item of a client's batch.
@@ -53,7 +70,6 @@ export interface Work {
   onBegun(nowMs: number): void;
   /** Called when the request has ended, with the time since it began. */
   onEnded(tookMs: number, isSuccess: boolean): void;
-  readonly isRepeated?: boolean;
   /** Waiting reads with the same name begin together, so that they still share one request to their replicas. */
   readonly sharedName?: string | undefined;
   /** The weight of each item, if the request is a batch and begins in slices. */
@@ -74,6 +90,8 @@ interface Piece {
   readonly ticket: Ticket;
   readonly weight: number;
   readonly begin: BeginPiece;
+  /** Fails the rest of a batch that has begun. */
+  readonly refuseRest?: (() => void) | undefined;
   cancelDeadline?: Cancel;
 }
 
@@ -88,18 +106,20 @@ interface PieceUnderWay {
 interface QueueDeps {
   readonly clock: Pick<Clock, "nowMs" | "after" | "idleMs">;
   readonly meter: Pick<Meter, "count" | "gauge">;
-  readonly hasFarPeers: () => boolean;
 }
 
 /** The place of one request in the queue. All its pieces go through `add`, and `end` must follow its outcome. */
 export class Ticket implements Slicing {
+  /** When the timeout of the request began to run. */
   readonly arrivedMs: number;
-  private readonly rank: number;
+  readonly rank: number;
   readonly weightOfItem: Slicing["weightOfItem"];
   /** When the first piece began. */
   begunMs: number | undefined;
   /** How much of its timeout the request had used by then. */
   usedMs = 0;
+  /** Set when a batch has used half of the time that it had at its beginning. It then passes all other requests. */
+  mustHurry = false;
   /** Makes room, if the request is under way as one piece. */
   private endWhole: (() => void) | undefined;
 
@@ -109,19 +129,18 @@ export class Ticket implements Slicing {
     readonly request: QueuedRequest,
     private readonly number: number,
   ) {
-    const { work, timeoutMs, requester } = request;
-    this.arrivedMs = clock.nowMs();
+    const { work, requester } = request;
+    this.arrivedMs = clock.nowMs() - (requester?.ageMs ?? 0);
     this.rank = rankOf({
       arrivedMs: this.arrivedMs,
-      timeoutMs,
       weight: work.weight(),
       isBackground: requester?.background?.mayWait === true,
-      isRepeated: work.isRepeated === true,
     });
     this.weightOfItem = work.weightOfItem;
   }
 
   precedes(other: Ticket): boolean {
+    if (this.mustHurry !== other.mustHurry) return this.mustHurry;
     return this.rank === other.rank ? this.number < other.number : this.rank < other.rank;
   }
 
@@ -129,33 +148,29 @@ export class Ticket implements Slicing {
     return this.request.yielding?.clientRoundTripMs ?? 0;
   }
 
-  get sliceWeight(): number {
+  get sliceWeight(): number | undefined {
     const { yielding, requester } = this.request;
-    if (yielding?.mustYield()) return SLICE_WEIGHT;
+    if (yielding?.mustYield()) return undefined;
     return (requester?.isPipeline ? ALONE : this.queue.pace).sliceWeight;
   }
 
-  /** A batch that has begun must end in time. So the rest of it begins at once when half of its time is over. */
   mustYield(): boolean {
-    const { yielding, timeoutMs } = this.request;
-    if (yielding?.mustYield()) return true;
-    if (this.weightOfItem === undefined) return false;
-    return this.begunMs === undefined || this.clock.nowMs() - this.begunMs < (timeoutMs - this.usedMs) / 2;
+    return this.weightOfItem !== undefined || this.request.yielding?.mustYield() === true;
   }
 
-  add(weight: number, begin: BeginPiece): void {
+  add(weight: number, begin: BeginPiece, refuseRest?: () => void): void {
     const { yielding, requester } = this.request;
-    if (!yielding?.mustYield()) return this.enqueue(weight, begin);
+    if (!yielding?.mustYield()) return this.enqueue(weight, begin, refuseRest);
     yielding.add(weight, (onEnd) => {
       // A request that has yielded for as long as it may goes on as a normal one.
-      if (!requester?.background?.mayWait) return this.enqueue(weight, begin);
+      if (!requester?.background?.mayWait) return this.enqueue(weight, begin, refuseRest);
       this.markBegun(this.clock.nowMs() - this.arrivedMs);
       begin(onEnd);
     });
   }
 
-  private enqueue(weight: number, begin: BeginPiece): void {
-    if (this.weightOfItem !== undefined) return this.queue.add({ ticket: this, weight, begin });
+  private enqueue(weight: number, begin: BeginPiece, refuseRest: Piece["refuseRest"]): void {
+    if (this.weightOfItem !== undefined) return this.queue.add({ ticket: this, weight, begin, refuseRest });
     if (this.begunMs !== undefined) return begin(() => {});
     const beginWhole: BeginPiece = (onEnd) => {
       this.endWhole = onEnd;
@@ -186,30 +201,51 @@ export class RequestQueue {
   private readonly underWay = new Set<PieceUnderWay>();
   private underWayWeight = 0;
   private tickets = 0;
+  private gaveUpMs = Number.NEGATIVE_INFINITY;
   private contendedUntilMs = Number.NEGATIVE_INFINITY;
   private overloadedUntilMs = Number.NEGATIVE_INFINITY;
   private timer: { readonly delayMs: number; readonly cancel: Cancel } | undefined;
   private isClosed = false;
-  private hasNewSmallRequest = false;
-  private smallRequestsUntilMs = Number.NEGATIVE_INFINITY;
+  /** Until when the pace is careful, because small requests have passed, or middling ones. */
+  private readonly carefulUntilMs = { small: Number.NEGATIVE_INFINITY, middling: Number.NEGATIVE_INFINITY };
+  /** The weight of the middling requests in the node, whether they have passed the queue or joined it. */
+  private middlingWeight = 0;
 
   constructor(private readonly deps: QueueDeps) {}
 
-  /** Notes a normal request that has passed the queue. Only `pace` reads the clock, because that runs far less often. */
-  onSmallRequest(): void {
-    this.hasNewSmallRequest = true;
+  /** Whether a request of this weight joins the queue. A normal request that passes makes the pace careful. */
+  takes(weight: number, isNormal: boolean): boolean {
+    const size = sizeOf(weight);
+    if (size === "large") return true;
+    if (size === "middling" && this.middlingWeight + weight > MIDDLING_WEIGHT_MAX) {
+      // Those that have passed are part of the same crowd, and need no protection from it.
+      this.carefulUntilMs.middling = Number.NEGATIVE_INFINITY;
+      return true;
+    }
+    if (isNormal) this.carefulUntilMs[size] = this.deps.clock.nowMs() + LATELY_MS;
+    return false;
+  }
+
+  /** Counts a middling request until the returned callback gets its outcome. */
+  counting<Outcome>(weight: number, done: (outcome: Outcome) => void): (outcome: Outcome) => void {
+    if (sizeOf(weight) !== "middling") return done;
+    // Whole numbers add up to 0 again.
+    const counted = Math.ceil(weight);
+    this.middlingWeight += counted;
+    return (outcome) => {
+      this.middlingWeight -= counted;
+      done(outcome);
+    };
   }
 
   get pace(): Pace {
     const nowMs = this.deps.clock.nowMs();
-    if (this.hasNewSmallRequest) this.smallRequestsUntilMs = nowMs + LATELY_MS;
-    this.hasNewSmallRequest = false;
     const next = this.waiting[0]?.ticket;
     return paceOf({
-      hasSmallRequests: nowMs < this.smallRequestsUntilMs,
-      hasFarPeers: this.deps.hasFarPeers(),
+      hasSmallRequests: nowMs < Math.max(this.carefulUntilMs.small, this.carefulUntilMs.middling),
       isBehind: next !== undefined && nowMs - next.arrivedMs > next.request.timeoutMs / 2,
       isOverloaded: nowMs < this.overloadedUntilMs,
+      mustHurry: next?.mustHurry === true,
     });
   }
 
@@ -229,11 +265,15 @@ export class RequestQueue {
     const verdict = this.verdictOn(piece, isNext && this.hasRoom(), waitedMs, true);
     if (verdict !== "wait") return this.obey(verdict, piece, waitedMs);
 
-    // A slice of a batch that has begun is never refused. It waits until the batch has to hurry.
-    const untilMs = ticket.begunMs === undefined ? usableMs(timeoutMs) : (timeoutMs + ticket.usedMs) / 2;
+    // The rest of a late batch never begins at once. On nodes that are short of CPU time it would still end too late, and
+    // so would all small requests behind it.
+    const mayHurry = ticket.begunMs !== undefined && !ticket.mustHurry;
+    const untilMs = mayHurry ? (timeoutMs + ticket.usedMs) / 2 : usableMs(timeoutMs);
     piece.cancelDeadline = this.deps.clock.after(Math.max(0, untilMs - waitedMs), () => {
       this.remove(piece);
-      this.obey(ticket.begunMs === undefined ? "refuse" : "begin", piece, this.waitedMsOf(piece));
+      if (!mayHurry) return this.obey("refuse", piece, this.waitedMsOf(piece));
+      ticket.mustHurry = true;
+      this.add(piece);
     });
     this.waiting.splice(this.waiting.findLastIndex((other) => other.ticket.precedes(ticket)) + 1, 0, piece);
     this.deps.meter.gauge("murmur_requests_queued", this.waiting.length);
@@ -277,6 +317,7 @@ export class RequestQueue {
       isJoining,
       timeoutMs,
       waitedMs,
+      behindMs: Math.max(0, ticket.rank - (this.waiting[0]?.ticket ?? ticket).rank),
       expectedMs: work.expectedMs(nowMs),
     });
   }
@@ -292,7 +333,7 @@ export class RequestQueue {
     if (ticket.begunMs === undefined) this.countWait(ticket);
     if (verdict === "refuse") {
       if (waitedMs >= LONG_WAIT_MS && !ticket.request.requester?.hasLeft) this.onWaitedInVain();
-      return this.refuse(ticket.request);
+      return ticket.begunMs === undefined ? this.refuse(ticket.request) : piece.refuseRest?.();
     }
 
     const sharers = work.sharedName === undefined ? [] : this.takeNamed(work.sharedName);
@@ -333,19 +374,32 @@ export class RequestQueue {
     if (this.underWayWeight === 0 || this.isClosed) return true;
     const { pace } = this;
     for (const held of this.underWay) if (this.msUntilStale(held, pace) <= 0) this.release(held);
+    if (this.underWayWeight >= pace.underWayWeight && this.msUntilGivingUp() <= 0) this.giveUpSlice(pace);
     return this.underWayWeight < pace.underWayWeight;
   }
 
-  /** The least time after which a piece no longer counts as under way, unless it ends. */
-  private msUntilStale({ weight, begunMs, idleMs }: PieceUnderWay, { weightPerIdleMs }: Pace): number {
-    const leftIdleMs = idleMs + Math.max(weight, SLICE_WEIGHT) / weightPerIdleMs - this.idleMs();
-    return Math.min(leftIdleMs, begunMs + PIECE_MS_MAX - this.deps.clock.nowMs());
+  /** Makes the room of one slice, from the oldest pieces. */
+  private giveUpSlice({ sliceWeight }: Pace): void {
+    const leftWeight = this.underWayWeight - sliceWeight;
+    this.gaveUpMs = this.deps.clock.nowMs();
+    for (const held of this.underWay) if (this.underWayWeight > leftWeight) this.release(held);
+  }
+
+  private msUntilGivingUp(): number {
+    const [oldest] = this.underWay;
+    return Math.max(oldest?.begunMs ?? 0, this.gaveUpMs) + PIECE_MS_MAX - this.deps.clock.nowMs();
+  }
+
+  /** How much longer this node must be idle until a piece no longer counts as under way. */
+  private msUntilStale({ weight, idleMs }: PieceUnderWay, { weightPerIdleMs }: Pace): number {
+    return idleMs + Math.max(weight, SLICE_WEIGHT) / weightPerIdleMs - this.idleMs();
   }
 
   private msUntilRoom(): number {
     if (this.hasRoom()) return 0;
     const { pace } = this;
-    return Math.max(1, Math.min(...Array.from(this.underWay, (held) => this.msUntilStale(held, pace))));
+    const untilStaleMs = Array.from(this.underWay, (held) => this.msUntilStale(held, pace));
+    return Math.max(1, Math.min(this.msUntilGivingUp(), ...untilStaleMs));
   }
 
   private idleMs(): number {
@@ -359,7 +413,8 @@ export class RequestQueue {
 
   private countWait({ request, arrivedMs }: Ticket): void {
     const { requester } = request;
-    const waitedMs = this.deps.clock.nowMs() - arrivedMs - (requester?.background?.waitedMs ?? 0);
+    const waitedMs =
+      this.deps.clock.nowMs() - arrivedMs - (requester?.ageMs ?? 0) - (requester?.background?.waitedMs ?? 0);
     if (waitedMs < 1) return;
     this.deps.meter.count("murmur_queue_wait_seconds_total", undefined, waitedMs / 1000);
     requester?.onWaited(waitedMs);

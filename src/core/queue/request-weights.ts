@@ -9,9 +9,10 @@ import { bytesToMapKey } from "../../util/bytes.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batching/batch.js";
 import { keyNameOf } from "../coordinator/diagnostics/hot-keys.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/requests.js";
-import { BYTES_PER_WEIGHT, SLICE_WEIGHT, weightOf } from "../coordinator/slicing.js";
+import { BYTES_PER_WEIGHT, weightOf } from "../coordinator/slicing.js";
 import type { View } from "../crdt/lattice.js";
 import { bytesOfOp } from "../rpc/codec-fields.js";
+import { isLarge } from "./queue-rule.js";
 import type { Work } from "./request-queue.js";
 import { SizeSampler } from "./size-sampler.js";
 
@@ -27,10 +28,6 @@ const OUTLIER_FACTOR = 3;
 const SLOW_FAILURE_MS = 250;
 
 type Address = Pick<ReadRequest, "bucket" | "key" | "sort">;
-
-export function isLarge(weight: number): boolean {
-  return weight > SLICE_WEIGHT;
-}
 
 export class RequestWeights {
   /** The weights of reads and of changes, for the keys at which these were large. */
@@ -93,7 +90,7 @@ export class RequestWeights {
   }
 
   /** Describes a request to the queue. Requests with one `name` take about the same time. */
-  workOf(name: string, weight: () => number, more?: Pick<Work, "isRepeated" | "sharedName" | "weightOfItem">): Work {
+  workOf(name: string, weight: () => number, more?: Pick<Work, "sharedName" | "weightOfItem">): Work {
     const { durationsMs, firstBegunMs } = this;
     const expectedMs = (nowMs: number) => durationsMs.get(name) ?? nowMs - (firstBegunMs.get(name) ?? nowMs);
     const onBegun = (nowMs: number) => {
@@ -111,9 +108,16 @@ export class RequestWeights {
   }
 }
 
-/** The name of the requests of one operation in one bucket whose `size` is the same within a factor of two. */
-export function kindName(operation: string, bucket: string, size: number): string {
-  return `${operation}/${bucket}/${Math.clz32(size)}`;
+/**
+ * The name of the requests of one operation, bucket and level whose `size` is the same within a factor of two. The level
+ * counts because a request at ALL may wait for a slow replica that one at QUORUM does without.
+ */
+export function kindName(
+  operation: string,
+  request: Pick<ReadRequest, "bucket" | "level"> | undefined,
+  size: number,
+): string {
+  return `${operation}/${request?.bucket}/${request?.level}/${Math.clz32(size)}`;
 }
 
 /** The weight that the values of a page add to that of its items. */

@@ -4,7 +4,7 @@
  */
 
 import { ZodType } from "zod";
-import { PRIORITY_PARAMETER, RESPONSE_HEADERS, URGENT_PARAMETER } from "../../api/headers.js";
+import { PRIORITY_PARAMETER, RESPONSE_HEADERS, URGENT_PARAMETER, WAITED_PARAMETER } from "../../api/headers.js";
 import { type Json, NAME_SCHEMA } from "../../api/json-schemas.js";
 import { PARAMETERS } from "../../api/parameters.js";
 import { PROBLEM_TYPE, PROBLEMS, type ProblemCode } from "../../api/problem.js";
@@ -112,7 +112,7 @@ function dataOperation(route: DataRoute<unknown>, limits: Limits): Json {
   const responses = Object.entries(route.responses).map(([status, response]) => [status, responseOf(response)]);
   return {
     summary,
-    parameters: [...parameters, ...headers, PRIORITY_PARAMETER, URGENT_PARAMETER],
+    parameters: [...parameters, ...headers, PRIORITY_PARAMETER, URGENT_PARAMETER, WAITED_PARAMETER],
     ...(body && { requestBody: { required: true, description: body.description, content: contentOf(body.types) } }),
     responses: { ...Object.fromEntries(responses), ...problems(route.problems) },
   };

@@ -7,8 +7,8 @@
  */
 
 import type { ReadRequest, WriteRequest } from "../../core/coordinator/requests.js";
+import { isLarge } from "../../core/queue/queue-rule.js";
 import type { Requester } from "../../core/queue/request-queue.js";
-import { isLarge } from "../../core/queue/request-weights.js";
 import type { Edge } from "../edge/edge.js";
 import type { Target } from "./keyspace.js";
 

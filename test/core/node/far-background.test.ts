@@ -167,3 +167,20 @@ test("a spell of slow pings makes a peer far only if it is in another datacenter
   for (const ms of [1, ...Array(60).fill(80)]) roundTrips.record("n2", ms);
   assert.deepEqual([roundTrips.leastMs("n2", true), roundTrips.leastMs("n2", false)], [1, 80]);
 });
+
+test("beside small requests, a normal batch reaches far replicas in slices, which do not wait for each other", () => {
+  const roundTripMs = 80;
+  const scene = new Scene(roundTripMs);
+  scene.setTraffic(true);
+  const { cluster } = scene;
+  const startedMs = cluster.clock.nowMs();
+  let outcome: BatchOutcome | undefined;
+  cluster.member("n1").batch({ reads: KEYS.map((key) => ({ ...HOW, key })), writes: [] }, (ended) => {
+    outcome = ended;
+  });
+  cluster.run(roundTripMs / 2);
+  assert.equal(cluster.meter("n1").value("murmur_requests_queued"), 1);
+  cluster.runUntil(() => outcome !== undefined);
+  assert.ok(outcome?.reads.every(({ ok }) => ok));
+  assert.ok(cluster.clock.nowMs() - startedMs < 3 * roundTripMs);
+});

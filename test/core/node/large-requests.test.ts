@@ -259,3 +259,136 @@ test("a put that has waited, and cannot read a majority, is not acknowledged bel
   const value = String(Buffer.from(read.view.contents[0]?.value ?? [])).trim();
   assert.ok(!outcome.ok || value === "second", `the put was acknowledged, and the value is "${value}"`);
 });
+
+/** Keeps batches in flight at n1, so that its queue never empties. Returns the number of those that have ended. */
+function keepLoading(cluster: SimCluster, inFlight: number, items: number): () => number {
+  let ended = 0;
+  const send = () =>
+    cluster.member("n1").batch({ reads: [], writes: putsOf(`load ${ended} `, items, { timeoutMs: 5000 }) }, () => {
+      ended++;
+      cluster.member("n1").read({ ...HOW, key: utf8("small") }, () => {});
+      send();
+    });
+  for (let index = 0; index < inFlight; index++) send();
+  cluster.run(300);
+  return () => ended;
+}
+
+/** How many batches of a load end while a request is under way. The request must succeed. */
+function batchesDuring(ask: (cluster: SimCluster) => boolean): number {
+  const cluster = started();
+  assert.ok(cluster.write("n1", putOf("photo", "", 1_000_000)).ok);
+  assert.ok(cluster.read("n1", { ...HOW, key: utf8("photo") }).ok);
+  const ended = keepLoading(cluster, 12, 30);
+  const before = ended();
+  assert.ok(ask(cluster));
+  return ended() - before;
+}
+
+test("beside a loader, no more batches pass a large get because its timeout is long", () => {
+  const [hasty, usual, patient] = [1500, 2000, 30_000].map((timeoutMs) =>
+    batchesDuring((cluster) => cluster.read("n1", { ...HOW, key: utf8("photo"), timeoutMs }).ok),
+  );
+  assert.ok((usual as number) > 0);
+  assert.deepEqual([hasty, patient], [usual, usual]);
+});
+
+test("beside a loader, the retry of a batch waits no longer than a first attempt", () => {
+  const [first, retry] = [undefined, 1].map((repeatedMs) =>
+    batchesDuring((cluster) => {
+      const writes = putsOf("retried", 30, { timeoutMs: 8000, attempt: { ...attemptOf(cluster), repeatedMs } });
+      return cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok);
+    }),
+  ) as [number, number];
+  // A retry reads before it writes, which may take as long as a few batches.
+  assert.ok(first > 0 && retry <= first + 4, `${retry} batches during a retry, and ${first} during a first attempt`);
+});
+
+for (const [name, writesOf] of Object.entries({
+  batches: (more: Partial<WriteRequest>) => putsOf("order", 20, more),
+  puts: (more: Partial<WriteRequest>) => [putOf("order", "", LARGE_BYTES, more)],
+})) {
+  test(`slow ${name} at ALL get none at QUORUM refused`, () => {
+    const cluster = started();
+    const send = (more: Partial<WriteRequest>) => {
+      const writes = writesOf({ bucket: "orders", ...more });
+      const [first, second] = writes as [WriteRequest, WriteRequest?];
+      const outcomes = second ? cluster.batch("n1", { reads: [], writes }).writes : [cluster.write("n1", first)];
+      return outcomes.every(({ ok }) => ok);
+    };
+    cluster.network.pause("n3");
+    cluster.clock.after(900, () => cluster.network.resume("n3"));
+    assert.ok(send({ level: "ALL", timeoutMs: 15_000 }));
+
+    block(cluster, 150);
+    assert.ok(send({ timeoutMs: 1000 }));
+  });
+}
+
+test("middling requests pass the queue until many are in the node, and then only small and conditional ones do", () => {
+  const cluster = started();
+  const node = cluster.member("n1");
+  const outcomes: boolean[] = [];
+  let joins = 0;
+  const requester = { joinQueue: () => ++joins > 0, onWaited() {} };
+  const batch = (writes: WriteRequest[]) =>
+    node.batch({ reads: [], writes }, (outcome) => outcomes.push(outcome.writes.every(({ ok }) => ok)), requester);
+  const put = (write: WriteRequest) => node.write(write, ({ ok }) => outcomes.push(ok), requester);
+  const waits = (send: () => void) => {
+    const before = joins;
+    send();
+    cluster.run(2);
+    return joins > before;
+  };
+  const middlingBytes = 10 * BYTES_PER_WEIGHT;
+  const lock = { bucket: "locks", condition: { kind: "absent" } } as const;
+
+  for (const round of ["first", "second"]) {
+    outcomes.length = 0;
+    block(cluster, 100);
+    assert.ok(!waits(() => batch(putsOf("alone", 16))), round);
+    for (let index = 0; index < 30; index++) batch(putsOf(`crowd ${index} `, 16));
+    const joined = {
+      batch: waits(() => batch(putsOf("few", 4))),
+      put: waits(() => put(putOf("image", "", middlingBytes))),
+      small: waits(() => put(putOf("small", "v"))),
+      lock: waits(() => put(putOf(round, "", middlingBytes, lock))),
+      locks: waits(() => batch(putsOf(round, 4, lock))),
+    };
+    assert.deepEqual(joined, { batch: true, put: true, small: false, lock: false, locks: false }, round);
+    cluster.runUntil(() => outcomes.length === 36);
+    assert.ok(!outcomes.includes(false));
+  }
+});
+
+test("the time that a request has waited at its client counts toward its timeout", () => {
+  const cluster = started();
+  const ends = [0, 1900].map((ageMs) => {
+    const outcomes: WriteOutcome[] = [];
+    const requester = { ageMs, onWaited() {} };
+    cluster.member("n1").write(putOf(`${ageMs}`, "v", LARGE_BYTES), (outcome) => outcomes.push(outcome), requester);
+    cluster.runUntil(() => outcomes.length === 1);
+    const [outcome] = outcomes as [WriteOutcome];
+    return [outcome.ok || `${outcome.failure.kind} ${outcome.failure.mayHaveApplied}`, valueAt(cluster, `${ageMs}`)];
+  });
+  assert.deepEqual(ends, [
+    [true, "v"],
+    ["overloaded false", undefined],
+  ]);
+});
+
+test("the rest of a batch that runs out of time is refused, and exactly its other items are written", () => {
+  const cluster = started();
+  const writes = putsOf("late", 1000, { timeoutMs: 200 });
+  const reads = [{ ...HOW, key: utf8("small"), timeoutMs: 200 }];
+  const outcome = cluster.batch("n1", { reads, writes });
+  cluster.run(1000);
+  const ends = outcome.writes.map((each, index) => {
+    const end = each.ok ? "ok" : `${each.failure.kind} ${each.failure.mayHaveApplied}`;
+    return index % 37 === 0 || index === 999 ? `${end} ${valueAt(cluster, `late${index}`)}` : undefined;
+  });
+  assert.ok(outcome.reads[0]?.ok);
+  // The last slices that have begun may end after the deadline.
+  const certain = ends.filter((end) => end !== undefined && end !== "timeout true v");
+  assert.deepEqual(new Set(certain), new Set(["ok v", "overloaded false undefined"]));
+});

@@ -1,7 +1,16 @@
 /** The request queue and its rule by themselves, on virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ALONE, BESIDE_SMALL, paceOf, type QueueFacts, rankOf, verdictOf } from "../../../src/core/queue/queue-rule.js";
+import {
+  ALONE,
+  BEHIND,
+  BESIDE_SMALL,
+  MIDDLING_WEIGHT_MAX,
+  paceOf,
+  type QueueFacts,
+  rankOf,
+  verdictOf,
+} from "../../../src/core/queue/queue-rule.js";
 import { PIECE_MS_MAX, RequestQueue, type Work } from "../../../src/core/queue/request-queue.js";
 import { RequestWeights } from "../../../src/core/queue/request-weights.js";
 import { SimClock } from "../../../src/sim/clock.js";
@@ -15,6 +24,7 @@ const USUAL: QueueFacts = {
   isJoining: false,
   timeoutMs: 2000,
   waitedMs: 0,
+  behindMs: 0,
   expectedMs: 400,
 };
 const OVERLOADED = { isContended: true, isOverloaded: true };
@@ -29,6 +39,16 @@ for (const [verdict, when, facts] of [
   ["refuse", "it cannot end, even before there is room", { isContended: true, waitedMs: 1500, hasRoom: false }],
   ["refuse", "it is a retry with too little time, and others wait", { isContended: true, timeoutMs: 300 }],
   ["begin", "it seems too slow for its timeout, but takes nobody's time", { timeoutMs: 300 }],
+  [
+    "refuse",
+    "it is a retry in an overload, far behind others",
+    { ...OVERLOADED, timeoutMs: 900, expectedMs: 10, behindMs: 850, hasRoom: false },
+  ],
+  [
+    "wait",
+    "it is far behind others, but none has waited in vain",
+    { timeoutMs: 900, expectedMs: 10, behindMs: 850, hasRoom: false },
+  ],
   ["refuse", "its response would come too late", { waitedMs: 1800, expectedMs: 0 }],
   ["begin", "most of a long timeout is over", { isContended: true, timeoutMs: 20_000, waitedMs: 19_000 }],
   ["refuse", "its client has left while it waited", { hasClientLeft: true }],
@@ -42,15 +62,14 @@ for (const [verdict, when, facts] of [
   test(`the verdict is "${verdict}" if ${when}`, () => assert.equal(verdictOf({ ...USUAL, ...facts }), verdict));
 }
 
-test("smaller requests pass larger ones, and background work and retries come last, but nothing starves", () => {
-  const batch = { arrivedMs: 0, timeoutMs: 2000, weight: 500, isBackground: false, isRepeated: false };
+test("smaller requests pass larger ones, and background work comes last, but nothing starves", () => {
+  const batch = { arrivedMs: 0, weight: 500, isBackground: false };
   const inOrder = [
     { ...batch, weight: 20, arrivedMs: 300 },
     batch,
     { ...batch, arrivedMs: 1 },
     { ...batch, weight: 1, isBackground: true },
     { ...batch, weight: 20, arrivedMs: 1500 },
-    { ...batch, isRepeated: true },
   ].map(rankOf);
   assert.deepEqual(
     inOrder,
@@ -58,37 +77,42 @@ test("smaller requests pass larger ones, and background work and retries come la
   );
 });
 
-test("the pace is careful only beside small requests, and less so if a link or the queue is long", () => {
-  const usual = { hasSmallRequests: true, hasFarPeers: false, isBehind: false, isOverloaded: false };
+test("the pace is careful only beside small requests, and less so if the queue or a batch is late", () => {
+  const usual = { hasSmallRequests: true, isBehind: false, isOverloaded: false, mustHurry: false };
   assert.equal(paceOf(usual), BESIDE_SMALL);
   assert.equal(paceOf({ ...usual, hasSmallRequests: false }), ALONE);
-  const far = paceOf({ ...usual, hasFarPeers: true });
-  assert.equal(far.underWayWeight, BESIDE_SMALL.underWayWeight);
-  assert.ok(far.weightPerIdleMs > BESIDE_SMALL.weightPerIdleMs);
   assert.ok(paceOf({ ...usual, isBehind: true }).underWayWeight > BESIDE_SMALL.underWayWeight);
   assert.equal(paceOf({ ...usual, isBehind: true, isOverloaded: true }), BESIDE_SMALL);
+  assert.equal(paceOf({ ...usual, mustHurry: true, isOverloaded: true }), BEHIND);
 });
 
 /** A node with small requests that is never idle, unless a test says so. */
 class Scene {
   readonly clock = Object.assign(new SimClock(), { idleMs: () => (this.isIdle ? this.clock.nowMs() : 0) });
   readonly meter = new SimMeter();
-  readonly queue = new RequestQueue({ clock: this.clock, meter: this.meter, hasFarPeers: () => false });
+  readonly queue = new RequestQueue({ clock: this.clock, meter: this.meter });
   readonly weights = new RequestWeights(() => 0);
   readonly events: string[] = [];
   isIdle = false;
 
   add(
     name: string,
-    { weight = BESIDE_SMALL.underWayWeight, takesMs = 100, slices = 1, requester = {}, more = {} } = {},
+    {
+      weight = BESIDE_SMALL.underWayWeight,
+      takesMs = 100,
+      slices = 1,
+      timeoutMs = 2000,
+      requester = {},
+      more = {},
+    } = {},
   ): void {
     const note = (what: string) => this.events.push(`${name} ${what} ${Math.round(this.clock.nowMs())}`);
     const sliced: Partial<Work> = slices > 1 ? { weightOfItem: () => 1 } : {};
     const work = this.weights.workOf("kind", () => weight * slices, { ...sliced, ...more });
     const refuse = () => note("refused");
     const asker = Object.assign(requester, { onWaited() {}, ...requester });
-    this.queue.onSmallRequest();
-    const ticket = this.queue.ticketFor({ work, timeoutMs: 2000, requester: asker, yielding: undefined, refuse });
+    this.queue.takes(1, true);
+    const ticket = this.queue.ticketFor({ work, timeoutMs, requester: asker, yielding: undefined, refuse });
     const addSlice = (left: number) =>
       ticket?.add(weight, (onEnd) => {
         note("begins");
@@ -155,6 +179,32 @@ test("work that waits for far or hung replicas holds up nothing while the node i
   }
 });
 
+test("replicas that are short of CPU time get one slice at a time, even of a batch that is late", () => {
+  const scene = new Scene();
+  scene.add("a", { slices: 20, takesMs: 1900 });
+  // From half of the timeout on, the batch has the room of three slices.
+  assert.deepEqual(
+    scene.run().map((event) => Number(event.split(" ")[2])),
+    [0, 250, 500, 750, 1000, 1000, 1000, 1250, 1500, 1750],
+  );
+});
+
+test("a batch that is late passes the smaller requests that have kept it waiting", () => {
+  const scene = new Scene();
+  scene.add("batch", { slices: 20, takesMs: 20, timeoutMs: 600 });
+  for (let index = 0; index < 100; index++) scene.add("small", { takesMs: 20 });
+  assert.equal(scene.run().filter((event) => event.startsWith("batch begins")).length, 20);
+});
+
+test("middling requests that pass make the pace careful, unless others like them have to join", () => {
+  const { queue } = new Scene();
+  assert.deepEqual([queue.takes(10, true), queue.pace], [false, BESIDE_SMALL]);
+  const ends = Array.from({ length: MIDDLING_WEIGHT_MAX / 16 }, () => queue.counting<void>(16, () => {}));
+  assert.deepEqual([queue.takes(10, true), queue.pace], [true, ALONE]);
+  ends[0]?.();
+  assert.equal(queue.takes(10, true), false);
+});
+
 test("waiting reads of one key begin together", () => {
   const scene = new Scene();
   scene.add("first");
@@ -198,7 +248,7 @@ test("a queue that is behind hurries, until a request has waited in vain", () =>
 
 test("beside small requests, a pipeline keeps its large slices", () => {
   const { queue, weights } = new Scene();
-  queue.onSmallRequest();
+  queue.takes(1, true);
   const sliceWeights = [false, true].map((isPipeline) => {
     const work = weights.workOf("kind", () => 256, { weightOfItem: () => 1 });
     const requester = { isPipeline, onWaited() {} };

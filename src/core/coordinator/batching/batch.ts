@@ -31,6 +31,9 @@ import { BYTES_PER_WEIGHT, SLICE_WEIGHT, type Slicing, weightOf } from "../slici
 import { write } from "../write.js";
 import { GroupingClock, MessageBatcher } from "./message-batching.js";
 
+const NOT_BEGUN_DETAIL =
+  "the node is busy, and the time of the batch ran out before this item began: send smaller batches, or allow more time";
+
 /** One write for one or more items of the batch. Several items are increments, and the write is their sum. */
 export interface BatchWrite {
   readonly request: WriteRequest;
@@ -191,23 +194,35 @@ class BatchRun {
       return this.startItems(first, Math.min(first + this.deps.limits.batchTurnItemsMax, this.count), () => {});
     }
     const item = this.request.reads[first] ?? (this.uniqueWrites[first - this.reads.length] as BatchWrite).request;
-    const factor = sliceFactor(this.deps, storageKeyOf(this.deps, item), item.level);
+    const given = this.slicing.sliceWeight;
+    const sliceWeight = given ?? SLICE_WEIGHT;
+    const factor = given === undefined ? sliceFactor(this.deps, storageKeyOf(this.deps, item), item.level) : 1;
     let end = first;
     let weight = 0;
     let bytes = 0;
-    const { sliceWeight = SLICE_WEIGHT } = this.slicing;
     // The bytes of a slice do not grow with distance, because a far link may be narrow.
     for (; end < this.count && weight < factor * sliceWeight && bytes < sliceWeight * BYTES_PER_WEIGHT; end++) {
       weight += this.weightAt(end);
       const op = this.uniqueWrites[end - this.reads.length]?.request.op;
       if (op?.kind === "put") bytes += op.value.length;
     }
-    this.slicing.add(Math.max(weight / factor, weightOf(bytes)), (onEnd) => {
+    const begin = (onEnd: () => void) => {
       let running = end - first;
       this.startItems(first, end, () => {
         if (--running === 0) onEnd();
       });
-    });
+    };
+    this.slicing.add(Math.max(weight / factor, weightOf(bytes)), begin, () => this.refuseFrom(first));
+  }
+
+  /** Fails the items that have not begun, because the time of the batch is over. */
+  private refuseFrom(first: number): void {
+    const refused = ({ level }: ReadRequest | WriteRequest) =>
+      ({ ok: false, failure: failureBeforeSending("overloaded", level, NOT_BEGUN_DETAIL) }) as const;
+    for (const [index, read] of this.request.reads.entries()) if (index >= first) this.onRead(index, refused(read));
+    for (const { request, items } of this.uniqueWrites.slice(Math.max(0, first - this.reads.length))) {
+      this.onWritten(items, refused(request));
+    }
   }
 
   private weightAt(index: number): number {

@@ -4,7 +4,7 @@
  */
 
 import type { ReadOutcome } from "../../../core/coordinator/requests.js";
-import { isLarge } from "../../../core/queue/request-weights.js";
+import { isLarge } from "../../../core/queue/queue-rule.js";
 import { isObject } from "../../../util/json-value.js";
 import { DynamoError, excerpt, invalid } from "../errors.js";
 import { GET_MEMBERS } from "../expressions/parameters.js";

@@ -1,19 +1,23 @@
 /**
- * The header `Murmur-Priority` of a request with those that qualify it, and `Murmur-Waited` of its response.
+ * The header `Murmur-Priority` of a request with those that qualify it, and `Murmur-Waited` in both directions.
  */
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest, type Problem, quoted } from "../../../api/problem.js";
 import { BackgroundRequest } from "../../../core/queue/background-queue.js";
-import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER } from "../../../util/priority.js";
+import { PRIORITIES, PRIORITY_HEADER, URGENT_HEADER, WAITED_HEADER } from "../../../util/priority.js";
 import { ROUND_TRIP_HEADER } from "../../../util/walk-distance.js";
 import type { Edge } from "../../edge/edge.js";
 
 const US_PER_MS = 1000;
+const WHOLE_MS = /^\d{1,10}$/;
 
 export function priorityRefusal(headers: IncomingHttpHeaders): Problem | undefined {
-  const given = headers["murmur-priority"];
+  const { "murmur-priority": given, "murmur-waited": waited } = headers;
+  if (waited !== undefined && !WHOLE_MS.test(String(waited))) {
+    return badRequest(`${WAITED_HEADER} takes whole milliseconds, such as 80, not ${quoted(String(waited))}`);
+  }
   if (given === "background") return backgroundRefusal(headers);
   if (given === undefined || PRIORITIES.some((priority) => priority === given)) return undefined;
   return badRequest(`${PRIORITY_HEADER} takes ${PRIORITIES.join(" or ")}, not ${quoted(String(given))}`);
@@ -22,7 +26,7 @@ export function priorityRefusal(headers: IncomingHttpHeaders): Problem | undefin
 function backgroundRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   const { "murmur-urgent": urgent = "true", "murmur-round-trip": roundTrip = "0" } = headers;
   if (urgent !== "true") return badRequest(`${URGENT_HEADER} takes true, not ${quoted(String(urgent))}`);
-  if (/^\d{1,10}$/.test(String(roundTrip))) return undefined;
+  if (WHOLE_MS.test(String(roundTrip))) return undefined;
   return badRequest(`${ROUND_TRIP_HEADER} takes whole milliseconds, such as 80, not ${quoted(String(roundTrip))}`);
 }
 
@@ -38,6 +42,12 @@ export function backgroundOf(edge: Edge, headers: IncomingHttpHeaders, socket: S
   return new BackgroundRequest(socket, Number.isFinite(ageMs) ? Math.max(0, ageMs) : 0, mayWait, roundTripMs);
 }
 
+/** How much of its timeout a request has used at its client. */
+export function ageMsOf(headers: IncomingHttpHeaders): number {
+  const waited = headers["murmur-waited"];
+  return waited !== undefined && WHOLE_MS.test(String(waited)) ? Number(waited) : 0;
+}
+
 export function waitedHeader(background: BackgroundRequest | undefined): readonly string[] {
-  return background?.waitedMs ? ["Murmur-Waited", String(Math.ceil(background.waitedMs))] : [];
+  return background?.waitedMs ? [WAITED_HEADER, String(Math.ceil(background.waitedMs))] : [];
 }
