@@ -184,6 +184,14 @@ test("a large batch tries one node while others wait already, and no call is res
   assert.deepEqual([ends, nodes.seen.length], [["overloaded"], 1]);
 });
 
+test("large batches that are refused together do not each try every node", async (context) => {
+  const nodes = await BusyNodes.start(context, { timeoutMs: 2000 });
+  nodes.instead = () => refusal();
+  nodes.begin(12, largeBatch);
+  await nodes.pass(200);
+  assert.ok(nodes.seen.length <= 12 + 4, `${nodes.seen.length} requests for twelve calls`);
+});
+
 test("a call with little time passes the patient ones", async (context) => {
   const nodes = await BusyNodes.start(context);
   nodes.room = 1;

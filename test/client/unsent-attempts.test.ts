@@ -23,7 +23,7 @@ async function start(context: TestContext) {
     await bucket.get("last");
     return cluster.asked.map(({ path }) => path.split("/").at(-1));
   };
-  return { world, db, bucket, held, free };
+  return { cluster, world, db, bucket, held, free };
 }
 
 // A write would be repeated after 250 ms: never, just before its deadline, or long before it.
@@ -55,4 +55,29 @@ test("a retry that is not sent leaves the outcome of the first attempt unknown",
   assert.deepEqual(await free(), ["held-put", "held-other", "last"]);
   await other;
   await assert.rejects(world.passing(5, put), { code: "timeout", mayHaveApplied: true });
+});
+
+test("a call that never leaves, while its node responds to others, ends as overloaded", async (context) => {
+  const { world, bucket, held, free } = await start(context);
+  const others = [bucket.put("held-1", 1), bucket.put("held-2", 1)];
+  await eventually(() => held.length === 1);
+  const late = bucket.put("late", 1, { timeoutMs: 100 });
+  world.pass(10);
+  held[0]?.writeHead(204, { "Murmur-Context": CONTEXT }).end();
+  await eventually(() => held.length === 2);
+
+  await assert.rejects(world.passing(81, late), { code: "overloaded", mayHaveApplied: false });
+  assert.deepEqual(await free(), ["held-1", "held-2", "last"]);
+  await Promise.all(others);
+});
+
+test("only a request that has waited for a connection says so", async (context) => {
+  const { cluster, bucket, held, free } = await start(context);
+  const puts = [bucket.put("held", 1), bucket.put("next", 1)];
+  await eventually(() => held.length === 1);
+  await free();
+  await Promise.all(puts);
+  const [first, next] = cluster.asked.map(({ headers }) => headers["murmur-waited"]);
+  assert.equal(first, undefined);
+  assert.match(String(next), /^\d+$/);
 });

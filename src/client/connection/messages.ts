@@ -4,6 +4,7 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { KeyResult } from "../../util/direct-responses.js";
+import { WAITED_HEADER } from "../../util/priority.js";
 import type { KeyedTarget } from "../../util/request-frames.js";
 
 export interface HttpRequest {
@@ -99,6 +100,11 @@ export function headersByName(...lists: (readonly string[])[]): Record<string, s
     for (let index = 0; index < list.length; index += 2) headers[list[index] as string] = list[index + 1] as string;
   }
   return headers;
+}
+
+/** The header of a request that has waited behind the client's other requests, while its timeout was running. */
+export function waitedSince(sinceMs: number): readonly string[] {
+  return [WAITED_HEADER, String(Math.floor(performance.now() - sinceMs))];
 }
 
 export function tooLong(answerBytesMax: number): string {

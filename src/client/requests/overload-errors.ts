@@ -9,6 +9,12 @@ import { OverloadedError } from "../errors.js";
 
 const TRACE_INTERVAL_MS = 1000;
 
+/** The error of a call that has waited for a connection to a working node until its time was nearly over. */
+export function unsentError(node: string): OverloadedError {
+  const detail = "the call was not sent, because other calls filled the connections to its node; send fewer at once";
+  return new OverloadedError({ code: "overloaded", detail, mayHaveApplied: false, node });
+}
+
 export class OverloadErrors {
   private nextTraceMs = Number.NEGATIVE_INFINITY;
 

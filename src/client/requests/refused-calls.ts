@@ -18,6 +18,8 @@ export type Weight = "key" | "brief" | "large";
 const CALLS_PER_RESULT = 1.5;
 /** The probes of a line are between half of this time and all of it apart. */
 const PROBES = { backoffMs: 500, backoffMsMax: 500 };
+/** After so many refusals of large calls without a result, further nodes would only parse them in vain. */
+const DEAR_REFUSALS_MAX = 3;
 const LAST_SHARE = 0.1;
 const LAST_MS_MAX = 1000;
 
@@ -65,6 +67,8 @@ export class Line {
   private readonly waiters: Waiter[] = [];
   /** How many calls the results have paid for. Only a fraction is saved, since the room of a node does not keep. */
   private credit = 0;
+  /** How many attempts were refused since the last result. */
+  private refusals = 0;
   private resultAtMs = Number.NEGATIVE_INFINITY;
   /** How long the latest call of this weight has waited for its node. */
   lastTookMs = 0;
@@ -83,7 +87,8 @@ export class Line {
    * late, and the caller would get a timeout for a call that was not applied.
    */
   takesAtOnce(deadlineMs: number, timeoutMs: number): boolean {
-    return (this.isRefusalDear && this.waiters.length > 0) || deadlineMs - this.world.nowMs() <= lastPartMs(timeoutMs);
+    const areNodesFull = this.waiters.length > 0 || this.refusals >= DEAR_REFUSALS_MAX;
+    return (this.isRefusalDear && areNodesFull) || deadlineMs - this.world.nowMs() <= lastPartMs(timeoutMs);
   }
 
   /** Calls `sendAgain` later, or `giveUp` now or later. Returns a function that ends the wait without either. */
@@ -103,9 +108,14 @@ export class Line {
     return () => this.leave(waiter);
   }
 
+  onRefusal(): void {
+    this.refusals++;
+  }
+
   /** A call of this weight has its result, so a node has room for another. */
   onResult(nowMs: number): void {
     this.resultAtMs = nowMs;
+    this.refusals = 0;
     if (this.waiters.length === 0) return;
 
     for (this.credit += CALLS_PER_RESULT; this.credit >= 1; this.credit--)

@@ -4,7 +4,7 @@
  */
 import { AsyncResource } from "node:async_hooks";
 
-export type InContext = (callback: () => void) => void;
+export type InContext = <Result>(callback: () => Result) => Result;
 
 /** Returns a function that runs callbacks in the context of the present caller. */
 export function callersContext(): InContext {

@@ -5,6 +5,7 @@ import { DynamoDB } from "@aws-sdk/client-dynamodb";
 import { failureBeforeSending } from "../../../src/core/coordinator/requests.js";
 import { NO_TIME_DETAIL } from "../../../src/core/node/request-kinds.js";
 import { RequestQueue } from "../../../src/core/queue/request-queue.js";
+import { UNDER_WAY_MAX } from "../../../src/util/request-frames.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { startOneNode } from "../../one-node.js";
@@ -122,4 +123,30 @@ test("a metric and `murmur slow` show that a request has waited", async (context
   });
   const { stdout } = await murmur(["slow", "--node", url]);
   assert.match(stdout, /batch .* the queue [\d,]+ ms/);
+});
+
+test("the node counts the time that a request has waited at its client, in frames too", async (context) => {
+  const { url, db } = await realNode(context);
+  const put = (waited: string, body: string) =>
+    fetch(`${url}/v1/buckets/b/keys/aged?timeout=20s`, { method: "PUT", body, headers: { "Murmur-Waited": waited } });
+  const responses = [
+    await put("20000", LARGE),
+    await put("20000", "small"),
+    await put("5", LARGE),
+    await put("-1", ""),
+  ];
+  assert.deepEqual(
+    responses.map(({ status }) => status),
+    [503, 204, 204, 400],
+  );
+
+  const tickets = context.mock.method(RequestQueue.prototype, "ticketFor");
+  const batch = () => db.batch({ writes: list(17, (key) => ({ bucket: "b", key: `${key}`, value: 1 })) });
+  await eventually(async () => {
+    await db.bucket("b").get("k");
+    return /^murmur_requests_direct_total [1-9]/m.test(await (await fetch(`${url}/metrics`)).text());
+  });
+  await Promise.all(list(UNDER_WAY_MAX + 1, batch));
+  const ages = tickets.mock.calls.map(({ arguments: [{ requester }] }) => requester?.ageMs ?? 0);
+  assert.equal(ages.filter((ageMs) => ageMs > 0).length, 1);
 });
