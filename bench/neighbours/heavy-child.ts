@@ -1,6 +1,6 @@
 /** The process of the heavy caller, which uses the client of a build. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { MurmurClient } from "../../src/client/client.js";
+import type { MurmurClient, MurmurError } from "../../src/client/client.js";
 import { type Build, clientIn } from "../release/builds.js";
 import { HEAVY_LOADS, type HeavyLoad } from "./loads.js";
 
@@ -18,6 +18,8 @@ export interface HeavyReport {
   readonly items: number;
   readonly calls: number;
   readonly failed: number;
+  /** The failed calls that were not refused, and so may have cost the nodes work in vain. */
+  readonly timeouts: number;
   readonly seconds: number;
 }
 
@@ -30,7 +32,7 @@ async function keepCalling(
   { lastingMs, inFlightMax }: NonNullable<HeavyOrder["load"]>,
 ): Promise<HeavyReport> {
   const startedMs = performance.now();
-  const counts = { items: 0, calls: 0, failed: 0 };
+  const counts = { items: 0, calls: 0, failed: 0, timeouts: 0 };
   const lane = async () => {
     while (performance.now() - startedMs < lastingMs) {
       try {
@@ -40,6 +42,7 @@ async function keepCalling(
         // The error is that of another build, so its class is not ours.
         if (!("mayHaveApplied" in (error as Error))) throw error;
         counts.failed++;
+        if ((error as MurmurError).code === "timeout") counts.timeouts++;
         await sleep(PAUSE_AFTER_FAILURE_MS);
       }
     }

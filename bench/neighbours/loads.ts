@@ -1,13 +1,34 @@
 /** The loads of the heavy caller. Each is legal, has the normal priority, and keeps a number of calls in flight. */
 import { randomBytes } from "node:crypto";
 import type { MurmurClient } from "../../src/client/client.js";
+import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 import { inFlight } from "../shared/in-flight.js";
+
+export interface Layout {
+  readonly cluster: ClusterOptions;
+  /** The load begins as soon as the nodes are ready, and counts from its first call. */
+  readonly isFresh?: boolean;
+}
+
+const REGIONS = ["east", "west", "north"];
+
+export const THREE_NODES: Layout = { cluster: {} };
+const FRESH_NODES: Layout = { cluster: { nodes: 5 }, isFresh: true };
+const THREE_REGIONS: Layout = {
+  cluster: {
+    nodes: REGIONS.map((datacenter, index) => ({ id: `n${index + 1}`, datacenter })),
+    replication: Object.fromEntries(REGIONS.map((datacenter) => [datacenter, 1])),
+    distanceMs: 40,
+  },
+};
 
 export interface HeavyLoad {
   readonly name: string;
   /** The words for the row in docs/speed.md. */
   readonly text: string;
   readonly callsInFlight: number;
+  /** Default: `THREE_NODES`. The rows of a layout share its cluster. */
+  readonly layout?: Layout;
   /** Writes the data that the calls need. */
   readonly fill?: (db: MurmurClient) => Promise<unknown>;
   /** Makes the call with this number, and resolves with its number of items. It fails if any of them does. */
@@ -19,6 +40,8 @@ export const BUCKETS = { tags: { type: "set" }, orders: { indexes: { byTown: ["t
 const EVENT_KEYS = 50_000;
 const FILES = 64;
 const FILE = randomBytes(1_000_000);
+const IMAGES = 400;
+const IMAGE = FILE.subarray(0, 60_000);
 const SET_ELEMENTS = 50_000;
 const PAGE_ITEMS = 1000;
 const TOWNS = 2;
@@ -96,6 +119,27 @@ export const HEAVY_LOADS: readonly HeavyLoad[] = [
     callsInFlight: FILES,
     call: singly((db, number) => db.bucket("files").put(`f${number % FILES}`, FILE)),
   },
-  // This row comes last, because a cluster that it overwhelms has hints to deliver afterwards.
+  {
+    name: "middling-values",
+    text: "400 puts of 60 KB",
+    callsInFlight: IMAGES,
+    call: singly((db, number) => db.bucket("images").put(`i${number % IMAGES}`, IMAGE)),
+  },
+  { name: "middling-batches", text: "500 batches of 16 puts", callsInFlight: 500, call: batchesOf(16) },
+  // This row is the last of its layout, because a cluster that it overwhelms has hints to deliver afterwards.
   { name: "many-batches", text: "32 batches of 1,000 puts", callsInFlight: 32, call: batchesOf(1000) },
+  {
+    name: "fresh-nodes",
+    text: "12 batches of 1,000 puts, on five fresh nodes",
+    layout: FRESH_NODES,
+    callsInFlight: 12,
+    call: batchesOf(1000),
+  },
+  {
+    name: "three-regions",
+    text: "12 batches of 1,000 puts, across three regions",
+    layout: THREE_REGIONS,
+    callsInFlight: 12,
+    call: batchesOf(1000),
+  },
 ];

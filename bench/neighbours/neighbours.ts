@@ -3,7 +3,7 @@ import { inOrderOf, lastRelease, THIS_BUILD } from "../release/builds.js";
 import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
 import { type BenchOptions, numberText, type Result } from "../shared/report.js";
 import { tableOf } from "../shared/round-tables.js";
-import { HEAVY_LOADS } from "./loads.js";
+import { HEAVY_LOADS, type HeavyLoad, THREE_NODES } from "./loads.js";
 import { type Plan, runRound, type Sample, TIMEOUT_MS } from "./round.js";
 import { progressOf, rowOf } from "./table.js";
 
@@ -13,9 +13,11 @@ const PLANS = {
   quick: { perSecond: 200, warmUpMs: 1000, leadSeconds: 1, seconds: 2, inFlightMax: ALL_CALLS },
   tiny: { perSecond: 20, warmUpMs: 100, leadSeconds: 0, seconds: 1, inFlightMax: 1 },
 } as const;
-/** Two rounds of all rows take about four minutes. */
+/** Two rounds of all rows take about seven minutes. */
 const ROUNDS = 2;
 const TINY_ROWS = ["flood", "queries"];
+
+const layoutOf = ({ layout = THREE_NODES }: HeavyLoad) => layout;
 
 export async function run({ quick, tiny, choice, onProgress = () => {} }: BenchOptions): Promise<Result> {
   const loads = chosenRows(HEAVY_LOADS, { rows: choice?.rows ?? (tiny ? TINY_ROWS : undefined) });
@@ -33,7 +35,10 @@ export async function run({ quick, tiny, choice, onProgress = () => {} }: BenchO
   };
   for (let round = 0; round < rounds; round++) {
     onProgress(`round ${round + 1} of ${rounds}`);
-    for (const build of inOrderOf(round, builds)) await runRound(build, loads, plan, onSample);
+    for (const layout of new Set(loads.map(layoutOf))) {
+      const rows = loads.filter((load) => layoutOf(load) === layout);
+      for (const build of inOrderOf(round, builds)) await runRound(build, layout, rows, plan, onSample);
+    }
   }
 
   const roundsOf = (row: string, build: string) => samples.filter((each) => each.row === row && each.build === build);
@@ -57,6 +62,7 @@ function failuresOf({ row, build, light }: Sample): string[] {
 function methodOf({ perSecond, leadSeconds, seconds }: Plan, rounds: number): string[] {
   return [
     `Three nodes with fsync. Each caller is a process of its own, with the normal priority, QUORUM, and a timeout of ${TIMEOUT_MS / 1000} s.`,
+    "Five fresh nodes get their load without a warm-up or a lead. The three regions have one node each, and are 40 ms apart in each direction.",
     `The light caller sends ${perSecond} requests a second, half of them puts. A latency counts from when its request was due, and refused requests have none.`,
     "The heavy caller keeps its calls in flight. The items of a call count only if all of them succeed.",
     `Rounds: ${rounds}, each on a new cluster, with ${seconds} s of each row after a lead of ${leadSeconds} s. Failures are summed over the rounds, which have about ${numberText(rounds * seconds * perSecond)} light calls together.`,

@@ -1,4 +1,4 @@
-/** One round of one build: a new cluster serves a light caller beside each heavy load in turn. */
+/** One round of one build in one layout: a new cluster serves a light caller beside each heavy load in turn. */
 import { fileURLToPath } from "node:url";
 import { type LoadPlan, SLOT_MS } from "../../src/testing/load/plan.js";
 import type * as loads from "../../src/testing/load/process.js";
@@ -12,7 +12,7 @@ import { readsOf } from "../shared/large-stores.js";
 import { BETWEEN_TURNS, rest } from "../shared/process-usage.js";
 import { timeoutFromTest } from "../shared/test-limits.js";
 import type { HeavyOrder, HeavyReport } from "./heavy-child.js";
-import { BUCKETS, type HeavyLoad } from "./loads.js";
+import { BUCKETS, type HeavyLoad, type Layout } from "./loads.js";
 
 export interface Plan {
   /** The rate of the light caller. */
@@ -42,13 +42,14 @@ const HEAVY_CHILD = fileURLToPath(new URL("./heavy-child.js", import.meta.url));
 
 export function runRound(
   build: Build,
+  layout: Layout,
   rows: readonly HeavyLoad[],
   plan: Plan,
   onSample: (sample: Sample) => void,
 ): Promise<void> {
   return closingAfter(async (keep) => {
     const consistency = { read: "QUORUM", write: "QUORUM" } as const;
-    const cluster = await benchCluster(keep, { consistency, buckets: BUCKETS }, build);
+    const cluster = await benchCluster(keep, { consistency, buckets: BUCKETS, ...layout.cluster }, build);
     const { LoadProcess } = await moduleIn<typeof loads>(build, "testing/load/process.js");
     const lightCaller = keep(new LoadProcess());
     const heavyCaller = keep(new ClientProcess<HeavyOrder, HeavyReport>(HEAVY_CHILD));
@@ -57,16 +58,18 @@ export function runRound(
     for (const { name, fill } of rows) {
       if (fill !== undefined) await heavyCaller.run({ ...target, row: name, timeoutMs: FILL_TIMEOUT_MS });
     }
-    await lightCaller.run({ ...lightCalls(cluster, plan.warmUpMs), underWayMax: WARM_UP_IN_FLIGHT });
+    if (!layout.isFresh)
+      await lightCaller.run({ ...lightCalls(cluster, plan.warmUpMs), underWayMax: WARM_UP_IN_FLIGHT });
 
-    const { leadSeconds, seconds, inFlightMax } = plan;
+    const { seconds, inFlightMax } = plan;
+    const leadSeconds = layout.isFresh ? 0 : plan.leadSeconds;
     const load = { lastingMs: (leadSeconds + seconds) * SLOT_MS, inFlightMax };
     const slots = Array.from({ length: leadSeconds + seconds }, (_, second) => ({
       side: 0,
       round: second < leadSeconds ? undefined : 0,
     }));
     for (const { name: row } of rows) {
-      await rest(pidsOf(cluster), BETWEEN_TURNS);
+      if (!layout.isFresh) await rest(pidsOf(cluster), BETWEEN_TURNS);
       const calls = lightCalls(cluster, load.lastingMs, plan.perSecond);
       const [light, heavy] = await Promise.all([
         lightCaller.run({ ...calls, slots }),

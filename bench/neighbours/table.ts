@@ -16,6 +16,7 @@ export function rowOf(samples: readonly Sample[]): Row {
     "light p99, ms": cellOf(samples.map(lightP99Ms)),
     "heavy items a second": spreadOf(samples.map(({ heavy }) => heavy.items / heavy.seconds)),
     "failed heavy calls, %": (100 * sumOf(({ heavy }) => heavy.failed)) / sumOf(({ heavy }) => heavy.calls),
+    "heavy timeouts, %": (100 * sumOf(({ heavy }) => heavy.timeouts)) / sumOf(({ heavy }) => heavy.calls),
   };
 }
 
