@@ -351,6 +351,20 @@ tests:
               summary: 'n3 is down, or cut off from another node'
               description: '`murmur status` says which. Start it, or check the network between the peer ports, and stop no other node meanwhile.'
 
+  - name: a link that keeps breaking fires, and two crashes do not
+    interval: 1m
+    input_series:
+      - { series: 'murmur_link_breaks_total{job="murmur", instance="n1", peer="n2"}', values: '0 0 1 1 2x10' }
+      - { series: 'murmur_link_breaks_total{job="murmur", instance="n1", peer="n3"}', values: '0+1x14' }
+    alert_rule_test:
+      - alertname: MurmurLinkKeepsBreaking
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, peer: n3 }
+            exp_annotations:
+              summary: 'A link to n3 keeps breaking'
+              description: 'Check the network between the peer ports for lost packets and a wrong MTU, and the logs of both nodes for crashes and pauses: docs/troubleshooting.md.'
+
   - name: one disk is slow, one hangs, and one was slow for a moment
     interval: 1m
     input_series:

@@ -20,6 +20,14 @@ groups:
           summary: '{{ $labels.peer }} is down, or cut off from another node'
           description: '`murmur status` says which. Start it, or check the network between the peer ports, and stop no other node meanwhile.'
 
+      # A restart counts once at most, and an announced one not at all. This also sees breaks that are minutes apart.
+      - alert: MurmurLinkKeepsBreaking
+        expr: max by (job, peer) (increase(murmur_link_breaks_total[15m])) > 4
+        labels: { severity: warning }
+        annotations:
+          summary: 'A link to {{ $labels.peer }} keeps breaking'
+          description: 'Check the network between the peer ports for lost packets and a wrong MTU, and the logs of both nodes for crashes and pauses: docs/troubleshooting.md.'
+
       - alert: MurmurNodesMissing
         expr: absent(up{job="murmur"})
         for: 2m

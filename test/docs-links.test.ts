@@ -41,7 +41,9 @@ const RELEASED_LINKS = `agreement.md agreement.md#move-data-into-an-agreed-bucke
   disks.md docker.md feed.md http.md idempotency.md indexes.md known-problems.md kubernetes.md limits.md members.md
   buckets.md shelf.md backup.md point-in-time.md point-in-time.md#two-histories
   metrics.md monitoring.md operations.md planning.md#limits redis.md reference/configuration.md reference/http.md reference/limits.md
-  reference/metrics.md reference/types.md security.md tracing.md transactions.md types.md`.split(/\s+/);
+  reference/metrics.md reference/types.md security.md tracing.md transactions.md troubleshooting.md types.md`.split(
+  /\s+/,
+);
 
 test("every link that a release names still leads to a page, or is forwarded to one", () => {
   const dead = RELEASED_LINKS.filter((link) => {

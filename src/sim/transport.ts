@@ -287,6 +287,9 @@ class SimPort implements Transport {
     this.receiver = receiver;
   }
 
+  /** The simulated network has no connections. */
+  onReconnected(): void {}
+
   release(): void {
     if (this.queued.length === 0) return;
     // `depart` sends nothing new, so the list does not change in the loop.

@@ -77,6 +77,10 @@ export class FaultTransport implements Transport {
     });
   }
 
+  onReconnected(listener: (peer: NodeId) => void): void {
+    this.inner.onReconnected(listener);
+  }
+
   can(to: NodeId, ability: Ability): boolean {
     return this.inner.can?.(to, ability) === true;
   }

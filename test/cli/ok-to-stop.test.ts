@@ -10,6 +10,7 @@ interface Facts {
   readonly failingDisk?: object;
   readonly shelvedRecords?: number;
   readonly misses?: string;
+  readonly flaps?: string;
   readonly isSilent?: boolean;
   readonly buckets?: readonly object[];
 }
@@ -19,8 +20,12 @@ async function ask(words: string, all: readonly Facts[], consistency = {}) {
   const fakes = await Promise.all(all.map(() => FakeNode.start()));
   const members = fakes.map(({ port }, at) => ({ node: `n${at + 1}`, datacenter: "a", host: "127.0.0.1", http: port }));
   for (const [at, fake] of fakes.entries()) {
-    const { misses = "", isSilent, ...own } = all[at] as Facts;
-    const nodes = members.map((member) => ({ ...member, state: misses.includes(member.node) ? "down" : "up" }));
+    const { misses = "", flaps = "", isSilent, ...own } = all[at] as Facts;
+    const nodes = members.map((member) => ({
+      ...member,
+      state: misses.includes(member.node) ? "down" : "up",
+      flapping: flaps.includes(member.node) || undefined,
+    }));
     const bodies: Readonly<Record<string, object>> = {
       "/v1/cluster": { cluster: "demo", nodes, defaults: { consistency }, ...own },
       "/v1/ring": { placements: [{ owners: [members.map(({ node }) => node)] }, { owners: [["n2"]], unused: true }] },
@@ -43,6 +48,7 @@ const DELETED = { failingDisk: { state: "deleted", detail: "store.db was deleted
 const SILENT = { isSilent: true };
 const slow = (syncMs: number) => ({ slowDisk: { state: "slow", syncMs } });
 const CUT_OFF = [{ misses: "n2 n3" }, { misses: "n1" }, { misses: "n1" }];
+const FLAPPING = [{ flaps: "n3" }, { flaps: "n3", misses: "n3" }, {}];
 const HALVES = [{ misses: "n3 n4" }, { misses: "n3 n4" }, { misses: "n1 n2" }, { misses: "n1 n2" }];
 const GOES_ON = /^QUORUM goes on without/;
 const FAILS_ALREADY = /^writes at QUORUM fail in 1 partition already/;
@@ -63,6 +69,11 @@ const CASES: readonly (readonly [string, string, readonly Facts[], RegExp])[] = 
   ["beside a node that is cut off", "n2", CUT_OFF, /^no: .*: n1 is cut off from n2 and n3\n/],
   ["the node between two that are cut one way", "n2", [{}, {}, { misses: "n1" }], /^no: .*n1 is cut off from n3/],
   ["an end of that cut", "n1", [{}, {}, { misses: "n1" }], GOES_ON],
+  ["beside flapping links", "n1", FLAPPING, /^no: .*n3 counts as cut off from n1 and n2, because their links keep/],
+  ["beside flapping links that only one side tells", "n1", [{}, {}, { flaps: "n1 n2" }], /^no: .*n3 counts as cut/],
+  ["the node whose links flap", "n3", FLAPPING, GOES_ON],
+  ["a flapping link on which the quorum depends", "n2", [FULL, { flaps: "n3", misses: "n3" }, {}], /^no: /],
+  ["the full node beside a flapping link", "n1", [FULL, { flaps: "n3" }, {}], FAILS_ALREADY],
   ["the full node", "n1", [FULL, {}, {}], GOES_ON],
   ["the hung node", "n1", [HUNG, {}, {}], GOES_ON],
   ["the node that is cut off", "n1", CUT_OFF, GOES_ON],

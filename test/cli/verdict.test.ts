@@ -223,3 +223,18 @@ test("a node whose disk hangs is not said to catch up", () => {
     ["slow-disk"],
   );
 });
+
+test("a node whose links keep breaking is cut off, whether it is up or silent at this moment", () => {
+  const expected = /^n2 counts as cut off from n1, n3 and n4, because their links keep breaking: .*MTU/;
+  for (const state of ["up", "down"]) {
+    const peer = { ...seeing({ state, flapping: true }), ...hints };
+    for (const n2 of [{}, "silent"] as const) {
+      const { findings, sentence } = verdict({ n1: peer, n2, n3: peer, n4: peer });
+      assert.match(sentence, expected);
+      assert.deepEqual(
+        findings.map(({ level, kind, nodes }) => [level, kind, nodes]),
+        [["error", "cut-off", ["n2"]]],
+      );
+    }
+  }
+});

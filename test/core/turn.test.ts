@@ -13,6 +13,7 @@ function traced(): { turn: Turn; trace: string[]; clock: SimClock; receive: () =
   const clock = new SimClock();
   let receive = () => {};
   const transport: Transport = {
+    onReconnected() {},
     send: (to, bytes) => trace.push(`send ${to} ${bytes[0]}`),
     onReceive: (receiver) => {
       receive = () => receiver("n2", [Uint8Array.of(1), Uint8Array.of(2)]);

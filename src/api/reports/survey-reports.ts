@@ -46,7 +46,7 @@ export const VITALS = CLUSTER.pick({
 })
   .extend({
     cluster: CLUSTER.shape.cluster.optional(),
-    nodes: CLUSTER.shape.nodes.describe("Itself, and the members that it does not reach."),
+    nodes: CLUSTER.shape.nodes.describe("Itself, and the members that it does not reach, or whose links are flapping."),
     freeBytes: count("By how much its records may still grow.").optional(),
     seconds: z.array(SECOND).describe("The oldest first."),
   })

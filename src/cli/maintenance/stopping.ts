@@ -110,13 +110,16 @@ async function askMember(member: ClusterStatus["nodes"][number]): Promise<Asked>
 /** The members that serve now. One that is to be stopped may do so although only its peers reach it. */
 function replicasOf(members: readonly Asked[], stopped: readonly string[]): Replica[] {
   const isSeen = (id: string) =>
-    members.some(({ status }) => status?.nodes.some(({ node, state }) => node === id && state === "up"));
+    members.some(({ status }) =>
+      status?.nodes.some(({ node, state, flapping }) => node === id && (state === "up" || flapping)),
+    );
   return members
     .filter(({ id, readiness }) => readiness?.isReady ?? (stopped.includes(id) && isSeen(id)))
     .map(({ id, readiness, status }) => ({
       id,
       diskTrouble: whyNoWrites({ disk: readiness?.disk, ...status }),
       misses: status?.nodes.filter(({ state }) => state === "down").map(({ node }) => node) ?? [],
+      flapping: status?.nodes.filter(({ flapping }) => flapping).map(({ node }) => node) ?? [],
     }));
 }
 

@@ -4,6 +4,7 @@
  */
 import type { RingStatus } from "../../api/reports/reports.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
+import { type BadLinks, flappingText } from "../../server/survey/bad-links.js";
 import { list } from "../../util/words.js";
 
 /** A member that runs and has its data. */
@@ -13,6 +14,8 @@ export interface Replica {
   readonly diskTrouble: string | undefined;
   /** The members that it sees as down. */
   readonly misses: readonly string[];
+  /** The members to which its links keep breaking. */
+  readonly flapping: readonly string[];
 }
 
 export interface StopEffect {
@@ -34,8 +37,10 @@ export function effectOfStop(
       const now = ids.flatMap((id) => writing.get(id) ?? []);
       const afterwards = now.filter(({ id }) => !stopped.includes(id));
       const needed = quorumOf(ids.length);
-      if (!hasConnected(now, needed)) failing.add(partition);
-      else if (!hasConnected(afterwards, needed)) taken.add(partition);
+      if (hasConnected(afterwards, needed, areCut)) continue;
+      // Some writes get across a flapping link, so it is no reason to think that the stop takes nothing away.
+      const isTaken = afterwards.length < now.length && hasConnected(now, needed, areCutThroughout);
+      (isTaken ? taken : failing).add(partition);
     }
   }
   if (taken.size > 0) return { outcome: "takes-quorum", partitions: taken.size };
@@ -43,18 +48,26 @@ export function effectOfStop(
 }
 
 /** Whether `count` of the replicas all reach each other. */
-function hasConnected(replicas: readonly Replica[], count: number): boolean {
+function hasConnected(replicas: readonly Replica[], count: number, areApart: typeof areCut): boolean {
   if (count === 0) return true;
   if (replicas.length < count) return false;
   return replicas.some((first, index) => {
-    const reached = replicas.slice(index + 1).filter((other) => !areCut(first, other));
-    return hasConnected(reached, count - 1);
+    const reached = replicas.slice(index + 1).filter((other) => !areApart(first, other));
+    return hasConnected(reached, count - 1, areApart);
   });
 }
 
-/** A write needs a link in both directions, so the word of one side is enough. */
 function areCut(one: Replica, other: Replica): boolean {
-  return one.misses.includes(other.id) || other.misses.includes(one.id);
+  return isFlapping(one, other) || areCutThroughout(one, other);
+}
+
+/** A write needs a link in both directions, so the word of one side is enough. */
+function areCutThroughout(one: Replica, other: Replica): boolean {
+  return (one.misses.includes(other.id) || other.misses.includes(one.id)) && !isFlapping(one, other);
+}
+
+function isFlapping(one: Replica, other: Replica): boolean {
+  return one.flapping.includes(other.id) || other.flapping.includes(one.id);
 }
 
 /** Whether there are other replicas, and this one reaches none of them. */
@@ -65,12 +78,16 @@ export function isIsolated(replica: Replica, replicas: readonly Replica[]): bool
 /** Names each disk that takes no writes, and each cut once, at the node that has more of them. */
 export function troublesOf(replicas: readonly Replica[]): string[] {
   const disks = replicas.flatMap(({ id, diskTrouble }) => (diskTrouble ? `the disk of ${id} ${diskTrouble}` : []));
+  const cuts = linksOf(replicas, areCutThroughout).map(({ id, peers }) => `${id} is cut off from ${list(peers)}`);
+  return [...disks, ...cuts, ...linksOf(replicas, isFlapping).map(flappingText)];
+}
+
+function linksOf(replicas: readonly Replica[], isBad: typeof areCut): BadLinks[] {
   const cutFrom = (one: Replica, others: readonly Replica[]) =>
-    others.filter((other) => areCut(one, other)).map(({ id }) => id);
+    others.filter((other) => isBad(one, other)).map(({ id }) => id);
   const worstFirst = replicas.toSorted((a, b) => cutFrom(b, replicas).length - cutFrom(a, replicas).length);
-  const cuts = worstFirst.flatMap((replica, index) => {
+  return worstFirst.flatMap((replica, index) => {
     const peers = cutFrom(replica, worstFirst.slice(index + 1));
-    return peers.length === 0 ? [] : `${replica.id} is cut off from ${list(peers)}`;
+    return peers.length === 0 ? [] : { id: replica.id, peers };
   });
-  return [...disks, ...cuts];
 }

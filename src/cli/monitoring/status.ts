@@ -69,7 +69,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   }
   printVerdict(verdict);
   const { layout, change } = cluster;
-  const up = nodes.filter(({ state }) => state === "up").length;
+  const up = nodes.filter(({ state, flapping }) => state === "up" && !flapping).length;
   print(`${paint("bold", cluster.cluster)}: ${up} of ${nodes.length} nodes up, ${durabilityOf(cluster)}`);
   const layouts = change === undefined ? layoutText(layout) : `layout ${change.from}, changing to ${change.to}`;
   print(`${layouts}, ${counted(cluster.partitions, "partition")}`);
@@ -143,7 +143,7 @@ function missingCopiesIn(file: ClusterConfig, { phase, buckets, defaults }: Clus
 /** The nodes that wait to be added, and what to do about a member that will not come back. */
 function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string[] {
   const lines = waiting.map((id) => `${shown(id)} runs, but is no member: murmur layout add ${shown(id)} stages it`);
-  const down = nodes.find(({ state }) => state === "down")?.node;
+  const down = nodes.find(({ state, flapping }) => state === "down" && !flapping)?.node;
   if (down === undefined || change !== undefined || waiting.length > 0) return lines;
   return [
     `if ${down} is lost for good, start it on any host with a new data directory, or stage murmur layout remove ${down}`,
@@ -186,7 +186,8 @@ function printVerdict({ level, sentence, findings }: Verdict): void {
 
 /** All nodes are up, and none is known not to be ready. */
 function areAllReady({ nodes, refusing }: ClusterStatus): boolean {
-  return refusing === undefined && nodes.every(({ state, rebuilding = 0 }) => state === "up" && rebuilding === 0);
+  const isReady = ({ state, flapping, rebuilding = 0 }: NodeStatus) => state === "up" && !flapping && rebuilding === 0;
+  return refusing === undefined && nodes.every(isReady);
 }
 
 function lossOf({ dataLoss }: ClusterStatus): string[] {
@@ -220,7 +221,8 @@ function durabilityOf({ durability }: ClusterStatus): string {
 }
 
 /** Where this node (`self`) and the cluster's membership disagree whether a node is up. */
-function warningsOf({ node, state, membership }: NodeStatus, self: string): string[] {
+function warningsOf({ node, state, flapping, membership }: NodeStatus, self: string): string[] {
+  if (flapping) return [];
   if (state === "up" && membership === "suspect")
     return [`${node} may be down: some of its peers get no answer from it`];
   if (state === "down" && membership === "alive")
@@ -233,7 +235,7 @@ type DiskReport = Pick<NodeReport, "disk" | "slowDisk" | "failingDisk">;
 function nodeRow(node: NodeStatus & DiskReport & { readonly version: string | undefined }, self: string): string[] {
   const offset = node.clockOffsetMs;
   return [
-    node.state === "up" ? paint("green", "UP") : paint("red", "DOWN"),
+    stateText(node),
     node.node,
     node.rack,
     node.datacenter,
@@ -245,6 +247,11 @@ function nodeRow(node: NodeStatus & DiskReport & { readonly version: string | un
     diskText(node),
     node.version === undefined ? "?" : shown(node.version),
   ];
+}
+
+function stateText({ state, flapping }: NodeStatus): string {
+  if (flapping) return paint("red", "FLAPPING");
+  return state === "up" ? paint("green", "UP") : paint("red", "DOWN");
 }
 
 /** The worst that is known of a disk. The verdict names the rest. */

@@ -11,6 +11,7 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { NodeId, World } from "../ports.js";
+import { LinkBreaks } from "./link-breaks.js";
 
 interface ReachabilityHost {
   ping(node: NodeId): void;
@@ -32,6 +33,7 @@ interface Path {
   /** The time of the peer's last response. */
   ackedMs: number;
   pingedMs: number;
+  readonly breaks: LinkBreaks;
 }
 
 const NEVER_MS = Number.NEGATIVE_INFINITY;
@@ -67,6 +69,7 @@ export class Reachability {
       askedMs: undefined,
       ackedMs: NEVER_MS,
       pingedMs: NEVER_MS,
+      breaks: new LinkBreaks(),
     };
     this.paths.set(node, path);
     this.down.add(path);
@@ -81,6 +84,11 @@ export class Reachability {
 
   isUp(node: NodeId): boolean {
     return this.paths.get(node)?.isUp === true;
+  }
+
+  /** Whether the link to a peer keeps breaking. Only reports depend on that: requests use the link whenever it is up. */
+  isFlapping(node: NodeId): boolean {
+    return this.paths.get(node)?.breaks.isFlapping(this.world.clock.nowMs()) === true;
   }
 
   /** Whether a peer has responded to this node lately. */
@@ -136,7 +144,15 @@ export class Reachability {
     path.askedMs = undefined;
     path.isSilent = false;
     this.outstanding.delete(path);
-    if (!path.isLeaving) this.markUp(path);
+    if (path.isLeaving) return;
+    path.breaks.onResponded(path.ackedMs);
+    this.markUp(path);
+  }
+
+  /** A lost connection is back. That may have been too quick for the peer to count as down, but frames were lost. */
+  onReconnected(node: NodeId): void {
+    const path = this.paths.get(node);
+    if (path !== undefined) this.noteBreak(path);
   }
 
   /** A request of any kind has timed out: a ping finds out whether the peer is alive. */
@@ -176,6 +192,7 @@ export class Reachability {
     const path = this.paths.get(node);
     if (path === undefined || path.isLeaving) return;
     path.isLeaving = true;
+    path.breaks.onAnnouncedStop();
     this.world.log.info(`${node} is stopping, as it told this node`, { peer: node });
     this.markDown(path);
   }
@@ -211,7 +228,16 @@ export class Reachability {
     this.down.add(path);
     this.world.meter.count("murmur_peers_lost_total");
     if (why !== undefined) this.world.log.warn(`${path.node} ${why} and counts as down`);
+    this.noteBreak(path);
     const nowMs = this.world.clock.nowMs();
     this.host.onDown(path.node, nowMs - (path.askedMs ?? nowMs));
+  }
+
+  private noteBreak({ node, breaks }: Path): void {
+    const { clock, meter, log } = this.world;
+    if (!breaks.onLost(clock.nowMs())) return;
+    meter.count("murmur_link_breaks_total", { peer: node });
+    if (breaks.hasJustBegunToFlap)
+      log.warn(`the link to ${node} keeps breaking: \`murmur status\` says what to check`, { peer: node });
   }
 }

@@ -41,6 +41,8 @@ export interface StoreFacts {
   readonly waitsFor?: string | undefined;
   /** The members that the node does not reach. */
   readonly down?: readonly NodeId[];
+  /** The nodes to which its links keep breaking. */
+  readonly flapping?: readonly NodeId[];
   /** Where the node's cluster file differs from those of connected nodes, members or not. */
   readonly differences?: readonly (SettingDifference & { readonly node: NodeId })[];
   readonly missingCopies?: readonly MissingCopies[];

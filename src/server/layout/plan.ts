@@ -24,7 +24,7 @@ import {
   settingsOf,
   unusedPlacementsIn,
 } from "./cluster-view.js";
-import { lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
+import { flappingLinks, lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
 
 export interface Plan {
   readonly report: PlanReport;
@@ -78,6 +78,7 @@ export function planOf(view: ClusterView): Plan {
             ...otherSettings(view, added, members),
             ...lackingBuckets(view, members, members),
             ...wrongClocks(view, members),
+            ...flappingLinks(view, [...members, ...added]),
             ...rackWarningsOf(withoutPlacements(layout, unused)),
             ...unnamedDatacenters(from, withoutPlacements(layout, unused)),
             ...idleNodes(nodes, layout),

@@ -10,7 +10,7 @@ import type { Layout } from "../../core/ring/layout.js";
 import { differencesOf, movesOf } from "../../core/ring/staging.js";
 import { canBeCancelled, type Topology } from "../../core/ring/topology.js";
 import { bucketsOf, type ClusterView, factsOf } from "./cluster-view.js";
-import { cutLinks, fullDisks, lackingBuckets, wrongClocks } from "./troubles.js";
+import { cutLinks, flappingLinks, fullDisks, lackingBuckets, wrongClocks } from "./troubles.js";
 
 export function statusOf(view: ClusterView): LayoutReport {
   const { self, state, reports } = view;
@@ -63,6 +63,7 @@ function obstaclesOf(view: ClusterView): string[] {
     ...wrongClocks(view, nodes),
     ...fullDisks(view, nodes),
     ...cutLinks(view, nodes),
+    ...flappingLinks(view, nodes),
   ];
 }
 

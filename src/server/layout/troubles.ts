@@ -4,6 +4,7 @@
  */
 import { UNKNOWN } from "../../core/membership/shared-settings.js";
 import type { NodeId } from "../../core/ports.js";
+import { FLAPPING_REMEDY, flappingText, worstLinked } from "../survey/bad-links.js";
 import { type ClusterView, factsOf } from "./cluster-view.js";
 
 /** A setting in which the cluster file of `node` differs from that of `other`. */
@@ -94,4 +95,10 @@ export function cutLinks(view: ClusterView, nodes: readonly NodeId[]): string[] 
     if (others.length === 0) return [];
     return `${id} is cut off from ${others.join(", ")}: check the network between their peer ports`;
   });
+}
+
+/** Reports links that keep breaking. Records may never get across them, although both sides are mostly up. */
+export function flappingLinks(view: ClusterView, nodes: readonly NodeId[]): string[] {
+  const worst = worstLinked(nodes, (id) => factsOf(view, id).flapping ?? []);
+  return worst === undefined ? [] : [`${flappingText(worst)}: ${FLAPPING_REMEDY}`];
 }

@@ -178,7 +178,9 @@ export class Survey {
     const { reports } = this.edge;
     const cluster = reports.cluster();
     const picked: object = Object.fromEntries(Object.entries(cluster).filter(([field]) => field in VITALS.shape));
-    const nodes = cluster.nodes.filter(({ node, state }) => node === cluster.self || state === "down");
+    const nodes = cluster.nodes.filter(
+      ({ node, state, flapping }) => node === cluster.self || state === "down" || flapping,
+    );
     return { ...(picked as Vitals), nodes, freeBytes: reports.roomBytes(), seconds: this.history.last(secondsMax) };
   }
 }

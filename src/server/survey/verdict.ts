@@ -9,6 +9,7 @@ import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
 import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
 import { lostFilesAdvice } from "../storage/lost-files-advice.js";
+import { type BadLinks, FLAPPING_REMEDY, flappingText, worstLinked } from "./bad-links.js";
 
 type Troubles =
   | "phase"
@@ -34,7 +35,10 @@ export interface NodeReport
   extends Pick<ClusterStatus, "self" | "version" | "clockMs">,
     Partial<Pick<ClusterStatus, Troubles>> {
   readonly cluster?: string | undefined;
-  readonly nodes: readonly Pick<ClusterStatus["nodes"][number], "node" | "state" | "rebuilding" | "clockOffsetMs">[];
+  readonly nodes: readonly Pick<
+    ClusterStatus["nodes"][number],
+    "node" | "state" | "flapping" | "rebuilding" | "clockOffsetMs"
+  >[];
   readonly hints?: readonly { readonly node: string; readonly hints: number }[] | undefined;
 }
 
@@ -103,11 +107,13 @@ export function verdictOf(
 ): Verdict {
   const [view] = reports;
   const silent = view.nodes.map(({ node }) => node).filter((id) => !reports.some(({ self }) => self === id));
-  const down = silent.filter((id) => 2 * reports.filter((report) => misses(report, id)).length >= reports.length);
+  const isMissed = (id: string) => 2 * reports.filter((report) => misses(report, id)).length >= reports.length;
+  const down = silent.filter((id) => isMissed(id) && !isFlapping(reports, id));
   const unasked = silent.filter((id) => !down.includes(id));
   const clocks = clocksOf(reports, unasked);
   const waiting = waitingOf(reports, [...down, ...clocks.flatMap(({ nodes }) => nodes)]);
   const stuck = idsOf(reports, ({ slowDisk, failingDisk }) => slowDisk?.state === "hung" || failingDisk !== undefined);
+  const cuts = cutOf(reports, down);
   const all = [
     // This comes first, because the remedy of another finding may be a restart, which would lose the data.
     ...deletedFilesOf(reports),
@@ -115,7 +121,7 @@ export function verdictOf(
     ...lossOf(reports),
     ...endsOf(reports, "authority"),
     ...endsOf(reports, "certificate"),
-    ...cutOf(reports, down),
+    ...cuts,
     ...clocks,
     ...disksOf(reports),
     ...refusingDisksOf(reports),
@@ -126,7 +132,7 @@ export function verdictOf(
     ...changeOf(reports),
     ...copiesOf(reports),
     ...settingsOf(reports),
-    ...hintsOf(reports, [...down, ...stuck]),
+    ...hintsOf(reports, [...down, ...stuck, ...cuts.flatMap(({ nodes }) => nodes)]),
     ...archivesOf(reports),
     ...archiveVolumesOf(reports),
     ...deadRecordsOf(reports),
@@ -188,21 +194,38 @@ function lossOf(reports: Reports): Finding[] {
   return [finding("error", "data-loss", loss.nodes, `${what}: ${remedy}`)];
 }
 
-/** Nodes that run, but do not reach each other. The one with the most such peers is named first. */
+/** Whether any node's link to this one keeps breaking. Then it runs, although it may be silent just now. */
+function isFlapping(reports: Reports, id: string): boolean {
+  return reports.some(({ nodes }) => nodes.some(({ node, flapping }) => node === id && flapping));
+}
+
+/**
+ * Nodes that run, but do not reach each other, or keep losing each other. Of each kind, the one with the most such
+ * peers is named.
+ */
 function cutOf(reports: Reports, down: readonly string[]): Finding[] {
   const running = reports[0].nodes.map(({ node }) => node).filter((id) => !down.includes(id));
-  const missed = new Map(running.map((id) => [id, new Set<string>()]));
-  for (const { self, nodes } of reports) {
-    for (const { node } of nodes.filter(({ node, state }) => state === "down" && missed.has(node))) {
-      missed.get(self)?.add(node);
-      missed.get(node)?.add(self);
-    }
+  const seen = new Map(reports.map(({ self, nodes }) => [self, nodes]));
+  const seenBy = (id: string, fits: (member: NodeReport["nodes"][number]) => boolean | undefined) =>
+    (seen.get(id) ?? []).filter(fits).map(({ node }) => node);
+  const flapsWith = (id: string) => seenBy(id, ({ flapping }) => flapping);
+  const missedBy = (id: string) =>
+    seenBy(id, ({ node, state, flapping }) => state === "down" && !flapping && !flapsWith(node).includes(id));
+  const found = ({ id, peers }: BadLinks, text: string) =>
+    finding(2 * peers.length >= running.length ? "error" : "warning", "cut-off", [id], text);
+
+  const findings: Finding[] = [];
+  const cut = worstLinked(running, missedBy);
+  if (cut !== undefined) {
+    const remedy = "check the network between their peer ports, and their files with `murmur config check`";
+    findings.push(found(cut, `${cut.id} runs, but is cut off from ${named(cut.peers)}: ${remedy}`));
   }
-  const [id, peers] = [...missed].sort(([, a], [, b]) => b.size - a.size)[0] ?? [];
-  if (id === undefined || peers === undefined || peers.size === 0) return [];
-  const level = 2 * peers.size >= running.length ? "error" : "warning";
-  const remedy = "check the network between their peer ports, and their files with `murmur config check`";
-  return [finding(level, "cut-off", [id], `${id} runs, but is cut off from ${named([...peers])}: ${remedy}`)];
+  const flapping = worstLinked(running, flapsWith);
+  if (flapping !== undefined) {
+    const check = `\`murmur ok-to-stop ${flapping.id}\` says whether the node may be stopped for that`;
+    findings.push(found(flapping, `${flappingText(flapping)}: ${FLAPPING_REMEDY}; ${check}`));
+  }
+  return findings;
 }
 
 /**

@@ -396,14 +396,21 @@ const JOBS: Metrics = {
 };
 
 const MEMBERS: Metrics = {
-  murmur_member_unreachable: gauge("1 while this node does not reach a member, which is down or cut off from it.", {
-    peer: PEER,
-  }),
+  murmur_member_unreachable: gauge(
+    "1 while this node does not reach a member, which is down or cut off from it, or while their link keeps breaking.",
+    {
+      peer: PEER,
+    },
+  ),
   murmur_replica_lagging: gauge(
     "1 while this node, as a coordinator, asks a replica last because its writes or pings have lagged for 400 ms, or its writes time out. It is 0 for a node that is down or was removed.",
     { peer: "the replica, which may be this node" },
   ),
   murmur_peers_lost_total: counter("How often a peer stopped answering this node."),
+  murmur_link_breaks_total: counter(
+    "How often this node lost a member or its connection to it, without an announced stop.",
+    { peer: PEER },
+  ),
   murmur_suspicions_total: counter("Suspicions of other members that this node began or confirmed."),
   murmur_members_dead_total: counter("Suspected members that this node was the first to declare dead."),
   murmur_refutations_total: counter("Suspicions of this node that it refuted."),

@@ -81,6 +81,8 @@ export interface LinkContext {
   readonly peerVerdicts: PeerVerdicts;
   /** Called with the settings of each peer that has connected, or with undefined if the peer does not send them. */
   onSettings(peer: NodeId, settings: SharedSettings | undefined): void;
+  /** See `Transport.onReconnected`. */
+  onReconnected(peer: NodeId): void;
 }
 
 export class Link {
@@ -90,6 +92,8 @@ export class Link {
   private connection: Connection | undefined;
   private isConnected = false;
   private hasConnected = false;
+  /** Whether this node has itself ended the last connection, for a new handshake. */
+  private isRenewing = false;
   /** The optional messages that the peer understands. They are known whenever the link accepts frames. */
   private abilities: ReadonlySet<Ability> = NO_ABILITIES;
   /** Whether the peer has dialled this node, and is being dialled back. Frames wait meanwhile. */
@@ -187,6 +191,7 @@ export class Link {
 
   /** Ends the connection, so that the link dials again. */
   reconnect(): void {
+    this.isRenewing ||= this.isConnected;
     this.connection?.destroy();
   }
 
@@ -209,6 +214,8 @@ export class Link {
       onAccepted: ({ abilities, settings }) => {
         if (this.modeChooser.onAccepted(abilities.has("tls"))) return this.connection?.destroy();
         this.context.onSettings(id, settings);
+        if (this.hasConnected && !this.isRenewing) this.context.onReconnected(id);
+        this.isRenewing = false;
         this.isConnected = true;
         this.hasConnected = true;
         this.abilities = abilities;

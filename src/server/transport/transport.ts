@@ -71,6 +71,7 @@ export class TcpTransport implements Transport {
   private readonly visitors = new Set<NodeId>();
   private readonly peerSettings: PeerSettings | undefined;
   private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
+  private reconnectListener: ((peer: NodeId) => void) | undefined;
   /** Links with frames of the current turn. */
   private queued: Link[] = [];
   /** Links with released frames. */
@@ -123,7 +124,8 @@ export class TcpTransport implements Transport {
     const security =
       options.security ??
       new PeerSecurity({ cluster: "", nodes: [], security: { secret, allowedHosts: [], allowedOrigins: [] } }, self);
-    this.context = { party, security, clock, random, limits, log, meter, peerVerdicts, onSettings };
+    const onReconnected = (peer: NodeId) => this.reconnectListener?.(peer);
+    this.context = { party, security, clock, random, limits, log, meter, peerVerdicts, onSettings, onReconnected };
     this.acceptor = new Acceptor(
       this.context,
       (from, frames) => this.receiver?.(from, frames),
@@ -191,6 +193,10 @@ export class TcpTransport implements Transport {
   onReceive(receiver: (from: NodeId, frames: readonly Uint8Array[]) => void): void {
     assert(this.receiver === undefined, "a transport has one receiver");
     this.receiver = receiver;
+  }
+
+  onReconnected(listener: (peer: NodeId) => void): void {
+    this.reconnectListener = listener;
   }
 
   can(to: NodeId, ability: Ability): boolean {

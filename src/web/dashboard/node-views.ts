@@ -64,7 +64,8 @@ export function nodeViews({ overview, seconds: all }: Live): NodeView[] {
   });
 }
 
-function stateOf({ state, membership, rebuilding = 0 }: NodeStatus, hasSlowDisk: boolean): NodeState {
+function stateOf({ state, flapping, membership, rebuilding = 0 }: NodeStatus, hasSlowDisk: boolean): NodeState {
+  if (flapping) return "suspect";
   if (state === "down") return "down";
   if (rebuilding > 0) return "rebuilding";
   if (hasSlowDisk) return "slow";

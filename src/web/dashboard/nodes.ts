@@ -51,7 +51,7 @@ export function Nodes({
   readonly live: Live;
   readonly nodes: readonly NodeView[];
 }): VNode {
-  const up = nodes.filter(({ member }) => member.state === "up").length;
+  const up = nodes.filter(({ member }) => member.state === "up" && !member.flapping).length;
   const lead =
     limit === undefined
       ? `As each node reports it. Clocks are compared with that of ${overview.cluster.self}.`
@@ -73,7 +73,8 @@ export function Nodes({
 
 function notesOf({ id, vitals }: NodeView): VNode[] {
   if (vitals === undefined) return [];
-  const unreached = vitals.nodes.filter(({ state }) => state === "down").map(({ node }) => node);
+  const unreached = vitals.nodes.filter(({ state, flapping }) => state === "down" && !flapping).map(({ node }) => node);
+  const flapping = vitals.nodes.filter((member) => member.flapping).map(({ node }) => node);
   const hints = (vitals.hints ?? []).filter((kept) => kept.hints > 0);
   const notes = [
     vitals.refusing === undefined
@@ -85,6 +86,7 @@ function notesOf({ id, vitals }: NodeView): VNode[] {
     ),
     shown(vitals.failingDisk, ({ detail }) => `stores no writes: ${detail}`),
     unreached.length > 0 && `does not reach ${list(unreached, 6)}`,
+    flapping.length > 0 && `keeps losing ${list(flapping, 6)}`,
     ...hints.map((kept) => `keeps ${counted(kept.hints, "write")} (${bytesText(kept.bytes)}) for ${kept.node}`),
   ].filter((note) => typeof note === "string");
   return notes.length === 0 ? [] : [html`<li><b class="mono">${id}</b> ${withCode(notes.join("; "))}.</li>`];

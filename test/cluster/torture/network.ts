@@ -4,6 +4,8 @@
  */
 import { FAIR, type Weather, Wire } from "./proxy.js";
 
+const MTU_BYTES = 1400;
+
 export class Network {
   private readonly weathers = new Map<string, Weather>();
   private readonly wires = new Map<string, Wire>();
@@ -49,6 +51,11 @@ export class Network {
   /** Delays all messages from and to one node, or of none. `heal` does not end that. */
   lag(id: string | undefined, lagMs: number): void {
     for (const pair of this.pairs()) this.change(...pair, { lagMs: pair.some((each) => each === id) ? lagMs : 0 });
+  }
+
+  /** Lets the path to one node lose large packets. Its connections then stall, are given up, and come back at once. */
+  loseLargePackets(to: string): void {
+    for (const from of this.ids) if (from !== to) this.change(from, to, { chunkBytesMax: MTU_BYTES });
   }
 
   /** Resets all connections between two nodes. */

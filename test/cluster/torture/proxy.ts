@@ -17,6 +17,8 @@ export interface Weather {
   lagMs?: number;
   /** Bytes per second; undefined: no limit. */
   bytesPerSecond: number | undefined;
+  /** A larger chunk does not pass, and holds up all that follows it, as on a path with a wrong MTU. */
+  chunkBytesMax?: number | undefined;
   /** With this, all connections share that rate. Otherwise each has all of it. */
   readonly line?: { freeAtMs: number };
   /** With this, the connections take turns at the line, a packet each. Otherwise a busy one may keep it to itself. */
@@ -30,7 +32,12 @@ interface Chunk {
   carriedMs?: number;
 }
 
-export const FAIR: Readonly<Weather> = { isCut: false, delayMs: 0, bytesPerSecond: undefined };
+export const FAIR: Readonly<Weather> = {
+  isCut: false,
+  delayMs: 0,
+  bytesPerSecond: undefined,
+  chunkBytesMax: undefined,
+};
 
 /** Bytes on their way in one direction before the sender has to wait. */
 const WINDOW_BYTES = 256 * 1024;
@@ -72,6 +79,7 @@ class Flow {
     if (this.weather.isCut || this.sink.destroyed) return;
     const nowMs = performance.now();
     for (let next = this.chunks[0]; next !== undefined; next = this.chunks[0]) {
+      if (next.bytes.length > (this.weather.chunkBytesMax ?? Number.POSITIVE_INFINITY)) return;
       const waitMs = this.leavesAtMs(next) - nowMs;
       if (waitMs > 0) {
         this.timer = setTimeout(() => this.pump(), waitMs);

@@ -29,7 +29,7 @@ export const OTHER_FAULTS = [
   "clock",
   "storm",
 ] as const;
-const KINDS = [...OTHER_FAULTS, ...SYNC_FAULTS, "refused writes"] as const;
+const KINDS = [...OTHER_FAULTS, ...SYNC_FAULTS, "refused writes", "breaking links"] as const;
 export type Kind = (typeof KINDS)[number];
 
 export interface Episode {

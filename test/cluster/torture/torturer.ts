@@ -23,6 +23,7 @@ export type Deed =
   | "limping disks"
   | "refusing disks"
   | "partitions"
+  | "flapping links"
   | "power losses"
   | "logs with a tail to cut"
   | "wipes"
@@ -39,6 +40,8 @@ const WHOLE_MS_MAX = 60_000;
  */
 const REPAIR_MS_MAX = 15_000;
 const LOOK_AGAIN_MS = 200;
+const BREAK_AGAIN_MS = 700;
+const LARGE_BYTES = 4000;
 const ROUNDS = 3;
 /** A hang lasts longer than other faults, so that many reach the five seconds after which a node reports it. */
 const HANG_FACTOR = 2.5;
@@ -97,6 +100,8 @@ export class Torturer {
         return this.delaySyncs({ ...episode, forMs: HANG_FACTOR * episode.forMs }, Number.POSITIVE_INFINITY);
       case "refused writes":
         return this.refuseWrites(episode);
+      case "breaking links":
+        return this.breakLinks(episode);
       case "power loss":
         return this.power(episode);
       case "wipe":
@@ -218,6 +223,29 @@ export class Torturer {
       if (status !== undefined && status.failingDisk?.state === state) return;
     }
     this.cluster.violations.push(`${id} does not report that its disk ${state ? "refuses" : "takes"} writes`);
+  }
+
+  /** One node's links keep breaking, by large packets that get lost or by resets, until a peer reports that. */
+  private async breakLinks({ ids, forMs, seed }: Episode): Promise<void> {
+    const { network, violations } = this.cluster;
+    const [victim, ...others] = ids as [string, string, ...string[]];
+    const { url } = this.cluster.member(others[0]);
+    const losesPackets = happens(new SeededRandom(seed), 0.5);
+    if (losesPackets) network.loseLargePackets(victim);
+    this.did("flapping links");
+
+    const beganMs = performance.now();
+    for (let round = 0; performance.now() - beganMs < WHOLE_MS_MAX; round++) {
+      const status = await statusAt(url).catch(() => undefined);
+      const isReported = status?.nodes.some(({ node, flapping }) => node === victim && flapping);
+      if (isReported && performance.now() - beganMs > forMs) return;
+      // The values of the load are small. No checker reads this bucket.
+      const large = { method: "PUT", body: "x".repeat(LARGE_BYTES) };
+      if (losesPackets) await fetch(`${url}/v1/buckets/large/keys/${round}?w=ONE`, large).catch(() => {});
+      else for (const other of others) network.reset(victim, other);
+      await sleep(BREAK_AGAIN_MS);
+    }
+    violations.push(`${others[0]} does not report that its link to ${victim} keeps breaking`);
   }
 
   /**

@@ -218,6 +218,8 @@ class StallingPort implements Transport {
     this.receiver = receiver;
   }
 
+  onReconnected(): void {}
+
   release(): void {
     if (!this.isStalled) this.inner.release();
   }

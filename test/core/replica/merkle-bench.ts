@@ -71,7 +71,7 @@ export class Bench {
     this.endTimers = () => clock.stop();
     this.storage = new SimStorage({ clock, disk: this.disk, commitMs: COMMIT_MS });
     const log = { info: () => {}, warn: () => {} };
-    const transport = { send: () => {}, onReceive: () => {}, release: () => {} };
+    const transport = { send: () => {}, onReceive: () => {}, onReconnected: () => {}, release: () => {} };
     const random = new SimRandom(this.starts);
     this.turn = new Turn({ clock, storage: this.storage, meter: this.meter, log, transport, random, bootId: "1" });
     const jobs = new JobRunner({ ...this.turn.world, limits: this.limits, isBusy: () => false });
