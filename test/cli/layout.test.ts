@@ -17,10 +17,12 @@ import { murmur, temporaryFolder } from "./harness.js";
 
 const MIB = 1024 * 1024;
 const IDS = ["n1", "n2", "n3", "n4", "n5"];
+const REFUSING: StoreFacts = { failingDisk: { state: "refusing", detail: "SQLITE_IOERR_WRITE" } };
 
 class InstantLog implements ClusterLogApi {
   state: ClusterState;
   readonly whyNoState = "";
+  whyOutdated: string | undefined;
   readonly clusterId = undefined;
   readonly alterRefusal = undefined;
   releaseRefusal: ClusterLogApi["releaseRefusal"] = () => undefined;
@@ -71,7 +73,7 @@ class InstantLog implements ClusterLogApi {
       address: undefined,
       position: positionOf(this.state),
       voters: this.voters,
-      facts: JSON.stringify({ buckets: [], ...facts }),
+      facts: JSON.stringify({ buckets: [], flapping: [], ...facts }),
     });
     done(new Map([...this.stores].map(([id, facts]) => [id, reportOf(id, facts)])));
   };
@@ -88,7 +90,7 @@ async function start(context: TestContext) {
     return `${code} ${stdout}${stderr}`;
   };
   const json = async (line: string) => JSON.parse((await run(`${line} --json`)).slice(2));
-  return { log, run, json, port: edge.server.port };
+  return { log, run, json, edge, port: edge.server.port };
 }
 
 test("a plan shows the fewest moves, and its commit is in the log with its operator", async (context) => {
@@ -195,6 +197,9 @@ test("the status says what holds a change up, and promises no time meanwhile", a
     [{ differences: [{ node: "n1", field: "buckets.tags", ours: "unknown", theirs: "set" }] }, /n4 lacks the bucket/],
     [{ refusing: "the clock of n4 is off" }, /the clock of n4 is off/],
     [{ disk: "full" }, /the disk of n4 is full/],
+    [{ flapping: ["n1", "n2"] }, /n4 counts as cut off from n1 and n2, because their links keep breaking: .*MTU/],
+    [REFUSING, /the disk of n4 refuses writes, .*murmur ok-to-stop n4.*murmur layout cancel/],
+    [{ slowDisk: { state: "hung", syncMs: 6000 } }, /the disk of n4 hangs/],
     [{ down: ["n2"] }, /n2 is cut off from n4/],
   ];
   log.stores.set("n2", { down: ["n4"] });
@@ -204,6 +209,36 @@ test("the status says what holds a change up, and promises no time meanwhile", a
   }
   for (const id of ["n2", "n3"]) log.stores.delete(id);
   assert.match(await run("layout status"), /held up: .*voters n2, n3 do not answer: .*murmur log recover/);
+});
+
+test("a plan names a disk that takes no writes, and a link that keeps breaking", async (context) => {
+  const { log, run } = await start(context);
+  await run("layout replace n3 n4");
+  log.stores.set("n2", REFUSING);
+  assert.match(await run("layout plan"), /^1 .*cannot be committed: the disk of n2 refuses .*layout remove n2/s);
+  log.stores.set("n2", { flapping: ["n4"] });
+  assert.match(await run("layout plan"), /^0 .*warning: n2 counts as cut off from n4/s);
+  log.stores.set("n3", REFUSING);
+  assert.match(await run("layout commit"), /^1 .*the disk of n3 refuses .*stop n3 .*removes it as dead/s);
+});
+
+test("a plan names the disk of an earlier release, which tells it only in its vitals", async (context) => {
+  const { log, run, edge } = await start(context);
+  log.stores.set("n3", { flapping: undefined });
+  edge.store.peers.ask = (node, _question, _timeoutMs, done) =>
+    done({ json: JSON.stringify(node === "n3" ? REFUSING : {}) });
+  await run("layout replace n3 n4");
+  assert.match(await run("layout plan"), /^1 .*cannot be committed: the disk of n3 refuses/s);
+});
+
+test("a node whose disk refuses writes leaves a change to the others, unless they are no better", async (context) => {
+  const { log, run } = await start(context);
+  log.stores.set("n1", REFUSING);
+  assert.match(await run("layout add n4"), /^4 .*the disk of n1 refuses writes, and nothing was changed: ask another/);
+  log.stores.set("n2", REFUSING);
+  assert.match(await run("layout add n4"), /^0 staged/);
+  log.whyOutdated = "the disk of n1 does not store";
+  assert.match(await run("layout status"), /^4 .*the disk of n1 does not store/);
 });
 
 test("edits that make no sense are refused, and stage nothing", async (context) => {

@@ -10,6 +10,7 @@ import { startCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
 import { Deadline, eventually } from "../eventually.js";
 import { canLimitFileSize, limitFileSize, statusAt } from "../failing-disks.js";
+import { DETECTS_FAILURES_SLOWLY } from "../patience.js";
 import { paced } from "../patient-cluster.js";
 
 const QUOTAS = { skip: !canLimitFileSize() && "a limit on file sizes needs prlimit" };
@@ -87,6 +88,38 @@ test("a disk that refuses writes is named everywhere, and all recover without a 
   await untilLogged(/n1.*the disk takes writes again/);
   assert.equal(await put("n1", "bob"), 204);
 });
+
+test(
+  "a node whose disk refuses writes holds up no request, and the plan says how to remove it",
+  QUOTAS,
+  async (context) => {
+    const { cluster, ask, run, put, untilDisk, untilPrinted } = await start(context, {
+      nodes: 4,
+      limits: DETECTS_FAILURES_SLOWLY,
+    });
+    assert.equal(await put("n1", "ada"), 204);
+    await untilPrinted("layout status", /leader/);
+    limitFileSize(cluster.node("n1"), 1);
+    for (const key of KEYS) await put("n2", key);
+    await untilDisk("n1", "refusing");
+
+    // The CLI asks n1 first, and must go on to a node that can store the change.
+    for (const bucket of ["carts", "orders"]) assert.equal((await run(`bucket create ${bucket}`)).code, 0);
+    const refused = await ask("n1", "/v1/buckets/users/keys/ada");
+    assert.equal(refused.status, 503);
+    assert.match(refused.text, /the disk of n1 does not store/);
+    assert.equal((await run("get users ada")).stdout.trim(), "ada");
+
+    assert.equal((await run("layout remove n1")).code, 0);
+    const plan = await run("layout plan");
+    assert.match(plan.stdout, /cannot be committed: the disk of n1 refuses writes.*stop n1 .*removes it as dead/);
+    await untilPrinted("ok-to-stop n1", /^QUORUM goes on/);
+    await cluster.drain("n1");
+    await untilPrinted("layout plan", /n1 is down, so it is removed as dead/);
+    const commit = await run("layout commit --wait");
+    assert.equal(commit.code, 0, commit.stderr);
+  },
+);
 
 test("a quota under which small commits still fit is reported", QUOTAS, async (context) => {
   const { cluster, put, untilDisk } = await start(context, { nodes: 1 });

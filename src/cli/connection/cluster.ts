@@ -15,6 +15,7 @@ import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
 import { lackOfRelease, problemSubjectOf } from "../../client/requests/earlier-releases.js";
 import { mayBeForCaller } from "../../client/requests/foreign-responses.js";
+import { ASK_ANOTHER_NODE } from "../../core/cluster-log/log-api.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,
@@ -473,7 +474,7 @@ export function exitCodeOf(code: string): ExitCode {
 function isRefusalOfNode({ status, url, body }: ClusterResponse): boolean {
   if (status !== 400 && status !== 503) return false;
   const { code = "", detail } = (tryParseJson(body.toString("utf8")) ?? {}) as Problem;
-  return REFUSES_ALL.has(code) || lackOfRelease(url, detail) !== undefined;
+  return REFUSES_ALL.has(code) || String(detail).endsWith(ASK_ANOTHER_NODE) || lackOfRelease(url, detail) !== undefined;
 }
 
 function responseOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {

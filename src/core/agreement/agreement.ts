@@ -26,6 +26,7 @@ import {
   type ReadRequest,
   type RestartOptions,
   refusalToBegin,
+  refusalToStamp,
   type WriteOutcome,
   type WriteRequest,
 } from "../coordinator/requests.js";
@@ -237,7 +238,7 @@ const VERSIONS_MAX = 8;
 export function writeAgreed(deps: AgreedDeps, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { op, level } = request;
-  const refusal = refusalToBegin(deps, request, deps.stampRefusal());
+  const refusal = refusalToStamp(deps, request);
   if (refusal !== undefined) return refuse(refusal);
   if (op.kind !== "put" && op.kind !== "delete") {
     return refuse(failureBeforeSending("type-mismatch", level, `a register has no operation "${op.kind}"`));

@@ -18,7 +18,7 @@ import { RaftDriver } from "./driver.js";
 import { hasUnfenced } from "./drop.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
-import { BEING_FOUNDED, type ProposalOutcome } from "./log-api.js";
+import { ASK_ANOTHER_NODE, BEING_FOUNDED, type ProposalOutcome } from "./log-api.js";
 import { hasJoinedLostLog, hasMajority, joinedLogIds, newestOf } from "./lost-log.js";
 import {
   declaredCommand,
@@ -156,6 +156,14 @@ export class ClusterLog {
     const absent = this.deps.first.members.flatMap(({ id }) => (nodes.includes(id) ? [] : id));
     if (absent.length === 0) return BEING_FOUNDED;
     return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
+  }
+
+  /** A node obeys a state only once it is stored, and peers refuse a topology version that is too old. */
+  get whyOutdated(): string | undefined {
+    const { self, limits } = this.deps;
+    const unstored = this.driver.unstoredState(Math.max(limits.requestDeadlineMs, limits.peerSilenceMsMax));
+    if (unstored === undefined || unstored.topology.step <= (this.state?.topology.step ?? 0)) return undefined;
+    return `the disk of ${self} does not store the latest change of the layout or the buckets: ${ASK_ANOTHER_NODE}`;
   }
 
   /** Why no feed or index can be made now, or undefined if one can. */
@@ -441,7 +449,7 @@ export class ClusterLog {
   private attemptAll(): void {
     for (const call of [...this.waiting]) {
       if (!this.waiting.delete(call) || call.attempt()) continue;
-      if (this.deps.world.clock.nowMs() < call.untilMs) this.waiting.add(call);
+      if (this.deps.world.clock.nowMs() < call.untilMs && this.whyOutdated === undefined) this.waiting.add(call);
       else call.giveUp();
     }
   }

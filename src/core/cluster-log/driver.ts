@@ -49,6 +49,10 @@ export class RaftDriver {
    * committed states.
    */
   private latest: StateRecord | undefined;
+  /** The state record that a failed commit had, and the time of that failure, until any later state is stored. */
+  private refused: { readonly record: StateRecord; readonly atMs: number } | undefined;
+  /** Since when `latest` has been ahead of `stored`. */
+  private aheadSinceMs = 0;
   /** A snapshot at the last applied entry. */
   private applied = NOTHING_APPLIED;
   /** Snapshots at the last applied entries, the oldest first; at most `ENTRIES_KEPT`. */
@@ -96,6 +100,18 @@ export class RaftDriver {
   /** The step of the newest state, which may still be on its way to the disk. */
   get latestTopologyVersion(): number {
     return this.latest?.state.topology.step ?? 0;
+  }
+
+  /**
+   * The committed state that the disk has refused within the last `patienceMs`, or has been storing for longer than
+   * that. A refusal is renewed as long as it matters, because each frame of a peer that is ahead brings another try.
+   */
+  unstoredState(patienceMs: number): ClusterState | undefined {
+    const { latest, stored, refused } = this;
+    if (latest === stored && refused === undefined) return undefined;
+    const sinceMs = this.world.clock.nowMs() - patienceMs;
+    if (latest !== stored && this.aheadSinceMs < sinceMs) return latest?.state;
+    return refused !== undefined && refused.atMs >= sinceMs ? refused.record.state : undefined;
   }
 
   /** Whether this node leads, and its state has all of its entries, so that it can decide the next. */
@@ -175,6 +191,7 @@ export class RaftDriver {
       this.fail(`the cluster log was recovered without changes that this node knows: ${remedy}`);
       return false;
     }
+    if (this.latest === this.stored) this.aheadSinceMs = this.world.clock.nowMs();
     this.latest = { state, bornStep: this.latest?.bornStep ?? (this.hadRecords ? 1 : state.topology.step) };
     this.isStateUnsaved = true;
     return true;
@@ -185,15 +202,22 @@ export class RaftDriver {
     const { logId, latest, generation } = this;
     this.world.storage.commit(this.writes(), (error) => {
       if (this.isStopped) return;
-      if (error === undefined && latest !== undefined && latest !== this.stored) {
-        this.stored = latest;
-        this.host.onState(latest);
+      if (latest !== undefined && latest !== this.stored) {
+        if (error === undefined) this.onStored(latest);
+        else this.refused = { record: latest, atMs: this.world.clock.nowMs() };
       }
       if (generation !== this.generation) return;
       if (error !== undefined) return this.openFromDisk();
       for (const message of messages) this.host.send({ logId, message });
       for (const { id } of reads) this.host.onRead(id);
     });
+  }
+
+  private onStored(record: StateRecord): void {
+    this.stored = record;
+    this.refused = undefined;
+    this.aheadSinceMs = this.world.clock.nowMs();
+    this.host.onState(record);
   }
 
   /**

@@ -11,6 +11,9 @@ export type { HistoryEntry };
 /** The one `whyNoState` that ends by itself. */
 export const BEING_FOUNDED = "the cluster log is being founded: try again in a moment";
 
+/** How a node ends the reason for a refusal that its own disk has caused. The CLI then asks the next node. */
+export const ASK_ANOTHER_NODE = "ask another node, and see `murmur status` for the remedy";
+
 export type ProposalOutcome =
   /** This node has applied the command, and obeys the new state. */
   | { readonly kind: "done" }
@@ -27,6 +30,8 @@ export interface ClusterLogApi {
   readonly clusterId: string | undefined;
   /** Why there is no state, as a sentence. */
   readonly whyNoState: string;
+  /** Why this node stays behind the cluster's topology, as a sentence; undefined unless its disk keeps it there. */
+  readonly whyOutdated: string | undefined;
   /** Why no feed or index can be made now, as a sentence; undefined if one can. */
   readonly alterRefusal: string | undefined;
   /** Why the releases of the nodes do not allow this command now, as a sentence; undefined if they do. */
@@ -46,7 +51,7 @@ export interface ClusterLogApi {
     done: (outcome: ProposalOutcome) => void,
     isWanted?: () => boolean,
   ): void;
-  /** Reads the state with all that was committed before the call; undefined if no majority responds. */
+  /** Reads the state with all that was committed before the call; undefined if no majority responds, or if `whyOutdated`. */
   read(done: (state: ClusterState | undefined) => void): void;
   /**
    * Asks all nodes that are up how far they are, also those that wait to be added, and what they hold of the buckets with

@@ -84,6 +84,8 @@ export interface CoordinatorDeps {
   readonly refusal: () => string | undefined;
   /** Why this node must not coordinate writes now, which it would have to stamp; undefined when it may. */
   readonly stampRefusal: () => string | undefined;
+  /** Why this node cannot learn the present topology; undefined if it can. A node without a cluster log has none. */
+  readonly whyOutdated?: () => string | undefined;
   /** The most by which the clocks of this node and its peers differ. */
   readonly clockSpreadMs: () => number;
   /** Whether this node's clock has jumped, so that a stamp above `timeUs` may have been made before that time. */

@@ -57,6 +57,23 @@ export function refusalToBegin(
   return unknown === undefined ? undefined : failureBeforeSending("unavailable", level, unknown);
 }
 
+/**
+ * `refusalToBegin` for a request that takes a stamp. Peers may refuse an outdated node, and a write that was sent has
+ * an unknown outcome. A read is refused only when they do: see quorum-request.ts.
+ */
+export function refusalToStamp(
+  deps: CoordinatorDeps,
+  request: Pick<ReadRequest, "bucket" | "level">,
+): Failure | undefined {
+  return refusalToBegin(deps, request, deps.stampRefusal()) ?? refusalIfStuck(deps, request.level);
+}
+
+/** Refuses a request that would wait in vain for this node to learn the present topology. */
+export function refusalIfStuck(deps: CoordinatorDeps, level: Level): Failure | undefined {
+  const detail = deps.whyOutdated?.();
+  return detail === undefined ? undefined : failureBeforeSending("unavailable", level, detail);
+}
+
 /** A request that was checked against the settings of its buckets, and may have waited since. */
 export interface Checked {
   /**

@@ -11,7 +11,7 @@ import { NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import { type AllReplies, type AskAllDeps, askAll, IS_DOWN } from "../coordinator/ask-all.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
-import { type Failure, type FailureKind, failureBeforeSending, refusalToBegin } from "../coordinator/requests.js";
+import { type Failure, type FailureKind, failureBeforeSending, refusalToStamp } from "../coordinator/requests.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { isDropped, publicNameOf } from "../ring/generations.js";
@@ -181,7 +181,7 @@ class Reader {
     if (cursor !== undefined && cursor.feed !== feed)
       return this.expire("the feed has been switched off since, or its bucket dropped");
     // The mark is taken from this node's clock.
-    const refusal = refusalToBegin(many, { bucket, level: "QUORUM" }, many.stampRefusal());
+    const refusal = refusalToStamp(many, { bucket, level: "QUORUM" });
     if (refusal !== undefined) return this.fail(refusal);
     if (cursor?.survivors !== undefined) return this.continueSurvivors(cursor, cursor.survivors);
     const begunUs = many.entryAges.nowUs();

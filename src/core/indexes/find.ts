@@ -28,6 +28,7 @@ import {
   failureBeforeSending,
   type ReadOutcome,
   type ReadRequest,
+  refusalIfStuck,
   refusalToBegin,
 } from "../coordinator/requests.js";
 import type { Content, View } from "../crdt/lattice.js";
@@ -82,7 +83,7 @@ const DATA_LOST_DETAIL =
 export function find(deps: FindDeps, request: FindRequest, done: (outcome: FindOutcome) => void): void {
   const { bucket, level } = request;
   const refuse = (failure: Failure) => done({ ok: false, failure });
-  const refusal = refusalToBegin(deps, request, deps.refusal());
+  const refusal = refusalToBegin(deps, request, deps.refusal()) ?? refusalIfStuck(deps, level);
   if (refusal !== undefined) return refuse(refusal);
   const index = deps.indexEntries.indexesOf(bucket).find(({ name }) => name === request.index);
   if (index === undefined) {

@@ -96,6 +96,9 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     get whyNoState() {
       return log.whyNoState;
     },
+    get whyOutdated() {
+      return log.whyOutdated;
+    },
     get alterRefusal() {
       return log.alterRefusal;
     },

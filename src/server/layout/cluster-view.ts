@@ -1,6 +1,7 @@
 /**
  * What one node knows of the whole cluster at one moment. The plan and the status of the layout are pure functions of it.
  */
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { ProgressReports } from "../../core/cluster-log/next-command.js";
 import type { ClusterState } from "../../core/cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
@@ -26,7 +27,7 @@ export interface ClusterView {
 }
 
 /** What a node tells of itself and its store when it is polled. Nodes of 0.2.0 tell only the first three fields. */
-export interface StoreFacts {
+export interface StoreFacts extends Pick<ClusterStatus, "slowDisk" | "failingDisk"> {
   /** The bytes that the node stores, by placement. */
   readonly bytes?: readonly number[];
   readonly freeBytes?: number | undefined;
@@ -41,8 +42,8 @@ export interface StoreFacts {
   readonly waitsFor?: string | undefined;
   /** The members that the node does not reach. */
   readonly down?: readonly NodeId[];
-  /** The nodes to which its links keep breaking. */
-  readonly flapping?: readonly NodeId[];
+  /** The nodes to which its links keep breaking. A node that tells them also tells `slowDisk` and `failingDisk`. */
+  readonly flapping?: readonly NodeId[] | undefined;
   /** Where the node's cluster file differs from those of connected nodes, members or not. */
   readonly differences?: readonly (SettingDifference & { readonly node: NodeId })[];
   readonly missingCopies?: readonly MissingCopies[];

@@ -6,7 +6,12 @@
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../api/problem.js";
-import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../core/cluster-log/log-api.js";
+import {
+  ASK_ANOTHER_NODE,
+  BEING_FOUNDED,
+  type ClusterLogApi,
+  type ProposalOutcome,
+} from "../../core/cluster-log/log-api.js";
 import { nodesOf, type ProgressReports } from "../../core/cluster-log/next-command.js";
 import { nodeOfVoter } from "../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, commandRefusal } from "../../core/cluster-log/state.js";
@@ -18,6 +23,7 @@ import type { Edge } from "../edge/edge.js";
 import { tableCommandRefusal } from "../edge/table-buckets.js";
 import { ChangeQueue } from "./change-queue.js";
 import type { ClusterView } from "./cluster-view.js";
+import { stuckDiskOf } from "./troubles.js";
 
 /**
  * How often a request decides again. Each lost attempt is another node's change, of which a whole queue may come first.
@@ -86,7 +92,24 @@ export async function freshViewOf(call: AtNode): Promise<ClusterView | Problem> 
   const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
   const state = await new Promise<ClusterState | undefined>((resolve) => log.read(resolve));
-  return state === undefined ? noMajority(log, "nothing was changed") : localViewOf(call);
+  return state === undefined ? (refusalIfOutdated(log) ?? noMajority(log, "nothing was changed")) : localViewOf(call);
+}
+
+/** Refuses a request about the cluster at a node that knows its own state to be outdated, and cannot change that. */
+export function refusalIfOutdated(log: Pick<ClusterLogApi, "whyOutdated"> | undefined): Problem | undefined {
+  const detail = log?.whyOutdated;
+  return detail === undefined ? undefined : new Problem("unavailable", detail);
+}
+
+/**
+ * A node that stores nothing would never learn the outcome of its proposal. It tries nonetheless if the others can do
+ * no better, because a quota may let small commits pass, and a drop may be what frees the disks.
+ */
+function refusalForOwnDisk(view: ClusterView): Problem | undefined {
+  const trouble = stuckDiskOf(view, view.self);
+  const sound = view.voters.filter((id) => view.reports.has(id) && stuckDiskOf(view, id) === undefined);
+  if (trouble === undefined || 2 * sound.length <= view.voters.length) return undefined;
+  return new Problem("unavailable", `${trouble}, and nothing was changed: ${ASK_ANOTHER_NODE}`);
 }
 
 /**
@@ -157,23 +180,33 @@ async function decideNow(
     const refusal =
       ("request" in call ? tableCommandRefusal(view.state, command) : undefined) ?? commandRefusal(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
-    const late = call.callerWatch?.();
+    const late = call.callerWatch?.() ?? refusalForOwnDisk(view);
     if (late !== undefined) return late;
     const log = clusterLogOf(call) as ClusterLogApi;
     const outcome = await new Promise<ProposalOutcome>((resolve) => {
       log.propose(command, view.state.revision, by, resolve, () => call.callerWatch?.() === undefined);
     });
     if (outcome.kind !== "stale")
-      return problemOfOutcome(log, outcome) ?? { ...view, state: log.state as ClusterState };
+      return problemOfOutcome(log, outcome, view) ?? { ...view, state: log.state as ClusterState };
   }
   return new Problem("unavailable", "the cluster log changes all the time, and nothing was done: try again");
 }
 
-export function problemOfOutcome(log: ClusterLogApi, outcome: ProposalOutcome): Problem | undefined {
+/** `view` tells of the disks, if it is known. */
+export function problemOfOutcome(
+  log: ClusterLogApi,
+  outcome: ProposalOutcome,
+  view?: ClusterView,
+): Problem | undefined {
   if (outcome.kind === "done") return undefined;
   if (outcome.kind === "refused") return conflict(outcome.message);
-  const { code, detail } = noMajority(log, "the change may still be made, and `murmur log` will show it");
-  return new Problem(code, detail, [], { mayHaveApplied: true });
+  const effect = "the change may still be made, and `murmur log` will show it";
+  const disks = view === undefined ? [] : view.voters.flatMap((id) => stuckDiskOf(view, id) ?? []);
+  const detail =
+    disks.length === 0
+      ? noMajority(log, effect).detail
+      : `the cluster log has not stored the change, and ${disks.join(", ")}; ${effect}; \`murmur status\` has the remedy`;
+  return new Problem("unavailable", detail, [], { mayHaveApplied: true });
 }
 
 function noMajority({ voters }: ClusterLogApi, effect: string): Problem {

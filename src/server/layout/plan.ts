@@ -24,7 +24,7 @@ import {
   settingsOf,
   unusedPlacementsIn,
 } from "./cluster-view.js";
-import { flappingLinks, lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
+import { flappingLinks, lackingBuckets, otherSettings, stuckDisks, wrongClocks } from "./troubles.js";
 
 export interface Plan {
   readonly report: PlanReport;
@@ -59,6 +59,7 @@ export function planOf(view: ClusterView): Plan {
   const obstacles = [
     ...(isRefusal(next) ? [`${next.refusal}: add nodes, or lower it with \`murmur layout set --replication\``] : []),
     ...(layout === undefined ? [] : [...missingNodes(view, layout, unused), ...unmetLevels(view, layout)]),
+    ...(layout === undefined ? [] : stuckDisks(view, [...members, ...added], (id) => afterStop(layout, id))),
     ...nodes.flatMap(overflowOf),
     ...lackingBuckets(view, added, members),
     ...wrongClocks(view, added),
@@ -115,6 +116,13 @@ function earlierReleases(view: ClusterView): NodeId[] {
 export function deadOf({ state, reports }: ClusterView, { members }: Layout): NodeId[] {
   const isDead = (id: NodeId) => !reports.has(id) && !members.some((member) => member.id === id);
   return state.topology.old.members.map(({ id }) => id).filter(isDead);
+}
+
+function afterStop({ members }: Layout, node: NodeId): string {
+  const stays = members.some(({ id }) => id === node);
+  return stays
+    ? `start it with a working disk, or stage \`murmur layout remove ${node}\` too`
+    : "commit the plan, which removes it as dead";
 }
 
 function deadWarning(id: NodeId): string {

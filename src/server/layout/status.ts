@@ -10,7 +10,17 @@ import type { Layout } from "../../core/ring/layout.js";
 import { differencesOf, movesOf } from "../../core/ring/staging.js";
 import { canBeCancelled, type Topology } from "../../core/ring/topology.js";
 import { bucketsOf, type ClusterView, factsOf } from "./cluster-view.js";
-import { cutLinks, flappingLinks, fullDisks, lackingBuckets, wrongClocks } from "./troubles.js";
+import {
+  cutLinks,
+  flappingLinks,
+  fullDisks,
+  lackingBuckets,
+  stuckDiskOf,
+  stuckDisks,
+  wrongClocks,
+} from "./troubles.js";
+
+const START = "start it (with a new data directory if its disk is lost)";
 
 export function statusOf(view: ClusterView): LayoutReport {
   const { self, state, reports } = view;
@@ -44,7 +54,7 @@ export function statusOf(view: ClusterView): LayoutReport {
     change: coming && changeOf(view, coming, obstacles.length > 0),
     waitsFor: awaited(state, reports).map(({ node, why }) => ({
       node,
-      reason: reports.has(node) ? why + unreadiness(view, node) : `${why}: ${remedyFor(view, node)}`,
+      reason: reports.has(node) ? why + unreadiness(view, node) : `${why}: ${remedyFor(view, node, START)}`,
     })),
     obstacles,
   };
@@ -62,6 +72,7 @@ function obstaclesOf(view: ClusterView): string[] {
     ...lackingBuckets(view, nodes, nodes),
     ...wrongClocks(view, nodes),
     ...fullDisks(view, nodes),
+    ...stuckDisks(view, nodes, (node) => remedyAfterStop(view, node)),
     ...cutLinks(view, nodes),
     ...flappingLinks(view, nodes),
   ];
@@ -72,19 +83,25 @@ function obstaclesOf(view: ClusterView): string[] {
  * instead.
  */
 function unreadiness(view: ClusterView, node: NodeId): string {
+  const stuckDisk = stuckDiskOf(view, node);
+  if (stuckDisk !== undefined) return `, because ${stuckDisk}`;
   const { waitsFor, refusing } = factsOf(view, node);
   return waitsFor === undefined || refusing !== undefined ? "" : `, and is not ready (${waitsFor})`;
 }
 
-/** What an operator can do about a node that is waited for, and down. */
-function remedyFor({ state, reports }: ClusterView, node: NodeId): string {
+/** What an operator can do about a node that is waited for, and down. `start` says how it should come back. */
+function remedyFor({ state, reports }: ClusterView, node: NodeId, start: string): string {
   const { topology } = state;
   const { new: coming, dead } = topology;
   const down = nodesOf(topology).filter((id) => isBeingRemoved(topology, id) && !reports.has(id));
   const canGiveUp = down.includes(node) && !dead?.includes(node) && !indispensable(state, reports, down).includes(node);
-  const start = "start it (with a new data directory if its disk is lost)";
   if (coming === undefined || canGiveUp) return `${start}, or give it up with \`murmur layout remove ${node}\``;
   return canBeCancelled(topology) ? `${start}, or run \`murmur layout cancel\`` : start;
+}
+
+function remedyAfterStop(view: ClusterView, node: NodeId): string {
+  const reports = new Map([...view.reports].filter(([id]) => id !== node));
+  return remedyFor({ ...view, reports }, node, "start it with a working disk");
 }
 
 function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]["role"] {

@@ -5,6 +5,7 @@
 import { UNKNOWN } from "../../core/membership/shared-settings.js";
 import type { NodeId } from "../../core/ports.js";
 import { FLAPPING_REMEDY, flappingText, worstLinked } from "../survey/bad-links.js";
+import { whyNoWrites } from "../survey/takes-writes.js";
 import { type ClusterView, factsOf } from "./cluster-view.js";
 
 /** A setting in which the cluster file of `node` differs from that of `other`. */
@@ -82,6 +83,26 @@ export function wrongClocks(view: ClusterView, nodes: readonly NodeId[]): string
 export function fullDisks(view: ClusterView, nodes: readonly NodeId[]): string[] {
   const full = nodes.filter((id) => factsOf(view, id).disk === "full");
   return full.map((id) => `the disk of ${id} is full, so it takes no records: make room there`);
+}
+
+/** Why a node can store no state of the cluster log, such as "the disk of n1 hangs"; undefined if it can. */
+export function stuckDiskOf(view: ClusterView, node: NodeId): string | undefined {
+  const { slowDisk, failingDisk } = factsOf(view, node);
+  if (slowDisk?.state !== "hung" && failingDisk === undefined) return undefined;
+  return `the disk of ${node} ${whyNoWrites({ slowDisk, failingDisk })}`;
+}
+
+/**
+ * Reports the nodes that cannot store a phase of a change, which waits for each node that runs. `afterStop` says how
+ * the change can go on once the node is stopped.
+ */
+export function stuckDisks(view: ClusterView, nodes: readonly NodeId[], afterStop: (node: NodeId) => string): string[] {
+  return nodes.flatMap((id) => {
+    const trouble = stuckDiskOf(view, id);
+    if (trouble === undefined) return [];
+    const remedy = `correct that as \`murmur status\` says; or stop ${id} if \`murmur ok-to-stop ${id}\` agrees, and then ${afterStop(id)}`;
+    return `${trouble}, so it cannot follow the change: ${remedy}`;
+  });
 }
 
 /**

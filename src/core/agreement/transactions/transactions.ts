@@ -9,7 +9,7 @@ import { withFields } from "../../../util/with-fields.js";
 import { isAgreed } from "../../coordinator/deps.js";
 import { hereOf, locate, locateRecord } from "../../coordinator/locate.js";
 import { planFor } from "../../coordinator/quorum.js";
-import { type Failed, type Failure, failureBeforeSending, refusalToBegin } from "../../coordinator/requests.js";
+import { type Failed, type Failure, failureBeforeSending, refusalToStamp } from "../../coordinator/requests.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import { publicNameOf } from "../../ring/generations.js";
@@ -125,7 +125,7 @@ export class Transactions {
 
   private refusalOfKey({ address: { bucket }, storageKey }: LocatedKey): Failure | undefined {
     const { deps } = this;
-    const refusal = refusalToBegin(deps, { bucket, level: "QUORUM" }, deps.stampRefusal());
+    const refusal = refusalToStamp(deps, { bucket, level: "QUORUM" });
     if (refusal !== undefined) return refusal;
     if (!isAgreed(deps, bucket)) {
       return failedWith(

@@ -35,7 +35,7 @@ import {
   failureBeforeSending,
   type ReadRequest,
   type RestartOptions,
-  refusalToBegin,
+  refusalToStamp,
   type WriteOutcome,
 } from "../requests.js";
 import { writeState } from "../write.js";
@@ -71,7 +71,7 @@ export function clear(deps: ClearDeps, request: ClearRequest, done: (outcome: Wr
   const { bucket, level, from = NO_BYTES, to = BEHIND_ALL_SORTS } = request;
   const refuse = (kind: FailureKind, detail: string) =>
     done({ ok: false, failure: failureBeforeSending(kind, level, detail) });
-  const refusal = refusalToBegin(deps, request, deps.stampRefusal());
+  const refusal = refusalToStamp(deps, request);
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   if (deps.latticeOf(bucket).hasMarks !== true) return refuse("type-mismatch", ONLY_REGISTER_CELLS);
   const unable = deps.memberAbilities.lacking("clear").join(", ");

@@ -17,7 +17,8 @@ import {
   withTraits,
 } from "../../../core/ring/staging.js";
 import type { ClusterView } from "../../layout/cluster-view.js";
-import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf } from "../../layout/deciding.js";
+import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf, refusalIfOutdated } from "../../layout/deciding.js";
+import { withDisksOfEarlierReleases } from "../../layout/earlier-disks.js";
 import { deadOf, planOf } from "../../layout/plan.js";
 import { statusOf } from "../../layout/status.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "./layout-parameters.js";
@@ -51,7 +52,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     summary: "The members, the staged changes, the progress of a change, and the nodes that it is waiting for.",
     response: { schema: LAYOUT },
     problems: ["unavailable"],
-    handle: (call) => reported(localViewOf(call)),
+    handle: (call) => refusalIfOutdated(call.edge.reports.clusterLog()) ?? reported(call, localViewOf(call)),
   }),
   route({
     ...CHANGING,
@@ -155,7 +156,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     async handle(call) {
       await awaitNewNodes(call);
       const view = await freshViewOf(call);
-      return view instanceof Problem ? view : planOf(view).report;
+      return view instanceof Problem ? view : planOf(await withDisks(call, view)).report;
     },
   }),
   route({
@@ -165,7 +166,11 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     name: "dropPlan",
     destroys: true,
     summary: "Discards the staged changes.",
-    handle: (call) => reported(decide(call, ({ state }) => state.staged && UNSTAGE)),
+    handle: (call) =>
+      reported(
+        call,
+        decide(call, ({ state }) => state.staged && UNSTAGE),
+      ),
   }),
   route({
     ...CHANGING,
@@ -185,7 +190,10 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     },
     async handle(call) {
       await awaitNewNodes(call);
-      return reported(decide(call, (view) => commitment(view, call.query.plan)));
+      return reported(
+        call,
+        decide(call, async (view) => commitment(await withDisks(call, view), call.query.plan)),
+      );
     },
   }),
   route({
@@ -194,22 +202,33 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     name: "cancelChange",
     destroys: true,
     summary: "Discards the staged changes, or cancels a running change that is still copying data.",
-    handle: (call) => reported(decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" }))),
+    handle: (call) =>
+      reported(
+        call,
+        decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" })),
+      ),
   }),
 ];
 
 const UNSTAGE: Command = { kind: "stage", wanted: undefined };
 
-async function reported(pending: Promise<ClusterView | Problem>): Promise<LayoutReport | Problem> {
+async function reported(call: RouteCall, pending: Promise<ClusterView | Problem>): Promise<LayoutReport | Problem> {
   const view = await pending;
-  return view instanceof Problem ? view : statusOf(view);
+  return view instanceof Problem ? view : statusOf(await withDisks(call, view));
+}
+
+function withDisks({ edge }: RouteCall, view: ClusterView): Promise<ClusterView> {
+  return withDisksOfEarlierReleases(view, edge.node.peers);
 }
 
 function stage(
   call: RouteCall,
   editsFor: (view: ClusterView) => (LayoutEdit | Problem)[],
 ): Promise<LayoutReport | Problem> {
-  return reported(decide(call, (view) => staging(view, editsFor(view))));
+  return reported(
+    call,
+    decide(call, (view) => staging(view, editsFor(view))),
+  );
 }
 
 function staging(view: ClusterView, edits: readonly (LayoutEdit | Problem)[]): Command | Problem | undefined {
