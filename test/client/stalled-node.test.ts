@@ -11,7 +11,7 @@ import type { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { Drain } from "../../src/client/requests/drain.js";
 import { begin } from "../../src/client/requests/operation.js";
-import { type PlainBucket, PlainGets } from "../../src/client/requests/plain-gets.js";
+import { type PlainBucket, PlainGets, plainPolicyOf } from "../../src/client/requests/plain-gets.js";
 import type { ClientDeps } from "../../src/client/shared.js";
 import { REAL_WORLD } from "../../src/client/time/world.js";
 import { SimClock } from "../../src/sim/clock.js";
@@ -130,8 +130,8 @@ class Scene {
       const resume: PlainBucket["resume"] = (_key, _options, first) =>
         new Promise(() => begin(this.deps, call, { first }));
       const errors = { explain: (error: unknown) => error };
-      const plain =
-        this.way === "plain get" ? shared.plainGets.begin({ name: "b", shared, errors, resume }, "k", {}) : undefined;
+      const bucket = { name: "b", shared, errors, policy: plainPolicyOf(shared), resume };
+      const plain = this.way === "plain get" ? shared.plainGets.begin(bucket, "k", {}) : undefined;
       if (plain === undefined) begin(this.deps, call, {});
       else this.plainGets++;
       clock.runUntil(askedMs + 1);

@@ -2,14 +2,15 @@
  * The policy of a call: where it goes first, when it is hedged, when it is sent again, which budget pays for that, and
  * whether its time tells that a node lags.
  *
- * A call only says what it is, in its `CallTraits`. Its policy follows here, and operation.ts carries that out. So a new
- * protection reaches every kind of call from this file. A test compares it with the table in docs/guarantees.md.
+ * A call only says what it is, in its `CallTraits`. Its policy follows here, and operation.ts and plain-gets.ts carry
+ * that out. So a new protection reaches every kind of call from this file.
+ * A test compares it with the table in docs/guarantees.md.
  */
 
 import type { Work } from "../connection/node-lag.js";
 import type { RequestDeps } from "./deps.js";
 import type { PageKind } from "./page-times.js";
-import type { Weight } from "./refused-calls.js";
+import type { Line, Weight } from "./refused-calls.js";
 
 /**
  * What makes a write count once, however often it arrives. `idempotent`: each of its writes has an idempotency key or a
@@ -83,6 +84,21 @@ export function policyOf(traits: CallTraits, client: Client): CallPolicy {
     work: isTimed ? workOf(isWrite, resend) : "untimed",
     page,
   };
+}
+
+export function isHedged({ hedge }: CallPolicy): boolean {
+  return hedge !== "never";
+}
+
+/** Each new call adds a share of a token to the budgets that it may use. */
+export function earnTokens(policy: CallPolicy, { retries, hedges, limits }: RequestDeps): void {
+  retries.earn(limits.retryPercent);
+  if (isHedged(policy)) hedges.earn(limits.hedgePercent);
+}
+
+/** The line of a call. Its traits cannot tell the size of its body, which is known only once that is encoded. */
+export function lineOf({ weight }: CallPolicy, { refusedCalls }: RequestDeps, hasLargeBody: boolean): Line | undefined {
+  return weight && refusedCalls?.[hasLargeBody ? "large" : weight];
 }
 
 function resendOf(safeguard: Safeguard | undefined): CallPolicy["resend"] {

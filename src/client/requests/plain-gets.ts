@@ -19,6 +19,7 @@ import { type Explainer, promised } from "../errors.js";
 import { isTraced } from "../tracing/channels.js";
 import type { Consistency, GetOptions, GetResult } from "../types/options.js";
 import { GET_HEADERS, levelParameter, resultOf } from "../values/values.js";
+import { type CallPolicy, earnTokens, lineOf, policyOf } from "./call-policy.js";
 import type { FirstAttempt } from "./client-call.js";
 import type { InSession, KeyDeps } from "./key-request.js";
 import { closedDuringCall } from "./operation.js";
@@ -33,8 +34,14 @@ export interface PlainBucket {
   readonly name: string;
   readonly shared: KeyDeps;
   readonly errors: Explainer;
+  readonly policy: CallPolicy;
   /** Makes the get as an operation. */
   resume(key: string, options: GetOptions, first: PlainAttempt): Promise<GetResult>;
+}
+
+/** The policy of all plain gets of a client, since they have no option that changes it. */
+export function plainPolicyOf(shared: KeyDeps): CallPolicy {
+  return policyOf({ kind: "key", isWrite: false }, shared);
 }
 
 const NOT_TRIED: readonly Endpoint[] = [];
@@ -71,9 +78,10 @@ export class PlainGets {
   }
 
   private send(bucket: PlainBucket, key: string, options: GetOptions): Promise<GetResult> | undefined {
-    const { shared, name } = bucket;
-    const { knownNodes, limits } = shared;
-    if (shared.priority === "background") return undefined;
+    const { shared, name, policy } = bucket;
+    const { knownNodes } = shared;
+    // The shared timer goes by the usual time of a get.
+    if (policy.work === "untimed") return undefined;
     checkKey(key);
     const level = levelOfRequest(shared, name, "r", options);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
@@ -84,7 +92,7 @@ export class PlainGets {
     const replicas = knownNodes.replicasOf(name, key, keyBytes);
     // An operation tells the node which replica is late.
     if (replicas.length === 0 || replicas.some(isLate)) return undefined;
-    const endpoint = knownNodes.choose(replicas, NOT_TRIED, "read");
+    const endpoint = knownNodes.choose(replicas, NOT_TRIED, policy.work);
     if (endpoint === undefined) return undefined;
     const nowMs = this.world.nowMs();
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
@@ -99,9 +107,8 @@ export class PlainGets {
     const result = get.send();
     if (result === undefined) return undefined;
 
-    endpoint.lag.onSent("read", nowMs);
-    shared.retries.earn(limits.retryPercent);
-    if (shared.mayHedge) shared.hedges.earn(limits.hedgePercent);
+    endpoint.lag.onSent(policy.work, nowMs);
+    earnTokens(policy, shared);
     get.lateAtMs = nowMs + waitMs;
     this.open++;
     this.watched.push(get);
@@ -222,15 +229,15 @@ class PlainGet implements HttpRequest {
     if (outcome.headers["murmur-reset"] !== undefined) return this.handOver(outcome);
 
     const { endpoint, startedMs, inSession } = this.plan;
-    const { name, shared } = this.bucket;
+    const { name, shared, policy } = this.bucket;
     this.end();
     endpoint.recordOutcome(startedMs, outcome);
-    if (!explainsItsTime(outcome)) endpoint.lag.note("read", endpoint.lastLatencyMs, endpoint.respondedAtMs);
+    if (!explainsItsTime(outcome)) endpoint.lag.note(policy.work, endpoint.lastLatencyMs, endpoint.respondedAtMs);
     inSession?.onResponse(outcome);
     const result = resultOf(outcome, endpoint.url);
     shared.contexts.onSeen({ bucket: name, key: this.key, sort: undefined }, result.context);
     this.resolve?.(result);
-    shared.refusedCalls?.key.onResult(endpoint.respondedAtMs);
+    lineOf(policy, shared, false)?.onResult(endpoint.respondedAtMs);
   }
 
   private end(): void {
