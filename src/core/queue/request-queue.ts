@@ -10,11 +10,15 @@
  * a whole. A piece makes room for the next when its replicas have responded, or when this node has been idle for as
  * long as their work should take. So far replicas, slow disks and hung peers cost little throughput.
  *
+ * Each consistency level has a queue and room of its own. Requests at ALL may wait for a slow replica, and must not hold
+ * up those that do without it.
+ *
  * A request of middling weight waits only while the node has many of them.
  *
  * A background request first yields to all normal ones (background-queue.ts), and then waits here whatever its weight.
  */
 
+import type { Level } from "../config/limits.js";
 import { type BeginPiece, SLICE_WEIGHT, type Slicing } from "../coordinator/slicing.js";
 import { LATELY_MS } from "../jobs/client-activity.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
@@ -78,6 +82,7 @@ export interface Work {
 
 interface QueuedRequest {
   readonly work: Work;
+  readonly level: Level;
   readonly timeoutMs: number;
   readonly requester: Requester | undefined;
   /** Defined if the request first yields as background work. */
@@ -124,7 +129,7 @@ export class Ticket implements Slicing {
   private endWhole: (() => void) | undefined;
 
   constructor(
-    private readonly queue: RequestQueue,
+    private readonly queue: LevelQueue,
     private readonly clock: Pick<Clock, "nowMs">,
     readonly request: QueuedRequest,
     private readonly number: number,
@@ -196,16 +201,10 @@ export class Ticket implements Slicing {
 }
 
 export class RequestQueue {
-  /** The waiting pieces, by rank. A request has at most one here. */
-  private waiting: Piece[] = [];
-  private readonly underWay = new Set<PieceUnderWay>();
-  private underWayWeight = 0;
+  isClosed = false;
+  private readonly levels = new Map<string, LevelQueue>();
   private tickets = 0;
-  private gaveUpMs = Number.NEGATIVE_INFINITY;
-  private contendedUntilMs = Number.NEGATIVE_INFINITY;
-  private overloadedUntilMs = Number.NEGATIVE_INFINITY;
-  private timer: { readonly delayMs: number; readonly cancel: Cancel } | undefined;
-  private isClosed = false;
+  private waitingPieces = 0;
   /** Until when the pace is careful, because small requests have passed, or middling ones. */
   private readonly carefulUntilMs = { small: Number.NEGATIVE_INFINITY, middling: Number.NEGATIVE_INFINITY };
   /** The weight of the middling requests in the node, whether they have passed the queue or joined it. */
@@ -238,22 +237,65 @@ export class RequestQueue {
     };
   }
 
-  get pace(): Pace {
-    const nowMs = this.deps.clock.nowMs();
-    const next = this.waiting[0]?.ticket;
-    return paceOf({
-      hasSmallRequests: nowMs < Math.max(this.carefulUntilMs.small, this.carefulUntilMs.middling),
-      isBehind: next !== undefined && nowMs - next.arrivedMs > next.request.timeoutMs / 2,
-      isOverloaded: nowMs < this.overloadedUntilMs,
-      mustHurry: next?.mustHurry === true,
-    });
+  get hasSmallRequests(): boolean {
+    return this.deps.clock.nowMs() < Math.max(this.carefulUntilMs.small, this.carefulUntilMs.middling);
   }
 
   /** Returns undefined if the request is refused at once. */
   ticketFor(request: QueuedRequest): Ticket | undefined {
-    if (request.requester?.joinQueue?.() !== false) return new Ticket(this, this.deps.clock, request, this.tickets++);
-    this.refuse(request);
-    return undefined;
+    if (request.requester?.joinQueue?.() === false) return void this.refuse(request);
+    return new Ticket(this.at(request.level), this.deps.clock, request, this.tickets++);
+  }
+
+  /** The levels that are numbers share one queue, since clients may name any number. */
+  at(level: Level): LevelQueue {
+    const name = typeof level === "number" ? "number" : level;
+    const queue = this.levels.get(name) ?? new LevelQueue(this.deps, this);
+    this.levels.set(name, queue);
+    return queue;
+  }
+
+  /** Begins all that waits, and lets nothing wait any more, because the node stops. */
+  close(): void {
+    this.isClosed = true;
+    for (const queue of this.levels.values()) queue.beginNext();
+  }
+
+  countWaiting(change: 1 | -1): void {
+    this.waitingPieces += change;
+    this.deps.meter.gauge("murmur_requests_queued", this.waitingPieces);
+  }
+
+  refuse(request: QueuedRequest): void {
+    this.deps.meter.count("murmur_shed_total", { work: "large", from: "client" });
+    request.refuse();
+  }
+}
+
+/** The requests of one consistency level, and the room for their work. */
+class LevelQueue {
+  /** The waiting pieces, by rank. A request has at most one here. */
+  private waiting: Piece[] = [];
+  private readonly underWay = new Set<PieceUnderWay>();
+  private underWayWeight = 0;
+  private gaveUpMs = Number.NEGATIVE_INFINITY;
+  private contendedUntilMs = Number.NEGATIVE_INFINITY;
+  private overloadedUntilMs = Number.NEGATIVE_INFINITY;
+  private timer: { readonly delayMs: number; readonly cancel: Cancel } | undefined;
+  constructor(
+    private readonly deps: QueueDeps,
+    private readonly all: RequestQueue,
+  ) {}
+
+  get pace(): Pace {
+    const nowMs = this.deps.clock.nowMs();
+    const next = this.waiting[0]?.ticket;
+    return paceOf({
+      hasSmallRequests: this.all.hasSmallRequests,
+      isBehind: next !== undefined && nowMs - next.arrivedMs > next.request.timeoutMs / 2,
+      isOverloaded: nowMs < this.overloadedUntilMs,
+      mustHurry: next?.mustHurry === true,
+    });
   }
 
   /** For `Ticket`. */
@@ -276,17 +318,11 @@ export class RequestQueue {
       this.add(piece);
     });
     this.waiting.splice(this.waiting.findLastIndex((other) => other.ticket.precedes(ticket)) + 1, 0, piece);
-    this.deps.meter.gauge("murmur_requests_queued", this.waiting.length);
+    this.all.countWaiting(1);
     this.beginNextAfter(this.msUntilRoom());
   }
 
-  /** Begins all that waits, and lets nothing wait any more, because the node stops. */
-  close(): void {
-    this.isClosed = true;
-    this.beginNext();
-  }
-
-  private beginNext(): void {
+  beginNext(): void {
     this.timer?.cancel();
     this.timer = undefined;
     for (let piece = this.waiting[0]; piece !== undefined; piece = this.waiting[0]) {
@@ -322,18 +358,13 @@ export class RequestQueue {
     });
   }
 
-  private refuse(request: QueuedRequest): void {
-    this.deps.meter.count("murmur_shed_total", { work: "large", from: "client" });
-    request.refuse();
-  }
-
   private obey(verdict: "begin" | "refuse", piece: Piece, waitedMs: number): void {
     const { ticket } = piece;
     const { work } = ticket.request;
     if (ticket.begunMs === undefined) this.countWait(ticket);
     if (verdict === "refuse") {
       if (waitedMs >= LONG_WAIT_MS && !ticket.request.requester?.hasLeft) this.onWaitedInVain();
-      return ticket.begunMs === undefined ? this.refuse(ticket.request) : piece.refuseRest?.();
+      return ticket.begunMs === undefined ? this.all.refuse(ticket.request) : piece.refuseRest?.();
     }
 
     const sharers = work.sharedName === undefined ? [] : this.takeNamed(work.sharedName);
@@ -371,7 +402,7 @@ export class RequestQueue {
   }
 
   private hasRoom(): boolean {
-    if (this.underWayWeight === 0 || this.isClosed) return true;
+    if (this.underWayWeight === 0 || this.all.isClosed) return true;
     const { pace } = this;
     for (const held of this.underWay) if (this.msUntilStale(held, pace) <= 0) this.release(held);
     if (this.underWayWeight >= pace.underWayWeight && this.msUntilGivingUp() <= 0) this.giveUpSlice(pace);
@@ -429,6 +460,6 @@ export class RequestQueue {
   private remove(piece: Piece): void {
     piece.cancelDeadline?.();
     this.waiting.splice(this.waiting.indexOf(piece), 1);
-    this.deps.meter.gauge("murmur_requests_queued", this.waiting.length);
+    this.all.countWaiting(-1);
   }
 }

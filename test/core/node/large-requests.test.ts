@@ -325,6 +325,18 @@ for (const [name, writesOf] of Object.entries({
   });
 }
 
+test("batches at ALL that wait for a hung replica hold up none at QUORUM, even on a node that is never idle", () => {
+  const cluster = started();
+  cluster.network.pause("n3");
+  for (let index = 0; index < 48; index++) {
+    const writes = putsOf(`job ${index} `, 50, { level: "ALL", timeoutMs: 15_000 });
+    cluster.member("n1").batch({ reads: [], writes }, () => {});
+  }
+  cluster.run(100);
+  assert.ok(cluster.batch("n1", { reads: [], writes: putsOf("order", 50) }).writes.every(({ ok }) => ok));
+  assert.ok(queuedOf(cluster) > 40);
+});
+
 test("middling requests pass the queue until many are in the node, and then only small and conditional ones do", () => {
   const cluster = started();
   const node = cluster.member("n1");

@@ -112,7 +112,14 @@ class Scene {
     const refuse = () => note("refused");
     const asker = Object.assign(requester, { onWaited() {}, ...requester });
     this.queue.takes(1, true);
-    const ticket = this.queue.ticketFor({ work, timeoutMs, requester: asker, yielding: undefined, refuse });
+    const ticket = this.queue.ticketFor({
+      work,
+      level: "QUORUM",
+      timeoutMs,
+      requester: asker,
+      yielding: undefined,
+      refuse,
+    });
     const addSlice = (left: number) =>
       ticket?.add(weight, (onEnd) => {
         note("begins");
@@ -198,9 +205,9 @@ test("a batch that is late passes the smaller requests that have kept it waiting
 
 test("middling requests that pass make the pace careful, unless others like them have to join", () => {
   const { queue } = new Scene();
-  assert.deepEqual([queue.takes(10, true), queue.pace], [false, BESIDE_SMALL]);
+  assert.deepEqual([queue.takes(10, true), queue.at("QUORUM").pace], [false, BESIDE_SMALL]);
   const ends = Array.from({ length: MIDDLING_WEIGHT_MAX / 16 }, () => queue.counting<void>(16, () => {}));
-  assert.deepEqual([queue.takes(10, true), queue.pace], [true, ALONE]);
+  assert.deepEqual([queue.takes(10, true), queue.at("QUORUM").pace], [true, ALONE]);
   ends[0]?.();
   assert.equal(queue.takes(10, true), false);
 });
@@ -240,10 +247,10 @@ test("a queue that is behind hurries, until a request has waited in vain", () =>
   addMany();
   scene.clock.after(550, addMany);
   scene.clock.runUntil(1100);
-  assert.ok(scene.queue.pace.underWayWeight > BESIDE_SMALL.underWayWeight);
+  assert.ok(scene.queue.at("QUORUM").pace.underWayWeight > BESIDE_SMALL.underWayWeight);
   scene.clock.runUntil(1850);
   assert.ok(scene.events.some((event) => event.includes("refused")));
-  assert.equal(scene.queue.pace, BESIDE_SMALL);
+  assert.equal(scene.queue.at("QUORUM").pace, BESIDE_SMALL);
 });
 
 test("beside small requests, a pipeline keeps its large slices", () => {
@@ -252,7 +259,8 @@ test("beside small requests, a pipeline keeps its large slices", () => {
   const sliceWeights = [false, true].map((isPipeline) => {
     const work = weights.workOf("kind", () => 256, { weightOfItem: () => 1 });
     const requester = { isPipeline, onWaited() {} };
-    return queue.ticketFor({ work, timeoutMs: 2000, requester, yielding: undefined, refuse() {} })?.sliceWeight;
+    return queue.ticketFor({ work, level: "QUORUM", timeoutMs: 2000, requester, yielding: undefined, refuse() {} })
+      ?.sliceWeight;
   });
   assert.deepEqual(sliceWeights, [BESIDE_SMALL.sliceWeight, ALONE.sliceWeight]);
 });
