@@ -64,6 +64,16 @@ export class Network {
     this.wire(other, one).reset();
   }
 
+  /** Resets only the connection that `from` has dialled. */
+  resetDialled(from: string, to: string): void {
+    this.wire(from, to).reset();
+  }
+
+  /** Whether `from` is connected through its proxy. A node that was dialled first goes to the address that it was told. */
+  carries(from: string, to: string): boolean {
+    return this.wire(from, to).isInUse;
+  }
+
   halfOpen(from: string, to: string): void {
     this.wire(from, to).halfOpen();
   }

@@ -132,6 +132,7 @@ export class Wire {
     private readonly targetPort: number,
     private readonly there: Weather,
     private readonly back: Weather,
+    private readonly targetHost = HOST,
   ) {
     this.server = createServer({ noDelay: true }, (near) => this.onConnection(near));
   }
@@ -140,6 +141,10 @@ export class Wire {
   async listen(port = 0): Promise<number> {
     await once(this.server.listen(port, HOST), "listening");
     return (this.server.address() as AddressInfo).port;
+  }
+
+  get isInUse(): boolean {
+    return [...this.connections].some(({ near }) => !near.destroyed);
   }
 
   /** Applies a changed weather. */
@@ -189,7 +194,7 @@ export class Wire {
   private dial(connection: Connection): void {
     const { near } = connection;
     if (this.there.isCut || this.back.isCut || near.destroyed) return;
-    const far = connect({ host: HOST, port: this.targetPort, noDelay: true });
+    const far = connect({ host: this.targetHost, port: this.targetPort, noDelay: true });
     far.on("error", () => {});
     connection.far = far;
     connection.flows = [new Flow(near, far, this.there), new Flow(far, near, this.back)];

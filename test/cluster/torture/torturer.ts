@@ -228,24 +228,28 @@ export class Torturer {
   /** One node's links keep breaking, by large packets that get lost or by resets, until a peer reports that. */
   private async breakLinks({ ids, forMs, seed }: Episode): Promise<void> {
     const { network, violations } = this.cluster;
-    const [victim, ...others] = ids as [string, string, ...string[]];
-    const { url } = this.cluster.member(others[0]);
+    const [victim, ...others] = ids as [string, ...string[]];
+    const witness = others.find((id) => network.carries(id, victim));
+    if (witness === undefined) return;
+    const { url } = this.cluster.member(witness);
     const losesPackets = happens(new SeededRandom(seed), 0.5);
     if (losesPackets) network.loseLargePackets(victim);
     this.did("flapping links");
 
     const beganMs = performance.now();
-    for (let round = 0; performance.now() - beganMs < WHOLE_MS_MAX; round++) {
+    for (let round = 0, bypasses = 0; performance.now() - beganMs < WHOLE_MS_MAX; round++) {
+      bypasses = network.carries(witness, victim) ? 0 : bypasses + 1;
+      if (bypasses >= ROUNDS) return;
       const status = await statusAt(url).catch(() => undefined);
       const isReported = status?.nodes.some(({ node, flapping }) => node === victim && flapping);
       if (isReported && performance.now() - beganMs > forMs) return;
       // The values of the load are small. No checker reads this bucket.
       const large = { method: "PUT", body: "x".repeat(LARGE_BYTES) };
       if (losesPackets) await fetch(`${url}/v1/buckets/large/keys/${round}?w=ONE`, large).catch(() => {});
-      else for (const other of others) network.reset(victim, other);
+      else for (const other of others) network.resetDialled(other, victim);
       await sleep(BREAK_AGAIN_MS);
     }
-    violations.push(`${others[0]} does not report that its link to ${victim} keeps breaking`);
+    violations.push(`${witness} does not report that its link to ${victim} keeps breaking`);
   }
 
   /**
