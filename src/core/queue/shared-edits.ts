@@ -16,7 +16,7 @@ import { timeLeftMs } from "../../util/request-time.js";
 import { TransientMap } from "../../util/transient-map.js";
 import type { Level } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
-import { locate } from "../coordinator/locate.js";
+import { locate, storageKeyOf } from "../coordinator/locate.js";
 import type { FailureKind, WriteOutcome, WriteRequest } from "../coordinator/requests.js";
 import { SLICE_WEIGHT, weightOf } from "../coordinator/slicing.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
@@ -89,7 +89,7 @@ export class SharedEdits {
 
     const name = nameOf(request);
     const known = queues.get(name);
-    const queue = known ?? new RecordQueue(host, request, () => queues.delete(name));
+    const queue = known ?? new RecordQueue(host, request, stored, () => queues.delete(name));
     if (known === undefined) queues.set(name, queue);
     const { deps, clock } = host;
     const { op, context, id, seen, isMinimal, timeoutMs, checkedAtVersion = deps.ring.topologyVersion } = request;
@@ -146,16 +146,24 @@ class RecordQueue {
   /** The writes in `underWay` that have yet to begin. They keep their order if a caller writes again meanwhile. */
   private readonly starting: (() => void)[] = [];
   private timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
-  private recordBytes = 0;
+  private knownBytes: number | undefined;
 
   constructor(
     private readonly host: SharedEditsHost,
     readonly address: Address,
+    private readonly stored: Address,
     private readonly onEmpty: () => void,
   ) {}
 
   get waitMs(): number {
-    return WAIT_MS_MIN + this.recordBytes / BYTES_PER_WAIT_MS;
+    return this.isIdle ? 0 : WAIT_MS_MIN + this.recordBytes / BYTES_PER_WAIT_MS;
+  }
+
+  /** Until a write has succeeded, which it may not in an overload, the size is that in this node's own replica. */
+  private get recordBytes(): number {
+    const { deps } = this.host;
+    this.knownBytes ??= deps.storedBytesOf?.(storageKeyOf(deps, this.stored)) ?? 0;
+    return this.knownBytes;
   }
 
   add(edit: Edit): void {
@@ -219,7 +227,7 @@ class RecordQueue {
   private onWritten(group: Group<Edit>, outcome: WriteOutcome): void {
     const edits = group.changes;
     this.underWay.splice(this.underWay.indexOf(group), 1);
-    if (outcome.ok) this.recordBytes = outcome.stateBytes ?? 0;
+    if (outcome.ok) this.knownBytes = outcome.stateBytes ?? 0;
     const again = editsToRepeat(edits, outcome);
     if (again.length > 0) this.waiting = [...again, ...this.waiting];
     if (this.isIdle) this.onEmpty();

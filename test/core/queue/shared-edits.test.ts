@@ -79,6 +79,19 @@ test("the edits of a set that is large for the request queue share writes of a b
   assert.deepEqual([updatesOf(cluster), storedValue(cluster).length], [1 + 3, 10_200]);
 });
 
+test("edits that trickle in behind the first write of a large set wait for it, although no write has told its size", () => {
+  const cluster = started("set", { commitMs: 50 });
+  assert.ok(cluster.write("n1", add(...names(20_000, "old"))).ok);
+  const storage = cluster.storage("n1");
+  Object.assign(storage, { sizeOf: (key: Uint8Array) => storage.durable(key)?.length ?? 0 });
+  for (const edit of additions(8)) {
+    cluster.member("n1").write(edit, ({ ok }) => assert.ok(ok));
+    cluster.run(6);
+  }
+  cluster.run(1000);
+  assert.deepEqual([updatesOf(cluster), storedValue(cluster).length], [1 + 2, 20_008]);
+});
+
 test("an edit that is refused fails alone, with its own reason, and the others still share writes", () => {
   const cluster = started("map", { limits: { elementBytesMax: 20 } });
   assert.ok(cluster.write("n1", assign("name", '"Ada"')).ok);
