@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
+import type { BatchPut } from "../../src/client/types/batch-types.js";
 import { eventually } from "../eventually.js";
 import { startOneNode } from "../one-node.js";
 import { CONTEXT, FakeCluster, type FakeNode, LONG_MS } from "./fake-cluster.js";
@@ -18,6 +19,12 @@ const PUTS: Record<string, Put> = {
   batch: (db, bucket, value, options) =>
     db.batch({ writes: [{ bucket, key: "ada", value, ...options }], partial: false }),
 };
+
+class Creation {
+  get ifAbsent(): boolean {
+    return true;
+  }
+}
 
 /** A client that has learned the cluster before the test changes it. */
 async function runningClient(context: TestContext): Promise<MurmurClient> {
@@ -49,6 +56,35 @@ for (const [name, put] of Object.entries(PUTS)) {
     const [second, undeclared] = [bucket, "notes"].map((each) => put(other, each, "second", { version: undefined }));
     await Promise.all([assert.rejects(second as Promise<unknown>, { code: "precondition-failed" }), undeclared]);
     assert.equal((await db.bucket(bucket).get("ada")).value, "first");
+  });
+}
+
+test("puts that wait for the new bucket keep the options that they had at their calls", async (context) => {
+  const db = await runningClient(context);
+  await real.db.createBucket("reused", { type: "row" });
+  const rows = db.bucket("reused");
+  await db.bucket("notes").exists("ada");
+  const options = { sort: "" };
+  await Promise.all(["a", "b"].map((sort) => rows.put("ada", sort, Object.assign(options, { sort }))));
+  const cells = await Promise.all(["a", "b"].map((sort) => rows.get("ada", { sort })));
+  assert.deepEqual(
+    cells.map(({ value }) => value),
+    ["a", "b"],
+  );
+});
+
+for (const [name, put] of Object.entries({
+  put: (db: MurmurClient, write: BatchPut) => db.bucket(write.bucket).put(write.key, write.value, new Creation()),
+  batch: (db: MurmurClient, write: BatchPut) => db.batch({ writes: [write], partial: false }),
+})) {
+  test(`${name}: a write that waits for the new bucket keeps the condition that a getter gives`, async (context) => {
+    const db = await runningClient(context);
+    const bucket = `getters-${name}`;
+    await real.db.createBucket(bucket, { writes: "agreed" });
+    await real.db.bucket(bucket).put("ada", "first");
+    await db.bucket(bucket).exists("ada");
+    const write = Object.assign(new Creation(), { bucket, key: "ada", value: "second" });
+    await assert.rejects(put(db, write), { code: "precondition-failed" });
   });
 }
 

@@ -262,6 +262,16 @@ export function checkOptions(call: MethodName, options: object, circumstances: C
   }
 }
 
+/**
+ * The options as they are now, for a call that waits before it is sent. The caller may reuse the object meanwhile. It
+ * may also be an instance of a class, of which a spread alone would lack the getters.
+ */
+export function snapshotOfOptions<Options extends object>(call: MethodName, options: Options): Options {
+  const given = Object(options);
+  const taken = [...OPTION_NAMES[call]].filter((name) => name in given);
+  return { ...options, ...Object.fromEntries(taken.map((name) => [name, given[name]])) };
+}
+
 /** What a call has always passed over stays allowed, such as the index that `keys.map(get)` gives as options. */
 function checkNonObject(call: MethodName, place: string, given: unknown): void {
   const detail = () => `${place} takes its options as an object, not ${JSON.stringify(given)}; ${allOf(call)}`;
