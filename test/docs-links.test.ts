@@ -36,6 +36,7 @@ function isForwarding(page: string): boolean {
 
 /** The places below docs/ that messages, alerts and shipped files of a release name. None is ever taken out. */
 const RELEASED_LINKS = `agreement.md agreement.md#move-data-into-an-agreed-bucket
+  agreement.md#make-an-existing-bucket-agreed
   architecture.md backup.md#several-hosts configuration.md conflicts.md deployment.md
   consistency.md#sessions data-modelling.md#sessions-that-expire
   disks.md docker.md feed.md http.md idempotency.md indexes.md known-problems.md kubernetes.md limits.md members.md

@@ -433,10 +433,11 @@ export class MurmurClient {
   }
 
   /**
-   * Changes the levels, the hedging, the `ttl` or the feed of a bucket at all nodes.
+   * Changes the levels, the hedging, the `ttl` or the feed of a bucket at all nodes, or makes its writes agreed.
    *
    *     await db.alterBucket('sessions', { ttl: '1h', consistency: { read: 'ONE' } })
    *     await db.alterBucket('sessions', { reset: ['ttl'] })
+   *     await db.alterBucket('users', { writes: 'agreed' })
    */
   alterBucket(name: string, options: AlterBucketOptions): Promise<AdminResult> {
     return this.asOneCall("alterBucket", name, (deps) => alterBucket(deps, name, options));

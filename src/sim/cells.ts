@@ -72,3 +72,5 @@ export function rowBucketOf(key: number): string {
 
 /** The buckets of drop-clients.ts. */
 export const DROP_BUCKETS = ["recreated", "emptied", "pairs"] as const;
+/** The bucket of conversion-clients.ts. */
+export const CONVERTED_BUCKET = "converted";

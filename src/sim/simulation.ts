@@ -11,7 +11,7 @@ import { RECORDS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
-import { AGREED_BUCKET, addressOf, BUCKET, isCell, ROW_BUCKET, rowBucketOf } from "./cells.js";
+import { AGREED_BUCKET, addressOf, BUCKET, CONVERTED_BUCKET, isCell, ROW_BUCKET, rowBucketOf } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
 import type { CheckCounts } from "./checkers/checks.js";
 import { ClearChecker } from "./checkers/clears.js";
@@ -21,6 +21,7 @@ import { Ownership } from "./checkers/ownership.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
 import { type ClientHost, keepBeginning } from "./client-host.js";
+import { ConversionClients } from "./conversion-clients.js";
 import { DropClients, dropBuckets } from "./drop-clients.js";
 import { Faults } from "./faults.js";
 import { type FeedReader, startFeedReaders } from "./feed-reader.js";
@@ -113,6 +114,7 @@ class Simulation {
   private agreedClients: AgreedClients | undefined;
   private indexClients: IndexClients | undefined;
   private dropClients: DropClients | undefined;
+  private conversionClients: ConversionClients | undefined;
   private sessionClients: SessionClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
   private areClientsStopped = false;
@@ -239,6 +241,11 @@ class Simulation {
       this.dropClients = new DropClients(host, shape);
       keepBeginning(host, shape.dropGapMs, (node) => this.dropClients?.act(node));
     }
+    if (shape.conversionGapMs !== undefined) {
+      const host = this.hostFor("conversion clients");
+      this.conversionClients = new ConversionClients(host);
+      keepBeginning(host, shape.conversionGapMs, (node) => this.conversionClients?.act(node));
+    }
     if (shape.sessionGapMs !== undefined) {
       const host = this.hostFor("sessions");
       this.sessionClients = new SessionClients(host);
@@ -339,7 +346,8 @@ class Simulation {
     const whyUnsettled = () =>
       this.operator?.whyUnsettled() ??
       this.agreedClients?.whyUnreadable(LAST_TIMEOUT_MS) ??
-      this.dropClients?.whyUnfinished();
+      this.dropClients?.whyUnfinished() ??
+      this.conversionClients?.whyUnfinished();
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
     if (cluster.topology.old.version !== cluster.layout.version) this.checker.checks.count("settled");
@@ -459,6 +467,7 @@ class Simulation {
     failure = this.sessionClients?.readAll() ?? failure;
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_TIMEOUT_MS);
+    this.conversionClients?.readAll("ALL");
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so records come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
     return this.rows.readAll(this.cluster, hedge, LAST_TIMEOUT_MS) ?? failure;
@@ -507,6 +516,8 @@ function clusterOf(
       ...(shape.feeds && { [BUCKET]: {} }),
       ...(shape.indexed && indexedBuckets(shape.indexed)),
       ...(shape.dropGapMs !== undefined && dropBuckets(shape)),
+      // The mirrors of feeds know only the types of the cluster file.
+      ...(shape.conversionGapMs !== undefined && { [CONVERTED_BUCKET]: { feed: false } }),
       ...(shape.sessionGapMs !== undefined && SESSION_BUCKETS),
     },
     types: [

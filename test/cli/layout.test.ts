@@ -371,7 +371,7 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   log.stores.set("n3", { buckets: ["users"] });
   assert.match(await run("bucket create users --type counter"), /^1 .*has keys already \(at n3\)/);
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
-  assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`, and `writes` never/);
+  assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`: `murmur bucket set/);
   assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
   log.stores.set("n3", { buckets: undefined });
   assert.match(await run("bucket create other --type counter"), /^4 .*n3 may have keys of other/);

@@ -1,4 +1,4 @@
-/** A condition in a plain bucket is refused with a link to the manual, and the commands there move the data. */
+/** A condition in a plain bucket is refused with a link to the manual, whose commands move the data. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -11,7 +11,7 @@ import { murmur, temporaryFolder } from "./harness.js";
 
 const [, SECTION = ""] = /^## Move data into an agreed bucket\n(.*?)^## /ms.exec(pageText("docs/agreement.md")) ?? [];
 const [TO_NEW_NAME = "", TO_SAME_NAME = ""] = [...SECTION.matchAll(/```sh\n(.*?)\n```/gs)].map(([, lines]) => lines);
-const REFUSAL = /the bucket "plain" is not agreed.*docs\/agreement\.md#move-data-into-an-agreed-bucket/;
+const REFUSAL = /the bucket "plain" is not agreed.*docs\/agreement\.md#make-an-existing-bucket-agreed/;
 
 const folder = temporaryFolder();
 let cluster: TestCluster;
@@ -31,7 +31,7 @@ function run(line: string) {
   return murmur([...words.slice(1, end), "--config", cluster.file, ...words.slice(end)]);
 }
 
-test("the client's refusals name the call, the bucket, and the way to move its data", async () => {
+test("the client's refusals name the call, the bucket, and the way to convert it", async () => {
   const plain = db.bucket("plain");
   const writes = [{ bucket: "plain", key: "k", value: 1, ifAbsent: true }];
   const calls: [string, () => Promise<unknown>][] = [
@@ -50,7 +50,7 @@ test("the client's refusals name the call, the bucket, and the way to move its d
     ["transaction", () => db.transaction((tx) => tx.get("plain", "k"))],
   ];
   for (const [name, call] of calls) {
-    const message = new RegExp(`\\.${name}\\b.*db\\.createBucket\\(NAME, \\{ writes: 'agreed' \\}\\)`);
+    const message = new RegExp(`\\.${name}\\b.*db\\.alterBucket\\('plain', \\{ writes: 'agreed' \\}\\)`);
     await assert.rejects(call, { code: "type-mismatch", detail: REFUSAL, message });
   }
 });

@@ -35,12 +35,15 @@ const seeing = (n2: object) => {
 };
 const archived = (archive: Partial<NodeReport["archive"]>) =>
   verdict({ n1: { cluster: "shop" }, n2: { archive: { lagMs: 0, needsBackup: false, ...archive } } });
+const paused = (hasLeader: boolean) => verdict({ n1: { pausedBucket: { bucket: "users", hasLeader } } });
 const hints = { hints: [{ node: "n2", hints: 600 }] };
 
 test("each trouble has a level, a sentence that names the node, and a command", () => {
   const cases: readonly (readonly [Verdict, Verdict["level"], RegExp, string?])[] = [
     [verdict({ n1: ending(22, 61) }), "ok", /^All is well: all 4 nodes are up and ready\.$/],
     [archived({ failure: "its folder is missing" }), "warning", /n2 is not written.* mount its/, "mkdir -p shop/n2"],
+    [paused(true), "warning", /^The writes of the bucket users are paused/, "murmur log"],
+    [paused(false), "error", /no leader to end the pause: start a majority/, "murmur log recover"],
     [archived({ needsBackup: true }), "warning", /n2 is new or had a gap/, "murmur backup DIR"],
     [
       archived({ needsBackup: true, ownBackups: { bytes: 0 } }),

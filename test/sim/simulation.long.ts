@@ -6,7 +6,7 @@ import { Checks } from "../../src/sim/checkers/checks.js";
 import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
-import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
+import { CONVERSION_SEEDS_FROM, LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
@@ -14,6 +14,7 @@ import { murmur } from "../cli/harness.js";
 const SEEDS = 100;
 const FIRST_SEEDS = [1, LAYOUT_SEEDS_FROM];
 const SEEDS_IN_A_ROW = SEEDS / FIRST_SEEDS.length;
+const CONVERSION_SEEDS = 6;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
@@ -68,6 +69,7 @@ test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth
   const seeds = [...runs.map(({ seed }) => seed), ...FIRST_SEEDS.flatMap(seedsFrom)];
   const repeats = seeds.filter((seed) => seed % REPEATED_EVERY === 0).map((seed) => simulate(drawScript(seed)));
   for (const first of FIRST_SEEDS) runs.push(...(await runsOf(first, SEEDS_IN_A_ROW)));
+  runs.push(...(await runsOf(CONVERSION_SEEDS_FROM, CONVERSION_SEEDS)));
 
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);

@@ -37,6 +37,17 @@ export const BUCKETS = report("BucketList", {
   ),
 });
 
+export type BucketConversion = TypeOf<typeof CONVERSION>;
+export const CONVERSION = report("BucketConversion", {
+  node: NODE,
+  bucket: BUCKET.bucket,
+  phase: z
+    .enum(["plain", "prepare", "drain", "settle", "agreed"])
+    .describe("How far the bucket is on its way to agreed writes. Its writes are paused in drain and settle."),
+  waiting: z.array(z.string()).describe("The nodes that the phase waits for, each in a sentence."),
+  refusal: text("Why a plain bucket cannot be converted now.").optional(),
+});
+
 export type ChangedBucket = TypeOf<typeof CHANGED_BUCKET>;
 export const CHANGED_BUCKET = report("ChangedBucket", {
   node: NODE,

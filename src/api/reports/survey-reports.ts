@@ -35,6 +35,7 @@ export const VITALS = CLUSTER.pick({
   shelvedRecords: true,
   archive: true,
   misconfiguredBuckets: true,
+  pausedBucket: true,
   differences: true,
   missingCopies: true,
   process: true,

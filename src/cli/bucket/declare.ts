@@ -124,10 +124,11 @@ function addListAndSet(bucket: Command, onExit: OnExit): void {
   withClusterOptions(list).action(async (name, options) =>
     onExit(await (await import("./list.js")).listBuckets(name, options)),
   );
-  const set = declare(bucket, "set", "change a bucket's levels, hedging, ttl or feed on all nodes, without a restart", [
+  const set = declare(bucket, "set", "change a bucket's levels, hedging, ttl or feed on all nodes, or make it agreed", [
     "murmur bucket set sessions --ttl 1h --read ONE",
     "murmur bucket set sessions --reset ttl",
     "murmur bucket set orders --feed on",
+    "murmur bucket set users --writes agreed",
   ])
     .argument("<name>")
     .option("--read <level>", "the default consistency level of reads")
@@ -140,7 +141,9 @@ function addListAndSet(bucket: Command, onExit: OnExit): void {
       "reset the named settings, or all, to their values from cluster.yaml or the bucket's creation",
     )
     .option("--feed [state]", "on or off; disabling the feed deletes its journals and expires its cursors")
-    .option("--no-feed", "the same as --feed off");
+    .option("--no-feed", "the same as --feed off")
+    .option("--writes <how>", "agreed: convert a bucket of registers with its data, for good; asks for confirmation")
+    .option("-y, --yes", "with --writes: do not ask for confirmation");
   withClusterOptions(set).action(async (name, options) =>
     onExit(await (await import("./set.js")).setBucket(name, options)),
   );

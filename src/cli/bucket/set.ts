@@ -11,6 +11,7 @@ import { bucketNamed } from "../connection/bucket-names.js";
 import { type ClusterOptions, type ClusterRequest, subjectOfFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
+import { convertBucket } from "./convert.js";
 import { originText } from "./list.js";
 
 interface SetOptions extends ClusterOptions, Partial<Record<Changeable, string>> {
@@ -18,6 +19,8 @@ interface SetOptions extends ClusterOptions, Partial<Record<Changeable, string>>
   readonly reset?: readonly string[] | true;
   /** The word after `--feed`; true if there is none, and false for `--no-feed`. */
   readonly feed?: string | boolean;
+  readonly writes?: string;
+  readonly yes?: boolean;
 }
 
 const IS_ON = new Map([
@@ -35,8 +38,12 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   const reset = options.reset === true ? "all" : options.reset?.join(",").replaceAll("hedge-budget", "hedgeBudget");
   const query = { ...Object.fromEntries(CHANGEABLE.map((setting) => [setting, options[setting]])), reset };
   const hasSettings = Object.values(query).some((value) => value !== undefined);
+  if (options.writes !== undefined) {
+    checkWrites(options.writes, hasSettings || isOn !== undefined);
+    return convertBucket(await bucketNamed(given, options), options);
+  }
   if (!hasSettings && isOn === undefined) {
-    const flags = "--read, --write, --hedge, --hedge-budget, --ttl, --reset, --feed on or --feed off";
+    const flags = "--read, --write, --hedge, --hedge-budget, --ttl, --reset, --writes agreed, --feed on or --feed off";
     throw new CommandFailure(EXIT.usage, `give ${flags}; other settings of a bucket are changed in cluster.yaml`);
   }
   const name = await bucketNamed(given, options);
@@ -53,6 +60,15 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   if (options.json) printJson({ ...set, ...feed, changed: Boolean(set?.changed || feed?.changed) });
   else if (feed !== undefined) say(`the feed of ${name} is ${isOn ? "on" : "off"} ${feed.changed ? "now" : "already"}`);
   return EXIT.ok;
+}
+
+function checkWrites(writes: string, hasOtherChanges: boolean): void {
+  if (writes !== "agreed") {
+    const hint = "an agreed bucket cannot become plain, and --write sets the consistency level";
+    throw new CommandFailure(EXIT.usage, `--writes takes only agreed, not ${JSON.stringify(writes)}: ${hint}`);
+  }
+  if (hasOtherChanges)
+    throw new CommandFailure(EXIT.usage, "give --writes alone, and other settings in another command");
 }
 
 /** Announces the switch of the feed, so that the settings stay as they are if that would be refused. */

@@ -19,6 +19,8 @@ import type {
   ListedBucket,
 } from "./types.js";
 
+/** A node responds sooner, even if the conversion has not ended. */
+const CONVERSION_MS = 180_000;
 const CHANGEABLE = ["consistency", "hedge", "ttl", "feed"] satisfies (keyof ChangeableSettings)[];
 const FIXED = [
   "type",
@@ -98,8 +100,9 @@ export async function listBuckets(deps: ClientDeps, options: AdminOptions): Prom
 }
 
 export async function alterBucket(deps: ClientDeps, name: string, options: AlterBucketOptions): Promise<AdminResult> {
-  const call = new AdminCall(deps, "alterBucket", name, options, [...CHANGEABLE, "reset"]);
+  const call = new AdminCall(deps, "alterBucket", name, options, [...CHANGEABLE, "reset", "writes"]);
   checkBucket(name);
+  if (options.writes !== undefined) return convertBucket(deps, name, options);
   const { feed, reset = [] } = options;
   const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
   const ofFeed = feed === false ? await dropQuery(call, name, "feed") : {};
@@ -113,6 +116,16 @@ export async function alterBucket(deps: ClientDeps, name: string, options: Alter
   if (responses.length === 0) throw badRequest(`alterBucket: give at least one of ${CHANGEABLE.join(", ")} and reset`);
   await call.learn();
   return { changed: responses.some(({ changed }) => changed) };
+}
+
+async function convertBucket(deps: ClientDeps, name: string, options: AlterBucketOptions): Promise<AdminResult> {
+  const { writes, timeoutMs, signal, ...others } = options;
+  if (Object.values(others).some((value) => value !== undefined))
+    throw badRequest("alterBucket: give writes alone, and other settings in another call");
+  const call = new AdminCall(deps, "alterBucket", name, { timeoutMs, signal }, [], CONVERSION_MS);
+  const { changed } = await call.ask<AdminResult>("PUT", `/v1/settings/${name}`, "changed", { writes });
+  await call.learn();
+  return { changed };
 }
 
 export async function dropBucket(deps: ClientDeps, name: string, options: AdminOptions): Promise<AdminResult> {

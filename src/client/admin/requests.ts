@@ -38,9 +38,10 @@ export class AdminCall {
     private readonly bucket: string | undefined,
     private readonly options: AdminOptions,
     names: readonly string[] = [],
+    defaultMs = TIMEOUT_MS,
   ) {
     checkFields(name, options, [...names, "timeoutMs", "signal"], "option");
-    this.leftMs = countdown(deps, options.timeoutMs ?? Math.max(TIMEOUT_MS, deps.timeoutMs));
+    this.leftMs = countdown(deps, options.timeoutMs ?? Math.max(defaultMs, deps.timeoutMs));
   }
 
   /** Resolves to the first response that has the field `expected`. */

@@ -60,6 +60,11 @@ export interface CreateBucketOptions extends ChangeableSettings {
 
 /** Options of `alterBucket`. Settings that are left out stay as they are. */
 export interface AlterBucketOptions extends ChangeableSettings {
+  /**
+   * With `agreed`, a bucket of plain registers is converted with its data, for good. Its writes pause for some seconds.
+   * No other setting may be given, and the call takes up to three minutes by default.
+   */
+  readonly writes?: WritesMode | (string & {}) | undefined;
   /** The settings to reset to their values from cluster.yaml, or from the bucket's creation. */
   readonly reset?: "all" | readonly ("read" | "write" | "hedge" | "hedgeBudget" | "ttl")[] | undefined;
 }

@@ -14,6 +14,7 @@ import type { Layout } from "../ring/layout.js";
 import { firstTopology, type Progress } from "../ring/topology.js";
 import type { MessageOf, Reply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import { nextConvertCommand } from "./conversion.js";
 import { RaftDriver } from "./driver.js";
 import { hasUnfenced } from "./drop.js";
 import { decode } from "./encoding.js";
@@ -115,10 +116,13 @@ export class ClusterLog {
   private isFetching = false;
   /** The latest topology version that a peer's frame has named, while this node waits for Raft to bring it. */
   private awaited: { readonly from: NodeId; readonly step: number; readonly cancel: Cancel } | undefined;
+  /** The phase of the running conversion, and when this node has learnt of it. No wall clock may prolong a pause. */
+  private conversionPhase: { readonly step: number | undefined; readonly sinceMs: number };
   private cancelTick: Cancel | undefined;
 
   constructor(private readonly deps: ClusterLogDeps) {
     const { world, self } = deps;
+    this.conversionPhase = { step: deps.stored?.state.topology.conversion?.step, sinceMs: world.clock.nowMs() };
     this.driver = new RaftDriver(world, deps.stored, {
       self,
       nodes: () => this.nodes(),
@@ -455,6 +459,8 @@ export class ClusterLog {
   }
 
   private onState(record: StateRecord): void {
+    const step = record.state.topology.conversion?.step;
+    if (step !== this.conversionPhase.step) this.conversionPhase = { step, sinceMs: this.deps.world.clock.nowMs() };
     this.deps.onState(record);
     this.nextPollMs = 0;
     this.attemptAll();
@@ -473,7 +479,8 @@ export class ClusterLog {
     if (this.isPolling || !(driver.isIdleLeader || (this.leader === undefined && mayFound()))) return;
     const isBusy =
       state === undefined || topology.phase !== "stable" || topology.leaving.length > 0 || hasUnfenced(topology);
-    this.nextPollMs = world.clock.nowMs() + (isBusy ? 0 : POLL_HEARTBEATS * limits.pingIntervalMs);
+    const isAwaited = isBusy || topology.conversion !== undefined;
+    this.nextPollMs = world.clock.nowMs() + (isAwaited ? 0 : POLL_HEARTBEATS * limits.pingIntervalMs);
     this.isPolling = true;
     this.collectReports(false, (reports) => {
       this.isPolling = false;
@@ -488,7 +495,9 @@ export class ClusterLog {
     const transferTarget = change?.voterId === this.voterId ? this.transferTarget() : undefined;
     if (transferTarget !== undefined) return this.driver.step({ kind: "transfer-leadership", to: transferTarget });
     if (change !== undefined) return this.changeVoters(change);
-    const command = nextCommand(state, reports) ?? declaredCommand(state, reports);
+    const phaseMs = this.deps.world.clock.nowMs() - this.conversionPhase.sinceMs;
+    const command =
+      nextConvertCommand(state, reports, phaseMs) ?? nextCommand(state, reports) ?? declaredCommand(state, reports);
     if (command === undefined || (command.kind === "alter" && this.alterRefusal !== undefined)) return;
     this.driver.step({ kind: "propose", command: { ...command, ...this.attribution(), after: state.revision } });
   }

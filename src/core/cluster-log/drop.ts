@@ -84,7 +84,9 @@ function withoutBucket(state: ClusterState, command: DropBucket, atMs: number): 
 
 function withoutDefinition(state: ClusterState, { name, placement, isDeclared }: DropBucket): ClusterState["buckets"] {
   const buckets = new Map(state.buckets);
-  const settings = buckets.get(name)?.settings;
+  const logged = buckets.get(name)?.settings;
+  // The next generation has no plain records, and its line decides whether it is agreed.
+  const settings = logged?.wasPlain ? { ...logged, wasPlain: undefined } : logged;
   if (isDeclared && settings !== undefined) buckets.set(name, { settings, placement, isFromFile: true });
   else buckets.delete(name);
   return buckets;

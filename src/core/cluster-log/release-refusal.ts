@@ -27,6 +27,8 @@ export function releaseRefusal(nodes: Nodes, command: Command): string | undefin
     const needed = "changing a bucket's settings needs release 0.4.0 or later on all nodes";
     return refusalWithout(nodes, ["bucket-overrides"], needed, memberAbilities.lacking("bucket-overrides"));
   }
+  if (command.kind === "convert" && !topology.hasHadConversions)
+    return refusalWithout(nodes, ["conversion"], "making a bucket agreed needs release 0.11.0 or later on all nodes");
   const numbers = command.kind === "drop-bucket" || (command.kind === "bucket" && command.isDisposable);
   if (numbers && topology.drops === undefined) {
     const needed = `${command.kind === "bucket" ? "a table" : "dropping a bucket"} needs release 0.4.0 or later on all nodes`;

@@ -95,6 +95,8 @@ export interface BucketConfig {
   readonly coalesceMs: number | undefined;
   /** Whether a majority of the replicas agrees on each write, one after the other. Only registers allow this. */
   readonly isAgreed?: boolean;
+  /** Set if an agreed bucket was converted, so that it may have plain records. Only the cluster log gives this mark. */
+  readonly wasPlain?: true | undefined;
   /** Only the cluster log gives a bucket this mark. */
   readonly dynamodb?: TableMark | undefined;
   /** What the cluster file says about a feed. `Ring.features` tells whether there is one. */

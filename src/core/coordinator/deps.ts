@@ -43,6 +43,14 @@ export interface Agreement {
   write(deps: DepsWith<this>, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
 }
 
+export type OnWritten = (outcome: WriteOutcome) => void;
+
+/** Each write passes this before it begins, because its bucket may be on the way to agreed writes. */
+export interface WriteGate {
+  /** Returns what the write must call at its end. If the write is refused, it calls `done`, and returns undefined. */
+  admit(request: WriteRequest, done: OnWritten): OnWritten | undefined;
+}
+
 export interface CoordinatorDeps {
   readonly self: NodeId;
   readonly clock: Clock;
@@ -70,6 +78,7 @@ export interface CoordinatorDeps {
   readonly lostUpdates: LostUpdates;
   readonly deadCells: DeadCells;
   readonly agreement: Agreement;
+  readonly writeGate: WriteGate;
   readonly ring: Ring;
   /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
   readonly latticeOf: (bucket: string) => AnyLattice;

@@ -10,8 +10,10 @@
  */
 
 import { assert } from "../../util/assert.js";
+import { timeLeftMs } from "../../util/request-time.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
+import { converted } from "../crdt/agreement/converted.js";
 import { StateInBytes } from "../crdt/packed/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
@@ -36,7 +38,15 @@ export type OwnResponse = (storageKey: Uint8Array, mayUseCache: boolean) => Reco
 /** Reads one key; `done` is called exactly once. */
 export function read(deps: CoordinatorDeps, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
   if (isAgreed(deps, request.bucket) && deps.agreement.beginsRead(deps, request, done)) return;
-  readState(deps, request, (found) => done(outcomeOf(deps, request, found)));
+  const { topologyVersion } = deps.ring;
+  const startedMs = deps.clock.nowMs();
+  readState(deps, request, (found) => {
+    const mayHaveSwitched =
+      topologyVersion !== deps.ring.topologyVersion && deps.latticeOf(request.bucket) === converted;
+    if (!mayHaveSwitched || !found.ok) return done(outcomeOf(deps, request, found));
+    // The bucket may have been agreed at other nodes when this read began, and then the records alone do not tell.
+    read(deps, { ...request, timeoutMs: timeLeftMs(startedMs + request.timeoutMs, deps.clock.nowMs()) }, done);
+  });
 }
 
 /**
@@ -134,6 +144,14 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
   }
 
   protected onReply(node: NodeId, reply: ReadReply | Refused): void {
+    // The lattice of registers cannot decode what a replica has after the switch. The read begins again instead.
+    if (
+      this.restarts.isOutdated &&
+      this.lattice !== converted &&
+      this.deps.latticeOf(this.request.bucket) === converted
+    )
+      return;
+
     const response = reply.kind === "read-reply" ? reply.responses[0] : undefined;
     const isReadable = response !== undefined && response.status !== "damaged";
     if (isReadable) this.tally.onResponded(node, this.stateIn(response), response.isReady);

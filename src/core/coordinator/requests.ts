@@ -172,6 +172,8 @@ export interface WriteRequest extends Checked {
   readonly attempt?: Attempt | undefined;
   /** When the client sent a write without `attempt`, by the cluster's clock. A write from before a drop is refused. */
   readonly sentUs?: number | undefined;
+  /** For an item of a batch, the topology version at the batch's arrival. A write from before a conversion is refused. */
+  readonly arrivedAtVersion?: number | undefined;
   /** Set if the write may have waited in the request queue. It then counts as made on its arrival (repeated-write.ts). */
   readonly arrival?: Arrival | undefined;
   readonly sender?: Sender | undefined;

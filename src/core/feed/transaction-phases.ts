@@ -3,7 +3,8 @@
  * feed would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
  */
 
-import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreement/agreed.js";
+import { abilitiesToRead, NO_VERSION } from "../crdt/agreement/agreed.js";
+import { decodeRecord } from "../crdt/agreement/converted.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Storage } from "../ports.js";
 import { isUnusable } from "../replica/damage.js";
@@ -24,5 +25,5 @@ export function isOnlyTransactionPhase(storage: Pick<Storage, "latest">, change:
 }
 
 function versionIn(state: Uint8Array | undefined): Stamp {
-  return (state && agreed.decode(state)?.version) ?? NO_VERSION;
+  return (state && decodeRecord(state).version) ?? NO_VERSION;
 }

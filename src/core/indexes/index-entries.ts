@@ -14,6 +14,7 @@ import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
 import { type Agreed, agreed } from "../crdt/agreement/agreed.js";
+import { isInherited } from "../crdt/agreement/converted.js";
 import { waitingContentOf } from "../crdt/agreement/slot.js";
 import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -187,9 +188,11 @@ function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uin
     const { contents } = lattice.view(decoded, Number.NEGATIVE_INFINITY);
     // A value that waits in a lock may be committed already. The query's read of the key tells.
     const waiting = lattice.tag === agreed.tag ? waitingContentOf((decoded as Agreed).slot) : undefined;
+    // The entries of a plain record keep the expiry with which they were written before the conversion.
+    const isAgreed = lattice.tag === agreed.tag && !isInherited(decoded);
     return (waiting === undefined ? contents : [...contents, waiting]).map((content) => {
       // The entry of an agreed value stays until the replicas have agreed on its expiry, which deletes the value.
-      const expiresAtMs = (lattice.tag === agreed.tag ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
+      const expiresAtMs = (isAgreed ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
       return { json: jsonFor(indexes, content), bytes: content.value.length, expiresAtMs };
     });
   } catch (error) {

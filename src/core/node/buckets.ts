@@ -10,6 +10,7 @@ import { type ClusterState, type Command, kindOfRecords } from "../cluster-log/s
 import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
 import { sentMsOf } from "../coordinator/repeated-write.js";
 import type { WriteRequest } from "../coordinator/requests.js";
+import { converted } from "../crdt/agreement/converted.js";
 import { type AnyLattice, ROW } from "../crdt/registry.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
 import type { Clock } from "../ports.js";
@@ -30,6 +31,7 @@ import {
   storedNameOf,
 } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
+import { isPaused } from "../ring/topology.js";
 import { definitionIn, definitionOf, definitionText, isMade } from "./bucket-definitions.js";
 import { type DisputeDeps, disputeOf, hasHeardMajority, unheardMembers } from "./bucket-disputes.js";
 import type { LiveConfig } from "./live-config.js";
@@ -52,13 +54,18 @@ export interface Buckets {
   readonly isDisputed: (name: string) => boolean;
   /** Why this node coordinates no requests for a public name: its definition is wrong in the file, disputed or unknown. */
   readonly definitionRefusal: (name: string) => string | undefined;
-  /** The command that creates a bucket which has records here since its drop, and which nothing declares any more. */
+  /**
+   * The command that creates a bucket which has records here since its drop, and which nothing declares any more; or
+   * that makes a lost switch again (bucket-definitions.ts).
+   */
   readonly keepingCommand: () => Command | undefined;
   readonly dropCommand: (name: string) => DropBucket;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** The same for clients' requests, which a closed generation refuses too. */
   readonly requestRefusal: (bucket: string) => string | undefined;
+  /** The same for new hints. A bucket keeps none from the pause of its conversion on, since they are plain writes. */
+  readonly hintRefusal: (bucket: string) => string | undefined;
   /** Why a request that was checked at this topology version no longer fits its bucket; undefined if it does. */
   readonly outdatedCheck: (bucket: string, checkedAtVersion: number | undefined) => string | undefined;
   /** Why a write may have been sent before the drop of its bucket, by either name; undefined if it was not, or does not say. */
@@ -69,7 +76,7 @@ export interface Buckets {
   readonly unusedPlacements: () => readonly number[];
   /** The same before a majority was heard, for a caller that asks again after each further peer. */
   readonly seeminglyUnusedPlacements: () => readonly number[];
-  /** Whether any bucket has `writes: agreed`. */
+  /** Whether any bucket has `writes: agreed`, or is about to. */
   readonly hasAgreedBuckets: () => boolean;
   readonly hasClientStamps: (bucket: string) => boolean;
   /** For how many milliseconds a coordinator collects the increments of a bucket's counters; undefined if it does not. */
@@ -103,29 +110,34 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
   const misconfiguration = (name: string) => live?.definitions.misconfigured.get(name);
   const presentRefusal = (bucket: string) =>
     doubtAbout(deps, bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
+  const bucketRefusal = (bucket: string) => {
+    if (isUnknownGeneration(ring.topology, bucket)) return `this node does not know the generation ${bucket}`;
+    if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
+    return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
+  };
   return {
     latticeOf,
     hasCells: (bucket) => (isDropped(ring.topology, bucket) ? undefined : settingsOf(bucket).type === ROW),
     loggedDefinition: (bucket) => {
       const name = publicNameOf(bucket);
-      const entry = logged(name);
+      const entry = live?.definitions.lostSwitches.has(name) ? undefined : logged(name);
       return isMade(entry) && bucket === storedNameOf(ring.topology.drops, name) ? definitionOf(entry) : undefined;
     },
     isOrphaned: orphanCheck(deps),
     isDisputed: (name) => !isMade(logged(name)) && disputeOf(deps, name) !== undefined,
     definitionRefusal: (name) => misconfiguration(name) ?? doubtAbout(deps, storedNameOf(ring.topology.drops, name)),
-    keepingCommand: () => keepingCommand(deps),
+    keepingCommand: () => lostSwitchCommand(deps) ?? keepingCommand(deps),
     dropCommand: (name) => dropCommand(deps, name),
     isVacant: (name) => isVacant(deps, name),
     unusedPlacements: () => unusedPlacements(deps, isVacant),
     seeminglyUnusedPlacements: () => unusedPlacements(deps, seemsVacant),
     outdatedCheck: outdatedChecks(config, ring),
     lateWriteRefusal: lateWriteRefusals(ring, clock),
-    bucketRefusal: (bucket) => {
-      if (isUnknownGeneration(ring.topology, bucket)) return `this node does not know the generation ${bucket}`;
-      if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
-      return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
-    },
+    bucketRefusal,
+    hintRefusal: (bucket) =>
+      isPaused(ring.topology, bucket) || latticeOf(bucket) === converted
+        ? "it takes no plain writes"
+        : bucketRefusal(bucket),
     requestRefusal: (bucket) => {
       const { drops } = ring.topology;
       if (drops === undefined) return misconfiguration(bucket) ?? presentRefusal(bucket);
@@ -137,7 +149,8 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
     },
     hasAgreedBuckets: () =>
       [config.defaults, ...config.buckets.values()].some(({ isAgreed }) => isAgreed) ||
-      (ring.topology.drops?.closed.size ?? 0) > 0,
+      (ring.topology.drops?.closed.size ?? 0) > 0 ||
+      ring.topology.conversion !== undefined,
     hasClientStamps: (bucket) => settingsOf(bucket).clientStamps,
     coalesceMsOf: (bucket) => settingsOf(bucket).coalesceMs,
   };
@@ -148,6 +161,8 @@ function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
   const { live, ring, config, peerSettings, logged } = deps;
   const name = publicNameOf(bucket);
   if (deps.isRetiring(bucket)) return `${ring.self} is moving records of the bucket ${name} to its shelf`;
+  if (live?.definitions.lostSwitches.has(name))
+    return `the bucket ${name} has become agreed at ${ring.self}, which waits until the cluster log has that again`;
   const entry = logged(name);
   if (isMade(entry)) return undefined;
   const dispute = disputeOf(deps, name);
@@ -187,6 +202,11 @@ function unusedPlacements(deps: BucketsDeps, isGone: typeof isVacant): readonly 
   return live === undefined
     ? []
     : unusedPlacementsOf(clusterState(), live.definitions.all, (name) => isGone(deps, name));
+}
+
+function lostSwitchCommand({ live }: BucketsDeps): Command | undefined {
+  const [first] = live?.definitions.lostSwitches ?? [];
+  return first && { kind: "convert", to: "switch", name: first[0], bucket: first[1] };
 }
 
 function keepingCommand(deps: BucketsDeps): Command | undefined {
@@ -289,6 +309,8 @@ function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {
   const former = new Map<string, BucketConfig>();
   // Closed generations are agreed. Any lattice does for a forgotten one, whose records no new request reads.
   const asAgreed: BucketConfig = { ...config.defaults, type: "register", cells: undefined, isAgreed: true };
+  // The cluster log does not say whether a closed generation was a converted one, with plain records.
+  const asConverted: BucketConfig = { ...asAgreed, wasPlain: true };
   let before = new Map(config.buckets);
   ring.onTopology((previous) => {
     for (const [name, { step: topologyVersion }] of ring.topology.drops?.generations ?? []) {
@@ -302,7 +324,8 @@ function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {
     const { topology } = ring;
     if (topology.drops === undefined) return config.buckets.get(bucket) ?? config.defaults;
     if (!isDropped(topology, bucket)) return config.buckets.get(publicNameOf(bucket)) ?? config.defaults;
-    return topology.drops.closed.has(bucket) ? asAgreed : (former.get(bucket) ?? asAgreed);
+    const closed = topology.hasHadConversions ? asConverted : asAgreed;
+    return topology.drops.closed.has(bucket) ? closed : (former.get(bucket) ?? closed);
   };
 }
 

@@ -72,11 +72,14 @@ interface StoppingPeer {
   reply(): void;
 }
 
+/** Stands for this node among the peers that wait. */
+const OWN_WAIT = Symbol("own wait");
+
 /** Counts the running requests of clients, and tells stopping peers when the requests that they wait for have ended. */
 export class RunningRequests {
   private running = 0;
   private last = 0;
-  private readonly stoppingPeers = new Map<NodeId, StoppingPeer>();
+  private readonly stoppingPeers = new Map<NodeId | typeof OWN_WAIT, StoppingPeer>();
 
   get isEmpty(): boolean {
     return this.running === 0;
@@ -99,9 +102,14 @@ export class RunningRequests {
   }
 
   /** Calls `reply` when all requests that are running now have ended. */
-  onStopping(node: NodeId, reply: () => void): void {
+  onStopping(node: NodeId | typeof OWN_WAIT, reply: () => void): void {
     if (this.isEmpty) reply();
     else this.stoppingPeers.set(node, { last: this.last, running: this.running, reply });
+  }
+
+  /** The same for a part of this node. A later call takes the place of one that still waits. */
+  afterRunning(onEnded: () => void): void {
+    this.onStopping(OWN_WAIT, onEnded);
   }
 
   /** Whether a peer has said that it stops, and still waits for this node's reply. */

@@ -20,7 +20,12 @@ interface Service {
  * The services start in this order, and stop in the reverse one. So the cluster log transfers its leadership before peers
  * hear of the stop, and all parts can send messages until they have stopped.
  */
-function servicesOf(deps: NodeDeps, clusterLog: ClusterLog | undefined, definitions: Service = {}): readonly Service[] {
+function servicesOf(
+  deps: NodeDeps,
+  clusterLog: ClusterLog | undefined,
+  conversion: Service,
+  definitions: Service = {},
+): readonly Service[] {
   const { incarnation, local, network, background, coordinators, agreement, tokens, feeds, pubsub } = deps;
   return [
     { stop: () => network.rpc.close() },
@@ -48,6 +53,7 @@ function servicesOf(deps: NodeDeps, clusterLog: ClusterLog | undefined, definiti
     // The search for stored hints ends by itself.
     { start: () => local.hints.load(), stop() {} },
     tokens.exchange,
+    conversion,
     { start: () => clusterLog?.tick(), stop: () => clusterLog?.stop() },
     afterTrees(background.antiEntropy),
     afterTrees(background.scrub),
@@ -77,8 +83,9 @@ export class Lifecycle {
     private readonly deps: NodeDeps,
     clusterLog: ClusterLog | undefined,
     definitions: Service | undefined,
+    conversion: Service,
   ) {
-    this.services = servicesOf(deps, clusterLog, definitions);
+    this.services = servicesOf(deps, clusterLog, conversion, definitions);
   }
 
   /** `onStarted` is called when the Merkle trees are built and all services run. */

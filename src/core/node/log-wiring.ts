@@ -42,10 +42,11 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
     if (topologyVersion !== ring.topologyVersion)
       world.log.info(`the layout is in the phase ${phase}`, { step: topologyVersion });
     // A node of an earlier release would ignore the features, and write without their entries.
-    const { features, hasHadOverrides, drops } = state.topology;
+    const { features, hasHadOverrides, hasHadConversions, drops } = state.topology;
     const required = [
       ...(features === undefined ? [] : deps.requiredAbilities.writesFor("feed")),
       ...(hasHadOverrides ? deps.requiredAbilities.writesFor("bucket-overrides") : []),
+      ...(hasHadConversions ? deps.requiredAbilities.writesFor("conversion") : []),
       ...(drops === undefined ? [] : deps.requiredAbilities.writesFor("drop")),
       ...indexKindsIn(features).flatMap(({ ability }) => deps.requiredAbilities.writesFor(ability)),
     ];

@@ -139,6 +139,8 @@ export class SyncSession {
   private compared = 0;
   /** Partitions with a record that still differs or could not be read. */
   private readonly notSynced = new Set<string>();
+  /** Partitions in which records of other buckets than the order's differ. They do not make a whole session broken. */
+  private readonly leftOut = new Set<string>();
   private differing = 0;
   private peerReadyPartitions: readonly Uint8Array[] = [];
   private isPeerEmpty = false;
@@ -483,7 +485,8 @@ export class SyncSession {
     // Each replica purges a dropped bucket at its own pace.
     if (this.deps.replica.isForgotten(storageKey)) return;
     const { bucket, isCheck } = this.order;
-    if (bucket !== undefined && bucketIn(storageKey) !== bucket) return this.markRecordNotSynced(storageKey);
+    if (bucket !== undefined && bucketIn(storageKey) !== bucket)
+      return void this.leftOut.add(nameOf(placementIn(storageKey), this.partitionOf(storageKey)));
     this.differing++;
     if (isCheck) this.markRecordNotSynced(storageKey);
     else this.transfer[direction](storageKey);
@@ -514,7 +517,8 @@ export class SyncSession {
         top === undefined || placement < top.placement || (placement === top.placement && partition < topPartition);
       if (!isBelow) return;
       this.compared++;
-      if (!this.notSynced.has(nameOf(placement, partition))) this.markSynced(placement, partition);
+      const name = nameOf(placement, partition);
+      if (!this.notSynced.has(name) && !this.leftOut.has(name)) this.markSynced(placement, partition);
     }
   }
 

@@ -4,6 +4,7 @@
 
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
+import { converted } from "../crdt/agreement/converted.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { hintBatchSize } from "../jobs/step-size.js";
 import type { Throttle } from "../jobs/throttle.js";
@@ -178,6 +179,8 @@ export class HintDelivery {
     // A replica acknowledges the records of a dropped bucket without storing them.
     if (status === "ok") return replica.isForgotten(storageKey) && replica.isStray(storageKey, state);
     if (status !== "refused") return false;
+    // The conversion has waited for all hints, but not for those of an old disk, or of a node that was no member.
+    if (latticeOf(bucketIn(storageKey)) === converted) return true;
     // Once layouts change, a refused hint may be for a replica that comes or goes (hint-rerouting.ts).
     return (
       ring.topologyVersion === FIRST_TOPOLOGY_VERSION ||

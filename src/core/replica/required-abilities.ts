@@ -21,12 +21,15 @@ const FORMAT_WITH_ID_PAGES = 6;
  * A release that knows no generations of buckets would serve dropped records, and miss the present ones. It would also
  * ignore overridden settings, and find nothing through typed indexes.
  */
-export const FORMAT_WITH_DROPS = 7;
+const FORMAT_WITH_DROPS = 7;
+/** Releases before 0.11.0 would take the plain records of a converted bucket for damaged, or move them to the shelf. */
+export const FORMAT_WITH_CONVERSIONS = 8;
 /** "array-indexes" bars only peers. Release 0.3.0 does its store no lasting harm: see `definitionOf` in core/indexes. */
 const IN_FORMAT_4: readonly string[] = ["array-indexes", "clear", "feed", "indexes"] satisfies Ability[];
 
 /** The lowest format that bars the releases which must not open a store with this ability. */
-export function formatFor(ability: string): 4 | 5 | 6 | 7 {
+export function formatFor(ability: string): 4 | 5 | 6 | 7 | 8 {
+  if (ability === "conversion") return FORMAT_WITH_CONVERSIONS;
   if (ability === "drop" || ability === "bucket-overrides" || ability === "typed-indexes") return FORMAT_WITH_DROPS;
   if (ability === "id-pages") return FORMAT_WITH_ID_PAGES;
   return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;

@@ -3,6 +3,7 @@
  * decides it (cluster-log/), so all nodes go through the same topology versions, sooner or later.
  */
 import type { Features } from "../config/bucket-features.js";
+import type { BucketConfig } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import type { Drops } from "./generations.js";
 import type { Layout } from "./layout.js";
@@ -60,6 +61,29 @@ export interface Topology {
   readonly drops?: Drops;
   /** Set once an operator has overridden a setting of a bucket, which earlier releases would not obey. */
   readonly hasHadOverrides?: true;
+  /** The running conversion of a bucket. There is one at a time. */
+  readonly conversion?: Conversion;
+  /** Set once a bucket has been converted, whose records earlier releases cannot read. */
+  readonly hasHadConversions?: true;
+}
+
+/** A plain bucket on its way to agreed writes: see cluster-log/conversion.ts. */
+export interface Conversion {
+  /** The stored name of the bucket. */
+  readonly bucket: string;
+  readonly phase: "prepare" | "drain" | "settle";
+  /** The topology version at which the phase began. */
+  readonly step: number;
+  /** The members' stores at the beginning of the conversion. */
+  readonly stores: Topology["stores"];
+  /** The plain bucket as the node that began the conversion served it. */
+  readonly settings: BucketConfig;
+  readonly placement: number;
+}
+
+/** Whether coordinators refuse the writes of the bucket with this stored name, and no new hints are kept of it. */
+export function isPaused({ conversion }: Topology, bucket: string): boolean {
+  return conversion?.bucket === bucket && conversion.phase !== "prepare";
 }
 
 /** A moment in the history of the layout. Without a cluster log, `logId` is empty. */
@@ -127,6 +151,8 @@ export interface Progress {
    * Dropped buckets that are kept for their transactions' outcomes, and in which this node has no unfinished commit.
    */
   readonly finished?: readonly string[];
+  /** The `Conversion.step` that the node knows, and what it has yet to do in that phase, if anything. */
+  readonly conversion?: { readonly step: number; readonly waitsFor: string | undefined } | undefined;
 }
 
 /** Whether the cluster has its cluster log. Only that log records which store each member has. */

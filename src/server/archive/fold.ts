@@ -3,11 +3,13 @@
  * have made at a cut, so the code that exports and restores backups needs to know nothing of the archive.
  */
 import { isDeepStrictEqual } from "node:util";
+import { isPlainRecord } from "../../core/crdt/agreement/converted.js";
 import { kindOfStoredType, storedBuckets } from "../../core/replica/buckets/stored-buckets.js";
 import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import { lastReadyActorIn } from "../../core/replica/readiness.js";
 import { bucketIn, SPACE } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { messageOf } from "../../util/text.js";
 import { withBackup } from "../storage/backup-entries.js";
 import { type Backup, filesOf, type NodeBackup, timeOfMs } from "../storage/backup-folder.js";
@@ -67,7 +69,9 @@ export async function fold(replay: Replay, options: FoldOptions): Promise<Folded
         return { reason: `${pathOf(nodeFolder, file)} cannot be read (${messageOf(error)})`, damaged: file };
       }
       for (const { key, value } of content.records) {
-        if (key[0] === SPACE.records && skipped.has(bucketIn(key))) continue;
+        // A bucket may have become agreed since the backup, and then has the outcomes of transactions.
+        if (key[0] === SPACE.records && skipped.has(bucketIn(key)) && isPlainRecord(value.subarray(DIGEST_BYTES)))
+          continue;
         writer.put(key, value);
         recordsMax++;
       }

@@ -6,6 +6,7 @@ import { Problem } from "../../api/problem.js";
 import { type Command, kindOfRecords } from "../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
+import { asConverted, whyNotConvertible } from "../../core/config/converted-buckets.js";
 import { isMade } from "../../core/node/bucket-definitions.js";
 import { needsDefinition } from "../../core/ring/generations.js";
 import { replicationText } from "../../core/ring/ring.js";
@@ -25,12 +26,14 @@ export function creation(
   edge: Edge,
   view: ClusterView,
   name: string,
-  settings: BucketConfig,
+  asked: BucketConfig,
 ): Command | Problem | undefined {
   // The log still has the placement of a dropped bucket whose line has gone from the file.
   const wasDropped = needsDefinition(view.state.topology.drops, name);
   const isKnown = isMade(view.state.buckets.get(name)) || (wasDropped ? view.config : view.state).buckets.has(name);
   const present = settingsOf(view, name);
+  // A program that has created a plain bucket at each start must not fail after its conversion.
+  const settings = present.wasPlain && whyNotConvertible(asked) === undefined ? asConverted(asked) : asked;
   const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
   const holder = isKnown || holderOf(view, name);
   // The keys at a peer may have another definition than the one that this node would compare with.
@@ -38,12 +41,16 @@ export function creation(
   if (doubt !== undefined) return new Problem("unavailable", doubt);
   const subject = `the bucket ${name} ${isKnown ? "exists" : `has keys already (at ${holder})`}`;
   if (holder && kindOfRecords(present) !== kindOfRecords(settings)) {
+    if (settings.isAgreed && settings.type === "register" && whyNotConvertible(present) === undefined)
+      return conflict(
+        `${subject}, without \`writes: agreed\`: \`murmur bucket set ${name} --writes agreed\` converts it`,
+      );
     const remedy =
       "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +
       `Or delete its keys with \`murmur bucket drop ${name}\`, and then create it, or change its line if cluster.yaml has one`;
     const isSameType = present.type === settings.type && present.cells === settings.cells;
     const difference = isSameType
-      ? `${present.isAgreed ? "with" : "without"} \`writes: agreed\`, and \`writes\` never changes`
+      ? `${present.isAgreed ? "with" : "without"} \`writes: agreed\`, and its \`writes\` cannot change`
       : `of the type ${kindOfRecords(present)}, not ${kindOfRecords(settings)}, and a type never changes`;
     return conflict(`${subject}, ${difference}: ${remedy}`);
   }

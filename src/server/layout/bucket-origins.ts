@@ -52,6 +52,7 @@ export function bucketReport({ config, reports, node }: Edge, file: FileSettings
     const value = fields.get(key);
     if (value !== undefined) settings[key] = { value, origin: originOf(key) };
   }
+  if (served.wasPlain) settings.writes = { value: "agreed", origin: "set" };
   const replication = replicationText(served.replication);
   const declared = created === undefined ? (inFile ?? file.defaults).replication : replicationText(created.replication);
   if (replication !== declared) settings.replication = { value: replication, origin: "set" };

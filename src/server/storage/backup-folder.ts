@@ -76,10 +76,10 @@ export type HoldRecord = { readonly id: string } | { readonly id: null; readonly
 export interface Backup {
   /**
    * The format is 2 if the layout or the buckets have changed since the first start. Releases before 0.2.0 would serve
-   * by those of the first start. It is 4 to 7 if a store has that format, so that the releases that refuse the store refuse
+   * by those of the first start. It is 4 to 8 if a store has that format, so that the releases that refuse the store refuse
    * the backup too.
    */
-  readonly format: 1 | 2 | 4 | 5 | 6 | 7;
+  readonly format: 1 | 2 | 4 | 5 | 6 | 7 | 8;
   /**
    * When the backup began, in UTC. This is the name of its folder. All writes that were acknowledged before are in the
    * backup.
@@ -118,7 +118,7 @@ export function readManifest(folder: string): Backup {
   const path = join(folder, MANIFEST);
   try {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
-    if ([1, 2, 4, 5, 6, 7].includes(backup.format)) return backup;
+    if ([1, 2, 4, 5, 6, 7, 8].includes(backup.format)) return backup;
   } catch (error) {
     throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`, {
       cause: error,

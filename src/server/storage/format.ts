@@ -8,13 +8,14 @@
  *     5   the same, with records that the first release of format 4 must not use either
  *     6   the same, with records that 0.3.0 must not use
  *     7   the same, after the drop of a bucket or an override of its settings
+ *     8   the same, after a bucket of plain registers has become agreed
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table, and earlier releases can restore them.
  */
 import type Sqlite from "better-sqlite3";
 import {
-  FORMAT_WITH_DROPS,
+  FORMAT_WITH_CONVERSIONS,
   FORMAT_WITH_REQUIREMENTS,
   formatFor,
   REQUIREMENTS,
@@ -25,7 +26,7 @@ export const APPLICATION_ID = 0x4d55524d;
 export const FIRST_FORMAT = 1;
 export const NEW_STORE_FORMAT = 3;
 /** The highest format that this release opens. It is raised with every change that an older version cannot read. */
-export const NEWEST_FORMAT = FORMAT_WITH_DROPS;
+export const NEWEST_FORMAT = FORMAT_WITH_CONVERSIONS;
 
 const ROWS = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 const LARGE = "CREATE TABLE large (id INTEGER PRIMARY KEY, key BLOB NOT NULL, value BLOB NOT NULL)";
@@ -46,7 +47,7 @@ export function raiseFormatForEntries(connection: Sqlite.Database): void {
   for (const key of notes) raiseFormat(connection, formatFor(key.subarray(from.length).toString()));
 }
 
-/** The format whose tables a file has. That is the file's own format, but for formats 4 to 7, which have no tables of their own. */
+/** The format whose tables a file has. That is the file's own format, but for formats 4 to 8, which have no tables of their own. */
 export function tableFormatOf(connection: Sqlite.Database): number {
   const format = formatOf(connection);
   if (format < FORMAT_WITH_REQUIREMENTS) return format;

@@ -25,6 +25,7 @@ type Troubles =
   | "shelvedRecords"
   | "archive"
   | "misconfiguredBuckets"
+  | "pausedBucket"
   | "differences"
   | "missingCopies"
   | "waiting"
@@ -128,6 +129,7 @@ export function verdictOf(
     ...slowDisksOf(reports),
     ...notReadyOf(waiting),
     ...misconfiguredOf(reports),
+    ...pauseOf(reports),
     ...shelvesOf(reports),
     ...changeOf(reports),
     ...copiesOf(reports),
@@ -364,6 +366,19 @@ function misconfiguredOf(reports: Reports): Finding[] {
   );
   const check = "`murmur config check` names all such lines";
   return [finding("error", "bucket", ids, `Requests fail at ${named(ids)}, because ${first.detail}; ${check}`)];
+}
+
+function pauseOf(reports: Reports): Finding[] {
+  const paused = reports.flatMap(({ pausedBucket }) => pausedBucket ?? []);
+  if (paused[0] === undefined) return [];
+  const ids = idsOf(reports, ({ pausedBucket }) => pausedBucket !== undefined);
+  const what = `The writes of the bucket ${paused[0].bucket} are paused while it becomes agreed`;
+  if (paused.some(({ hasLeader }) => hasLeader))
+    return [
+      finding("warning", "bucket", ids, `${what}, for half a minute at most: \`murmur log\` shows how that ends`),
+    ];
+  const remedy = "start a majority of its voters, or run `murmur log recover` if they are lost for good";
+  return [finding("error", "bucket", ids, `${what}, and the cluster log has no leader to end the pause: ${remedy}`)];
 }
 
 function shelvesOf(reports: Reports): Finding[] {

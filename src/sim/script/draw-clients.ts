@@ -8,6 +8,7 @@
  */
 import { between, happens, pick, type Random } from "../../util/seeded-random.js";
 import { ROTTEN_KEYS } from "./draw-faults.js";
+import { CONVERSION_SEEDS_FROM } from "./draw-layouts.js";
 import type { IndexedBucket, Script } from "./script.js";
 
 function lastStepMs({ steps }: Script): number {
@@ -54,6 +55,13 @@ const DROP_CHANCE = 0.4;
 export function withDrops(random: Random, script: Script, durationMs: number): Script {
   if (script.shape.hasLog !== true || !happens(random, DROP_CHANCE)) return script;
   return { ...script, shape: { ...script.shape, dropGapMs: durationMs / pick(random, [150, 400]) } };
+}
+
+/** Draws how busy the bucket is that a run converts (conversion-clients.ts). */
+export function withConversions(random: Random, script: Script, durationMs: number): Script {
+  // Flipped bits in a storage key make an acceptor forget its promise unnoticed, which Paxos does not tolerate.
+  if (script.seed < CONVERSION_SEEDS_FROM || script.swarm.includes(ROTTEN_KEYS)) return script;
+  return { ...script, shape: { ...script.shape, conversionGapMs: durationMs / pick(random, [400, 1200]) } };
 }
 
 const AGREED_CHANCE = 0.3;

@@ -12,6 +12,8 @@ import { DEAD_MEMBER, nodesOf, ROTTEN_KEYS, SECOND_MS } from "./draw-faults.js";
 import type { Script, ScriptStep, Shape } from "./script.js";
 
 export const LAYOUT_SEEDS_FROM = 1_000_000;
+/** The seeds from this one on also run the cluster log, and convert a bucket to agreed writes. */
+export const CONVERSION_SEEDS_FROM = 2_000_000;
 
 const REPLICATION_CHANCE = 0.3;
 const DATACENTER_CHANCE = 0.6;
@@ -44,7 +46,8 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   // A former replica cannot delete a record whose key it cannot read: a known problem.
   const steps = script.steps.filter(({ deed }) => !("fault" in deed && deed.fault.kind === "unreadable"));
   const requests = changesReplication ? steps.map(withoutCount) : steps;
-  const log = { lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) };
+  const lagMsMax = pick(random, [20, 300, 3000]);
+  const log = { lagMsMax, hasLog: happens(random, 0.5) || script.seed >= CONVERSION_SEEDS_FROM };
   // A replica that has lost a key without knowing it breaks its promise, which no majority makes up for.
   const hasAgreedCell = happens(random, 0.5) && !script.swarm.includes(ROTTEN_KEYS);
   const secondTries = happens(random, ADD_AGAIN_CHANCE) ? drawSecondTries(random, orders, durationMs) : [];

@@ -20,7 +20,7 @@ import {
   withExpiry,
   withIds,
 } from "./draw-changes.js";
-import { withAgreedClients, withDrops, withFeeds, withIndex, withSessions } from "./draw-clients.js";
+import { withAgreedClients, withConversions, withDrops, withFeeds, withIndex, withSessions } from "./draw-clients.js";
 import {
   DATACENTER_CUT,
   drawFaults,
@@ -96,7 +96,8 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
   const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
   const dropped = withDrops(random.fork("drops"), followed, durationMs);
-  const agreed = withAgreedClients(random.fork("agreed clients"), dropped, durationMs);
+  const converting = withConversions(new SimRandom(`${seed}/conversions`), dropped, durationMs);
+  const agreed = withAgreedClients(random.fork("agreed clients"), converting, durationMs);
   const heavy = withHeavyCaller(random.fork("heavy"), withSessions(random.fork("sessions"), agreed, durationMs));
   return withEditBursts(random.fork("bursts of edits"), heavy);
 }

@@ -36,6 +36,8 @@ export interface Shape {
   readonly indexed?: IndexedBucket;
   /** The mean time between the requests of drop-clients.ts, in runs that drop buckets. */
   readonly dropGapMs?: number;
+  /** The mean time between the requests of conversion-clients.ts, in runs that convert a bucket. */
+  readonly conversionGapMs?: number;
   /** The mean time between the calls of session-clients.ts, in runs with sessions. */
   readonly sessionGapMs?: number;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */

@@ -132,6 +132,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/buckets": ALL,
   "put /v1/settings/{bucket}": ["admin", "admin:users"],
   "get /v1/generations/{bucket}": ["admin", "admin:users"],
+  "get /v1/conversions/{bucket}": ["admin", "admin:users"],
   "get /v1/shelf/{bucket}": ["admin", "admin:users"],
   "delete /v1/shelf/{bucket}": ["admin", "admin:users"],
   "delete /v1/buckets/{bucket}": ["admin", "admin:users"],

@@ -5,6 +5,7 @@ import { ARCHIVE_MUTANTS } from "./archive-mutants.js";
 import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { COLLECTION_MUTANTS } from "./collection-mutants.js";
+import { CONVERSION_MUTANTS } from "./conversion-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
 import { DEFINITION_MUTANTS } from "./definition-mutants.js";
@@ -69,6 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPRESSION_MUTANTS,
   ...HOLD_MUTANTS,
   ...DROP_MUTANTS,
+  ...CONVERSION_MUTANTS,
   ...DEFINITION_MUTANTS,
   ...SLOW_MUTANTS,
   ...BACKUP_EXPORT_MUTANTS,

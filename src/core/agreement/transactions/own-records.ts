@@ -4,7 +4,8 @@
  */
 
 import { MalformedBytes } from "../../../util/bytes.js";
-import { agreed, NO_VERSION } from "../../crdt/agreement/agreed.js";
+import { NO_VERSION } from "../../crdt/agreement/agreed.js";
+import { decodeRecord } from "../../crdt/agreement/converted.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import { type Storage, StorageDamage } from "../../ports.js";
 import { stateOfRecord } from "../../replica/storage-keys.js";
@@ -18,7 +19,7 @@ export function versionIn(storage: Pick<Storage, "latest" | "sizeOf">, storageKe
   if (bytes !== undefined && (bytes === 0 || bytes > RECORD_BYTES_MAX)) return NO_VERSION;
   try {
     const record = storage.latest(storageKey);
-    return (record && agreed.decode(stateOfRecord(storageKey, record))?.version) ?? NO_VERSION;
+    return (record && decodeRecord(stateOfRecord(storageKey, record)).version) ?? NO_VERSION;
   } catch (error) {
     // The read that follows meets the same damage, and reports it.
     if (error instanceof StorageDamage || error instanceof MalformedBytes) return NO_VERSION;

@@ -115,6 +115,14 @@ export class IdList {
     return this.changes().map(({ dots }) => dots[0]);
   }
 
+  /** Each id, with the first stamp of its change. */
+  all(): (ChangeId & { readonly stamp: Stamp })[] {
+    return this.changes().map(({ name, dots }) => {
+      const bytes = Buffer.from(name, "latin1");
+      return { id: bytes.subarray(0, ID_BYTES), body: bytes.subarray(ID_BYTES), stamp: dots[0] };
+    });
+  }
+
   /** The stamps of each change that several replicas have applied. */
   repeatedStamps(): IdempotentChange["dots"][] {
     const { bytes, offsets, count } = this;

@@ -13,7 +13,7 @@ import type { JobRun } from "../../jobs/runner.js";
 import type { Read, StoreEntry } from "../../ports.js";
 import { storageKeyOfAgreement } from "../../replica/agreement/acceptor.js";
 import { type BucketWalk, type BucketWalkDeps, findRecord, walkInSteps } from "../../replica/buckets/bucket-walk.js";
-import { type Definition, isSameDefinition } from "../../replica/buckets/stored-buckets.js";
+import { CONVERTED_TYPE, type Definition, isSameDefinition } from "../../replica/buckets/stored-buckets.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import { stateInRecord } from "../../replica/derived.js";
 import { bucketIn, isSoundRecord, isStorageKey, placementIn, SPACE } from "../../replica/storage-keys.js";
@@ -56,11 +56,14 @@ export class BucketPurge implements Job {
   }
 
   follow(previous: Topology | undefined): void {
-    const { ring, replica, hasClusterState } = this.deps;
+    const { ring, replica, buckets, hasClusterState } = this.deps;
     for (const note of replica.buckets.all.values()) {
       const { bucket, placement } = note;
       const isAlive = note.isUnconfirmed && hasClusterState() && !isDropped(ring.topology, bucket);
       if (isAlive) replica.buckets.note({ ...note, isUnconfirmed: false });
+      // All records of a register fit the converted bucket, so no walk has to look at them.
+      if (note.type === "register" && buckets.loggedDefinition(bucket)?.type === CONVERTED_TYPE)
+        replica.buckets.note({ bucket, placement, type: CONVERTED_TYPE });
       if (this.isNotedWrongly(bucket)) this.enqueue(bucket, placement);
       else this.consider(bucket, placement);
     }

@@ -21,7 +21,9 @@
 
 import { copyOf, MalformedBytes, Reader, Writer } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
+import type { Limits } from "../../config/limits.js";
 import { type Agreed, agreed } from "../../crdt/agreement/agreed.js";
+import { asAgreedState, converted, decodeRecord, isPlainRecord } from "../../crdt/agreement/converted.js";
 import { hasWaitingChange } from "../../crdt/agreement/slot.js";
 import type { AnyLattice } from "../../crdt/registry.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "../../crdt/stamp.js";
@@ -79,6 +81,7 @@ const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted
 
 export interface AcceptorDeps {
   readonly world: Pick<World, "storage" | "meter">;
+  readonly limits: Pick<Limits, "idKeptMs">;
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly replica: Pick<
     Replica,
@@ -365,12 +368,15 @@ export class Acceptor {
 
   /** The decided state, as if it were accepted. Throws StorageDamage. */
   private recordState(storageKey: Uint8Array, view: "latest" | "durable"): Pick<Agreement, "state" | "accepted"> {
-    const { world, replica } = this.deps;
+    const { world, replica, latticeOf, limits } = this.deps;
     try {
       const record = world.storage[view](storageKey);
       if (record === undefined) return NO_AGREEMENT;
       const state = stateOfRecord(storageKey, record);
-      return { state, accepted: decoded(state) };
+      if (!isPlainRecord(state) || latticeOf(bucketIn(storageKey)) !== converted)
+        return { state, accepted: decoded(state) };
+      const accepted = asAgreedState(state, limits.idKeptMs);
+      return { state: agreed.encode(accepted), accepted };
     } catch (error) {
       // It is fetched from the other replicas.
       if (error instanceof StorageDamage) replica.onDamaged(storageKey);
@@ -456,7 +462,7 @@ export function isAheadOfRecord(storage: Pick<Storage, "durable">, { key, value 
   const { accepted } = agreementIn(stateOfRecord(key, value));
   const storageKey = storageKeyOfAgreement(key);
   const record = storage.durable(storageKey);
-  const decided = record === undefined ? undefined : decoded(stateOfRecord(storageKey, record));
+  const decided = record === undefined ? undefined : decodeRecord(stateOfRecord(storageKey, record));
   return compareStamps(stampOf(accepted), stampOf(decided)) > 0 || hasWaitingChange(decided?.slot);
 }
 

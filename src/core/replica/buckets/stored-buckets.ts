@@ -9,6 +9,7 @@
 import { Reader, Writer } from "../../../util/bytes.js";
 import { type BucketConfig, latticeNameOf } from "../../config/cluster.js";
 import { agreed } from "../../crdt/agreement/agreed.js";
+import { converted } from "../../crdt/agreement/converted.js";
 import { type AnyLattice, BUILT_TYPES, CLEARABLE_CELLS, latticeNamed, ROW } from "../../crdt/registry.js";
 import type { Storage, StoreEntry } from "../../ports.js";
 import { isPageKey } from "../agreement/page-records.js";
@@ -31,7 +32,7 @@ export interface StoredBucket extends Definition {
   readonly isUnconfirmed?: boolean;
 }
 
-export type BucketKind = Pick<BucketConfig, "type" | "cells" | "isAgreed">;
+export type BucketKind = Pick<BucketConfig, "type" | "cells" | "isAgreed" | "wasPlain">;
 
 const PREFIX = ownKey("bucket");
 /** The first key behind all that begin with `PREFIX`, made by raising its last letter. */
@@ -42,6 +43,8 @@ const RECORD_FORMAT = 1;
 /** The flag at the end of a note. Earlier releases do not read that far. */
 const UNCONFIRMED = 1;
 const OF_CELLS = `${ROW} of `;
+/** The `type` of an agreed bucket that may have plain records. */
+export const CONVERTED_TYPE = "converted";
 
 export function isSameDefinition(a: Definition, b: Definition): boolean {
   return a.type === b.type && a.placement === b.placement;
@@ -49,10 +52,12 @@ export function isSameDefinition(a: Definition, b: Definition): boolean {
 
 /** The `type` of a `Definition`. */
 export function storedTypeOf(kind: BucketKind): string {
+  if (kind.wasPlain) return CONVERTED_TYPE;
   return (kind.type === ROW ? OF_CELLS : "") + latticeNameOf(kind);
 }
 
 export function kindOfStoredType(storedType: string): BucketKind {
+  if (storedType === CONVERTED_TYPE) return { type: "register", cells: undefined, isAgreed: true, wasPlain: true };
   const name = storedType.replace(OF_CELLS, "");
   const isAgreed = name === agreed.name;
   const type = isAgreed ? "register" : name;
@@ -62,6 +67,7 @@ export function kindOfStoredType(storedType: string): BucketKind {
 /** Returns undefined for a type that only a later release knows. */
 export function latticeOfStoredType(storedType: string): AnyLattice | undefined {
   if (storedType === OF_CELLS + CLEARABLE_CELLS.name) return CLEARABLE_CELLS;
+  if (storedType === CONVERTED_TYPE) return converted;
   return latticeNamed(storedType.replace(OF_CELLS, ""));
 }
 
@@ -73,7 +79,7 @@ export function canDecode(lattice: AnyLattice | undefined, state: Uint8Array): b
 export function typeOfState(storageKey: Uint8Array, state: Uint8Array, likely: string | undefined): string | undefined {
   const types = [...BUILT_TYPES, agreed.name].map((name) => (hasSortKey(storageKey) ? OF_CELLS + name : name));
   const ofMarks = OF_CELLS + CLEARABLE_CELLS.name;
-  const candidates = [...types.filter((type) => type === likely), ...types, ofMarks];
+  const candidates = [...[...types, CONVERTED_TYPE].filter((type) => type === likely), ...types, ofMarks];
   return candidates.find((type) => canDecode(latticeOfStoredType(type), state));
 }
 
@@ -125,7 +131,9 @@ export class StoredBuckets {
     const { latticeOf, isDeclared, lacksClusterState } = this.deps;
     if (this.isFull && !isDeclared(bucket)) return this.recordOverflow();
 
-    const { name, hasMarks } = latticeOf(bucket);
+    const lattice = latticeOf(bucket);
+    const { hasMarks } = lattice;
+    const name = lattice === converted ? CONVERTED_TYPE : lattice.name;
     // A mark has no sort key, although its bucket has cells.
     const type = hasSortKey(storageKey) || hasMarks ? OF_CELLS + name : name;
     this.note({ bucket, type, placement: placementIn(storageKey), isUnconfirmed: lacksClusterState() });

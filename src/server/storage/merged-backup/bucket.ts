@@ -3,10 +3,11 @@
  * have another meaning there.
  */
 
-import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { AnyLattice } from "../../../core/crdt/registry.js";
 import { isMade } from "../../../core/node/bucket-definitions.js";
 import {
+  type BucketKind,
+  CONVERTED_TYPE,
   kindOfStoredType,
   latticeOfStoredType,
   type StoredBucket,
@@ -21,7 +22,7 @@ export interface BackedUpBucket {
   readonly storedName: string;
   readonly placement: number;
   readonly lattice: AnyLattice;
-  readonly kind: Pick<BucketConfig, "type" | "cells" | "isAgreed">;
+  readonly kind: BucketKind;
   /** False if the backup does not mention the name, so that the bucket has the defaults and probably no records. */
   readonly isKnown: boolean;
 }
@@ -39,15 +40,20 @@ export function bucketInBackup(
   const { state, file } = backup;
   const storedName = storedNameOf(state?.topology.drops, name);
   const note = noted.find(({ bucket }) => bucket === storedName);
-  if (note !== undefined)
+  const declared = state?.buckets.get(name);
+  if (note !== undefined) {
+    // Some parts may be from before the switch of a conversion, and others from after it.
+    const isConverted =
+      declared?.settings.wasPlain || noted.some(({ bucket, type }) => bucket === storedName && type === CONVERTED_TYPE);
+    const type = isConverted ? CONVERTED_TYPE : note.type;
     return {
       storedName,
       placement: note.placement,
-      lattice: latticeOf(note.type),
-      kind: kindOfStoredType(note.type),
+      lattice: latticeOf(type),
+      kind: kindOfStoredType(type),
       isKnown: true,
     };
-  const declared = state?.buckets.get(name);
+  }
   const ofTable = [...(state?.buckets ?? [])].find(([, { settings }]) => settings.dynamodb?.table === name);
   if (declared === undefined && ofTable !== undefined) return bucketInBackup(ofTable[0], backup, noted);
   const logged = declared ?? state?.buckets.get("");

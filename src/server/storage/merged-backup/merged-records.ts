@@ -10,6 +10,7 @@
 
 import { written } from "../../../core/agreement/agreed-rules.js";
 import { type Agreed, agreed } from "../../../core/crdt/agreement/agreed.js";
+import { converted } from "../../../core/crdt/agreement/converted.js";
 import type { Lock } from "../../../core/crdt/agreement/slot.js";
 import type { Lattice } from "../../../core/crdt/lattice.js";
 import { ClearMark } from "../../../core/crdt/rows/clear-mark.js";
@@ -103,7 +104,7 @@ export class MergedRecords {
         `the outcome of a transaction lies in partition ${partition} of ${publicNameOf(bucketIn(first))}, which needs a backup of ${replicas.join(" or ")}`,
       );
     }
-    const cell = this.find(first, agreed)?.state;
+    const cell = this.find(first, converted)?.state as Agreed | undefined;
     if (cell === undefined) return false;
     // The commit gives the first key the attempt as its version. The key's snapshot may be from after further changes.
     const commits = [cell, ...(cell.calls ?? [])].map(({ version }) => version);

@@ -15,6 +15,7 @@ import {
   withOverrides,
 } from "../../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
+import { asConverted } from "../../../core/config/converted-buckets.js";
 import { fieldsOf } from "../../../core/membership/shared-settings.js";
 import { isMade } from "../../../core/node/bucket-definitions.js";
 import { publicNameOf } from "../../../core/ring/generations.js";
@@ -42,7 +43,8 @@ export function settingsInBackup(
   const inFile = file?.buckets.find((each) => each.name === name);
   const ofDefaults = file?.defaults ?? state?.buckets.get("")?.settings;
   const isCreated = isMade(logged) && inFile === undefined;
-  const declared = inFile?.settings ?? (isCreated || file === undefined ? logged?.settings : undefined) ?? ofDefaults;
+  const written = inFile?.settings ?? (isCreated || file === undefined ? logged?.settings : undefined) ?? ofDefaults;
+  const declared = kind.wasPlain ? written && asConverted(written) : written;
   const features = featureSettings(state?.topology.features?.get(name));
   if (ofDefaults === undefined || declared === undefined || kindOfRecords(declared) !== kindOfRecords(kind)) {
     const given = Object.entries({ type: kind.type, cells: kind.cells, writes: kind.isAgreed ? "agreed" : undefined });
@@ -61,6 +63,7 @@ export function settingsInBackup(
   const bucket = placed(declared, placement);
   const defaults = settingsOf(placed(ofDefaults, state?.buckets.get("")?.placement ?? 0), []);
   const settings = settingsOf(bucket, isCreated ? keysOfCreation(declared, ofDefaults) : (inFile?.keys ?? []));
+  if (kind.wasPlain) settings.writes = { value: "agreed", origin: "set" };
   // The log has the values that inherited settings had at the creation.
   for (const key of isCreated ? CHANGEABLE : []) {
     if (settings[key]?.origin === "default" && key !== "ttl") settings[key] = defaults[key] as SettingReport;

@@ -175,6 +175,7 @@ const LOG_ENTRIES: Readonly<Record<Command["kind"], true | string>> = {
   "drop-bucket": true,
   "fence-buckets": true,
   "forget-buckets": true,
+  convert: "the simulator draws conversions",
   cancel: LAYOUTS,
   recover: LOSS,
 };

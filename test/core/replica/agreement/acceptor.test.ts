@@ -47,6 +47,7 @@ function start(): void {
   storage = new SimStorage({ clock: { after }, disk, commitMs: 1 });
   acceptor = new Acceptor({
     world: { storage, meter: new SimMeter() },
+    limits: DEFAULT_LIMITS,
     latticeOf: () => latticeNamed("agreed") as AnyLattice,
     replica: {
       isOwnAndReady: () => true,
