@@ -40,6 +40,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "a rewind of 1 % of a million keys, and the p99 during a node's backup; takes --keys, --bytes, --nodes",
       load: () => import("./size/rewind.js"),
     },
+    conversion: {
+      purpose: "the pause of writes while a bucket of 10,000 or a million keys becomes agreed; takes --keys",
+      load: () => import("./size/conversion.js"),
+    },
     indexes: {
       purpose: "queries and writes with a secondary index, beside Cassandra; queries among a million keys",
       load: () => import("./indexes/indexes.js"),

@@ -76,7 +76,7 @@ function callOf(args: readonly string[]) {
   const owners: [readonly string[], object][] = [
     [[...COMPARISONS, "networks"], { rows }],
     [COMPARISONS, onlyOfComparisons],
-    [["size", "rewind", "chores"], { keys }],
+    [["size", "rewind", "conversion", "chores"], { keys }],
     [["size", "rewind"], { bytes, nodes }],
     [["size"], onlyOfSize],
     [["soak"], SOAK_FLAGS],

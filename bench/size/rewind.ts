@@ -4,24 +4,21 @@
  */
 
 import { execFile } from "node:child_process";
-import { copyFileSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { nextCutMs } from "../../src/core/config/archive.js";
-import { writeStore } from "../../src/server/storage/open.js";
 import { keyName } from "../../src/testing/load/plan.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { MAIN_FILE } from "../../test/process-cluster.js";
 import { commandOf } from "../shared/choice.js";
 import { closingAfter, type Keep, temporaryFolder } from "../shared/closing.js";
-import { benchCluster } from "../shared/cluster.js";
 import { residentMib } from "../shared/process-usage.js";
 import type { BenchOptions, Result } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import { addRows } from "./growing-store.js";
+import { filledCluster, START_TIMEOUT_MS } from "./filled-cluster.js";
 import { measureOwnBackup } from "./own-backup.js";
 
 interface Timed {
@@ -31,7 +28,6 @@ interface Timed {
 }
 
 const DAMAGED_SHARE = 0.01;
-const START_TIMEOUT_MS = 3_600_000;
 const SAMPLE_MS = 100;
 const ROUNDS = 3;
 /** No further rewind begins after this time, so that a slow machine gets fewer rounds. */
@@ -43,7 +39,8 @@ export async function run({ quick, tiny, size = {}, onProgress = () => {} }: Ben
   const rounds = quick ? 1 : ROUNDS;
   return closingAfter(async (keep) => {
     onProgress(`filling the stores with ${keys} keys`);
-    const cluster = await filledCluster(keep, nodes, keys, bytes);
+    const archive = { folder: join(keep(temporaryFolder()).path, "archive") };
+    const cluster = await filledCluster(keep, { nodes, archive }, keys, bytes);
     onProgress("waiting until the nodes have backed themselves up");
     const asOf = await firstTimeOf(cluster);
 
@@ -93,25 +90,6 @@ export async function run({ quick, tiny, size = {}, onProgress = () => {} }: Ben
       ],
     };
   });
-}
-
-async function filledCluster(keep: Keep, nodes: number, keys: number, bytes: number): Promise<TestCluster> {
-  const { path } = keep(temporaryFolder());
-  const archive = { folder: join(path, "archive") };
-  const cluster = await benchCluster(keep, { nodes, archive, deadlineMs: START_TIMEOUT_MS });
-  await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
-
-  const store = join(path, "store.db");
-  writeStore(store, "WAL", () => {});
-  await addRows(store, 0, keys, bytes, keyName);
-  for (const { id, folder } of cluster.nodes) {
-    await cluster.wipe(id);
-    mkdirSync(folder, { recursive: true });
-    copyFileSync(store, join(folder, "store.db"));
-  }
-  rmSync(archive.folder, { recursive: true, force: true });
-  await cluster.start();
-  return cluster;
 }
 
 /** Waits until no node needs a backup, and the archive has a time. */
