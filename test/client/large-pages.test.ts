@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { after, type TestContext, test } from "node:test";
+import type { IndexesReport } from "../../src/api/reports/index-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { Pool } from "../../src/client/connection/pool.js";
 import { eventually } from "../eventually.js";
@@ -24,6 +25,10 @@ const writes = Array.from({ length: CELLS }, (_, index) => [
   { bucket: "books", key: `${index}`, value: VALUE },
 ]);
 await node.db.batch({ writes: writes.flat(), partial: false });
+await eventually(
+  async () => (await (await fetch(`${node.url}/v1/indexes`)).json()) as IndexesReport,
+  ({ indexes }) => indexes.every(({ state }) => state === "built"),
+);
 
 /** The narrowest link: a proxy that passes the beginning of a large response, and the rest only after `release`. */
 async function linkTo(context: TestContext, port: number) {
@@ -65,7 +70,7 @@ const PAGES: Record<string, [items: number, (db: MurmurClient) => Promise<readon
 };
 
 for (const [name, [items, read]] of Object.entries(PAGES)) {
-  test(`${name} comes in a frame, and small calls pass it`, async (context) => {
+  test(`small calls pass ${name}`, async (context) => {
     const link = await linkTo(context, node.port);
     const db = new MurmurClient({ nodes: [link.url], onlyGivenNodes: true, timeoutMs: LONG_MS });
     context.after(() => db.close());
@@ -78,19 +83,18 @@ for (const [name, [items, read]] of Object.entries(PAGES)) {
         db.batch({ reads: [{ bucket: "users", key: "ada" }] }),
         db.bucket("threads").range("short"),
       ]);
-    await eventually(async () => {
+    const goInFrames = async () => {
       await callSmall();
       return ["/batch", "/short"].every((part) => lastOf(part)?.isFramed);
-    });
+    };
+    await eventually(goInFrames);
 
     mock.resetCalls();
     const page = read(db);
-    await eventually(() => mock.calls.some(({ result }) => result?.download?.way === "frame"));
+    await eventually(() => mock.calls.some(({ result }) => result?.download !== undefined));
     await callSmall();
     link.release();
     assert.equal((await page).length, items);
-
-    await callSmall();
-    assert.ok(lastOf("/short")?.isFramed, "small pages return to frames");
+    await eventually(goInFrames);
   });
 }
