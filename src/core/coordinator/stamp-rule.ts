@@ -167,7 +167,7 @@ function mayReplace(facts: AttemptFacts, { timeUs, content }: Met, age: ReturnTy
   if (role === "only") return !isLate(facts) || timeUs <= begunUs + WINDOW_US;
   // The time of a tombstone does not tell when it was written: a delete of what was read is stamped right after that.
   if (role === "first")
-    return !isLate(facts) || (hasWaitedSinceInTime(facts) && content === "other" && timeUs < ceilingUs(facts));
+    return !isLate(facts) || (hasWaitedSinceInTime(facts) && content === "other" && !isLate(facts, timeUs));
 
   // Another attempt can end the call once the first one is late, but none had done so when this one was sent.
   const sentUs = earliestBeginningUs(facts) + repeatedMs * US_PER_MS;

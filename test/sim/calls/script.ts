@@ -11,8 +11,11 @@ export type CallLevel = "ONE" | "QUORUM" | "LOCAL_QUORUM" | "ALL";
 /** `delete-seen` has the context of the caller's last successful get or put of its key. */
 export type CallKind = "put" | "get" | "delete" | "delete-seen" | "batch" | "deleteAllCells" | "clearCells";
 
-/** `slow-link` delays a node's messages by about `forMs`, where `partition` loses them. */
-export type FaultKind = "partition" | "slow-link" | "pause" | "restart" | "hung-disk" | "full-queue";
+/**
+ * A `partition` cuts a node off from all its peers, and a `partial-partition` from all but the next one. A `slow-link`
+ * delays its messages by about `forMs`.
+ */
+export type FaultKind = (typeof FAULTS)[number];
 
 export interface Fault {
   readonly kind: FaultKind;
@@ -68,7 +71,7 @@ export interface Script {
 
 export const KEYS = 2;
 
-const FAULTS: readonly FaultKind[] = ["partition", "slow-link", "pause", "restart", "hung-disk", "full-queue"];
+const FAULTS = ["partition", "partial-partition", "slow-link", "pause", "restart", "hung-disk", "full-queue"] as const;
 const ON_KEYS: readonly CallKind[] = ["put", "put", "put", "get", "get", "delete", "delete-seen", "batch"];
 const ON_ROWS: readonly CallKind[] = [...ON_KEYS, "deleteAllCells", "clearCells"];
 const OF_PLAIN_CALLER: readonly CallKind[] = ["put", "put", "get", "delete"];
@@ -102,8 +105,8 @@ export function drawScript(seed: number): Script {
     node: between(random, 0, nodes - 1),
     atMs: drawMs(random, swarm.timeoutMs),
   }));
-  const wrongClock = happens(random, 0.25) ? between(random, 0, nodes - 1) : undefined;
-  const offsetMs = pick(random, [-1000, -150, -15, 15, 90, 150, 400, 1000, 1000]);
+  const wrongClock = happens(random, 0.35) ? between(random, 0, nodes - 1) : undefined;
+  const offsetMs = pick(random, [-1000, -1000, -150, -15, 15, 90, 150, 400, 1000, 1000]);
   const isCreated = happens(random, 0.05);
 
   return {
@@ -122,7 +125,7 @@ function drawSwarm(random: Random, type: Script["type"], usual: CallLevel): Swar
     levels: happens(random, 0.7) ? [usual] : [usual, "QUORUM", "ONE", "ALL"],
     timeoutMs: pick(random, [600, 2000, 2000, 2000, 5000]),
     keys: happens(random, 0.6) ? 1 : KEYS,
-    largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0, 0.4]),
+    largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0.5]),
     idShare: pick(random, [0, 0, 0, 0, 0.7]),
     harmedShare: pick(random, [0.3, 0.6]),
   };

@@ -2,11 +2,13 @@
 import type { Call, Fate, Script } from "./script.js";
 import { simulate } from "./simulate.js";
 
-/** The shortest script that was found, with its trace and its violations, as lines of text. */
-export async function shrunkReport(failing: Script): Promise<string> {
-  let script = failing;
-  for (let smaller = await nextFailing(script); smaller !== undefined; smaller = await nextFailing(script))
-    script = smaller;
+export async function shrunk(failing: Script): Promise<Script> {
+  const smaller = await nextFailing(failing);
+  return smaller === undefined ? failing : shrunk(smaller);
+}
+
+/** The trace and the violations of a script, as lines of text. */
+export async function reportOf(script: Script): Promise<string> {
   const { trace, violations } = await simulate(script);
   const { seed, shape, offsetsMs } = script;
   const type = `${script.isCreated ? "new " : ""}${script.type}`;

@@ -30,7 +30,7 @@ export class Site {
   /** When the last fault, and the last request that lives on, will have ended. */
   calmAtMs = 0;
   private readonly processes = new Map<string, ServedNode>();
-  private readonly partitioned = new Set<string>();
+  private readonly partitions = new Set<string[][]>();
   private beganMs = 0;
 
   constructor(private readonly script: Script) {
@@ -111,12 +111,17 @@ export class Site {
     const { cluster } = this;
     switch (kind) {
       case "partition":
-        this.partitioned.add(node);
+      case "partial-partition": {
+        const { ids } = cluster;
+        const reached = kind === "partition" ? node : ids[(ids.indexOf(node) + 1) % ids.length];
+        const sides = [[node], ids.filter((other) => other !== node && other !== reached)];
+        this.partitions.add(sides);
         this.cutLinks();
         return () => {
-          this.partitioned.delete(node);
+          this.partitions.delete(sides);
           this.cutLinks();
         };
+      }
       case "slow-link": {
         const usualMs = this.script.shape === "two-datacenters" ? DATACENTER_DISTANCE_MS : MESSAGE_MS;
         // Two slow links at a time would multiply their delays.
@@ -141,9 +146,9 @@ export class Site {
   }
 
   private cutLinks(): void {
-    const { network, ids } = this.cluster;
+    const { network } = this.cluster;
     network.heal();
-    for (const node of this.partitioned) network.partition([[node], ids.filter((other) => other !== node)]);
+    for (const sides of this.partitions) network.partition(sides);
   }
 
   /** Large puts at `ALL` wait for the node's disk. Few of them are needed, because each holds its room for long. */

@@ -10,7 +10,7 @@ import type { DirectedMutant } from "./mutant.js";
 const TEST_MS_MAX = 180_000;
 const OUTPUT_BYTES_MAX = 2 ** 26;
 /** The tests that load.ts can load. */
-const OF_CORE = /^(core|sim)\//;
+const OF_CORE = /^(core|sim)\/(?!calls\/)/;
 const WITH_OWN_LOADER = ["--experimental-vm-modules", fileURLToPath(new URL("run-test.js", import.meta.url))];
 /** The result of a test with its details, in the Test Anything Protocol. */
 const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.\.$/gms;

@@ -3,6 +3,7 @@
 import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
 import { ARCHIVE_MUTANTS } from "./archive-mutants.js";
 import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
+import { CALL_MUTANTS } from "./call-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { COLLECTION_MUTANTS } from "./collection-mutants.js";
 import { CONVERSION_MUTANTS } from "./conversion-mutants.js";
@@ -79,6 +80,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEAD_VALUE_MUTANTS,
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
+  ...CALL_MUTANTS,
   ...SESSION_MUTANTS,
   ...SQLITE_MUTANTS,
   ...REGRESSION_MUTANTS,

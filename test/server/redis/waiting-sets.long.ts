@@ -1,0 +1,51 @@
+/** A SET that waits in its pipeline counts as made on its arrival, because its client may resend it and go on. */
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { WINDOW_MS } from "../../../src/core/coordinator/stamp-rule.js";
+import { eventually } from "../../eventually.js";
+import { startCluster } from "../../patient-cluster.js";
+import { encoded, RawClient } from "./harness.js";
+
+/** More commands than a connection begins at once. They wait for a paused node. */
+const BLOCKERS = Array.from({ length: 300 }, (_, index) => `MURMUR.WITH w=ALL SET blocker:${index} 1`);
+
+let cluster: Awaited<ReturnType<typeof startCluster>>;
+before(async () => {
+  const redis = { rules: [{ keys: "register:*", bucket: "registers" }] };
+  cluster = await startCluster({ nodes: 3, buckets: { registers: { type: "register" } }, redis });
+});
+after(() => cluster.stop());
+
+const clientOf = (node: string) => RawClient.to(Number(new URL(cluster.node(node).redisUrl).port));
+
+/** Sends commands behind the blockers, ends the connection, and lets another client write before they begin. */
+async function race(name: string, waiting: readonly string[], meanwhile: readonly string[]): Promise<RawClient> {
+  const [leaving, other] = await Promise.all([clientOf("n1"), clientOf("n2")]);
+  await leaving.expect(["PING", "+PONG"]);
+  await cluster.pause("n3");
+  const commands = [`SET begun:${name} 1`, ...BLOCKERS, ...waiting];
+  leaving.socket.end(commands.map((command) => encoded(command.split(" "))).join(""));
+  await eventually(async () => (await other.ask(`GET begun:${name}`)) === "1");
+  const laterMs = performance.now() + 2 * WINDOW_MS;
+  await eventually(() => performance.now() > laterMs);
+  for (const command of meanwhile) await other.expect([command, "+OK"]);
+  await cluster.resume("n3");
+  await leaving.closed;
+  return other;
+}
+
+for (const kind of ["merged", "register"]) {
+  test(`a waiting SET of a ${kind} key leaves a later value, and still runs after its connection has ended`, async () => {
+    const waiting = [`SET ${kind}:raced first`, `SET ${kind}:alone first`];
+    const client = await race(kind, waiting, [`SET ${kind}:raced second`]);
+    assert.deepEqual(await client.pipeline([`GET ${kind}:raced`, `GET ${kind}:alone`]), ["second", "first"]);
+    client.socket.destroy();
+  });
+}
+
+test("a waiting SET follows the earlier commands of its connection, however late they have run", async () => {
+  const filler = Array.from({ length: 300 }, (_, index) => `SET filler:${index} 1`);
+  const client = await race("order", ["APPEND text early", ...filler, "SET text late"], []);
+  await client.expect(["GET text", "late"]);
+  client.socket.destroy();
+});
