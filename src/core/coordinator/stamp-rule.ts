@@ -117,26 +117,27 @@ function writeAbove(facts: AttemptFacts, aboveUs: number): Step {
 
   const timeUs = Math.max(placeUs(facts), aboveUs + 1 + rankUs(facts));
   const isRaised = timeUs === aboveUs + 1 + rankUs(facts);
-  assert(isRaised || timeUs <= facts.nowUs + rankUs(facts), "only another stamp puts a stamp in the future");
-  assert(isRaised || isRetry(facts) || timeUs <= ceilingUs(facts), "a first attempt stays below the final retries");
+  assert(isRaised || timeUs <= facts.nowUs + 1 + rankUs(facts), "only another stamp puts a stamp in the future");
+  assert(isRaised || isRetry(facts) || timeUs <= ceilingUs(facts) + 1, "a first attempt stays below the final retries");
   return { kind: "send", timeUs };
 }
 
 /** The time of the attempt's stamp, unless that comes from the clock, or must be above another stamp. */
 function placeUs(facts: AttemptFacts): number {
   const { role, begunUs, repeatedMs, arrivedUs, nowUs } = facts;
-  if (!isRetry(facts)) return Math.min(isLate(facts) ? begunUs : ceilingUs(facts), arrivedUs, nowUs);
-
-  // The first attempt had at most the timeout for which the client has waited. `repeatedMs` is rounded down.
-  const firstTimeoutMs = (repeatedMs + 1) / repeatableAfterMs(1);
-  const afterBeginningUs = role === "final" ? intervalUs(firstTimeoutMs) : 0;
-  return Math.min(begunUs + afterBeginningUs, nowUs) + rankUs(facts);
+  if (role === "final") {
+    // The first attempt had at most the timeout for which the client has waited. `repeatedMs` is rounded down.
+    const firstTimeoutMs = (repeatedMs + 1) / repeatableAfterMs(1);
+    return Math.min(begunUs + intervalUs(firstTimeoutMs), nowUs) + rankUs(facts);
+  }
+  if (role !== "retry" && !isLate(facts)) return Math.min(ceilingUs(facts), arrivedUs, nowUs);
+  // An attempt that has waited writes without a read, so it must stay below the retries of earlier releases too.
+  return Math.min(begunUs, nowUs) + (hasWaitedSinceInTime(facts) ? 0 : 1);
 }
 
 /** Puts each final retry above the attempts before it, also if all of them are stamped right above the same value. */
 function rankUs({ role, repeatedMs }: AttemptFacts): number {
-  if (role === "final") return 2 + Math.ceil(repeatedMs);
-  return role === "retry" ? 1 : 0;
+  return role === "final" ? 2 + Math.ceil(repeatedMs) : 0;
 }
 
 /** The highest stamp that a first attempt takes from the clock. */

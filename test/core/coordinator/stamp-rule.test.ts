@@ -44,7 +44,7 @@ const TABLE: [situation: string, facts: AttemptFacts, step: string][] = [
   ["a superseded one asks the clock again", first(supersededBy(50)), "tick"],
   ["but reads if the value is newer", first({ ...supersededBy(300), nowUs: at(350) }), "read"],
   ["a late one reads", first(arrivedAt(401)), "read"],
-  ["and stays below every retry", first({ ...arrivedAt(401), ...found(-5) }), "send 0"],
+  ["and is stamped at the beginning", first({ ...arrivedAt(401), ...found(-5) }), "send 0.001"],
   ["and replaces nothing from after the beginning", first({ ...arrivedAt(401), ...found(5) }), "refuse"],
   ["unless it is the same", first({ ...arrivedAt(401), ...found(5, { content: "same" }) }), "skip"],
   ["a late one reads also if it has waited", first({ ...arrivedAt(401), hasWaited: true }), "read"],

@@ -105,6 +105,8 @@ export function drawScript(seed: number): Script {
     node: between(random, 0, nodes - 1),
     atMs: drawMs(random, swarm.timeoutMs),
   }));
+  // A node that has just restarted has timestamps that are ahead, and its clients have not noticed its absence.
+  if (swarm.faults.includes("restart")) faults.push({ kind: "restart", forMs: 1, node: between(random, 0, nodes - 1), atMs: 0 });
   const wrongClock = happens(random, 0.35) ? between(random, 0, nodes - 1) : undefined;
   const offsetMs = pick(random, [-1000, -1000, -150, -15, 15, 90, 150, 400, 1000, 1000]);
   const isCreated = happens(random, 0.05);
@@ -151,7 +153,7 @@ function drawCalls(random: Random, kinds: readonly CallKind[], swarm: Swarm): Ca
 
 function drawCall(random: Random, kind: CallKind, swarm: Swarm): Call {
   const isHarmed = happens(random, kind === "get" ? 0.1 : swarm.harmedShare);
-  const fates = Array.from({ length: isHarmed ? pick(random, [1, 1, 2, 2, 3]) : 0 }, () => drawFate(random, swarm));
+  const fates = Array.from({ length: isHarmed ? pick(random, [1, 1, 2, 3, 3]) : 0 }, () => drawFate(random, swarm));
   return {
     kind,
     key: between(random, 0, swarm.keys - 1),
@@ -165,6 +167,7 @@ function drawCall(random: Random, kind: CallKind, swarm: Swarm): Call {
 }
 
 function drawFate(random: Random, swarm: Swarm): Fate {
+  if (happens(random, 0.2)) return {};
   const hasAmbush = swarm.faults.length > 0 && happens(random, 0.6);
   const share = hasAmbush ? 0.25 : 0.5;
   return {
