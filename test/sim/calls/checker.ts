@@ -91,8 +91,6 @@ class KeyChecker {
 
   /** Why a read cannot return the result of this write; undefined if it can. */
   private whyNotFrom(read: Read, source: Write): string | undefined {
-    if (this.isStampedAboveConcurrent(source, read)) return undefined;
-
     const replacing = this.writes.find((write) => this.isVisibleTo(read, write) && this.replaces(write, source));
     if (replacing !== undefined) return `${replacing.name} has replaced ${source.name}`;
 
@@ -150,10 +148,5 @@ class KeyChecker {
     if (write.isPlain) return this.areClocksTrusted ? Math.max(write.endedMs, write.lastReadMs() + WINDOW_MS) : NEVER;
     // The clocks differ by more than a twentieth of the timeout.
     return this.conditions.skewMs > write.timeoutMs / 20 ? NEVER : write.endedMs;
-  }
-
-  /** Whether an attempt that was given up had met the value of a call that was not over, and was stamped right above it. */
-  private isStampedAboveConcurrent(_write: Write, _read: Read): boolean {
-    return false;
   }
 }

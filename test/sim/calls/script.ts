@@ -106,7 +106,8 @@ export function drawScript(seed: number): Script {
     atMs: drawMs(random, swarm.timeoutMs),
   }));
   // A node that has just restarted has timestamps that are ahead, and its clients have not noticed its absence.
-  if (swarm.faults.includes("restart")) faults.push({ kind: "restart", forMs: 1, node: between(random, 0, nodes - 1), atMs: 0 });
+  if (swarm.faults.includes("restart"))
+    faults.push({ kind: "restart", forMs: 1, node: between(random, 0, nodes - 1), atMs: 0 });
   const wrongClock = happens(random, 0.35) ? between(random, 0, nodes - 1) : undefined;
   const offsetMs = pick(random, [-1000, -1000, -150, -15, 15, 90, 150, 400, 1000, 1000]);
   const isCreated = happens(random, 0.05);

@@ -63,8 +63,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
   }),
   mutant("retry-passes-as-first", "a retry after a broken connection does not say that it is one", {
     file: OPERATION,
-    find: "nowMs, this.isUnknown || this.underWay.size > 0,",
-    replace: "nowMs, this.underWay.size > 0,",
+    find: "nowMs, this.isUnknown || this.flights.isAnyUnderWay,",
+    replace: "nowMs, this.flights.isAnyUnderWay,",
   }),
   mutant("earlier-attempt-is-forgotten", "a call says not applied because its last attempt was refused", {
     file: OPERATION,

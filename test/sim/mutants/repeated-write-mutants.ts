@@ -16,7 +16,7 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: "late-stamp-is-used",
     defect: "an attempt that has come in time is stamped above a write that follows its call",
-    killedBy: [FINISHED_CALLS, "a batch whose stamp waits for the disk"],
+    killedBy: [FINISHED_CALLS, "a batch at a node whose stamps are ahead"],
     edits: [{ file: RULE, find: " && clockUs <= ceilingUs(facts)", replace: "" }],
   },
   {
