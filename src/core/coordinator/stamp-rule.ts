@@ -27,6 +27,8 @@ const US_PER_MS = 1000;
  */
 export const WINDOW_MS: number = 2 * CLOCKS_DIFFER_MS;
 const WINDOW_US = WINDOW_MS * US_PER_MS;
+/** A retry that says it comes days after its first attempt must not get a stamp far in the future. */
+const RANK_US_MAX = CLOCKS_DIFFER_MS * US_PER_MS;
 
 /**
  * - `only`: the caller does not say when its call began, so the call counts from its arrival.
@@ -65,6 +67,8 @@ export interface AttemptFacts {
   readonly hasWaited: boolean;
   /** Whether a caller without `begunUs` has closed its connection, and so may have sent the write again. */
   readonly hasLeft: boolean;
+  /** The most by which a peer's clock differs from this node's. */
+  readonly clockSpreadMs: number;
   /** The stamp that this node's clock has given the attempt, if it was asked. */
   readonly clockUs: number | undefined;
   readonly read: "untried" | "done" | "failed";
@@ -137,7 +141,7 @@ function placeUs(facts: AttemptFacts): number {
 
 /** Puts each final retry above the attempts before it, also if all of them are stamped right above the same value. */
 function rankUs({ role, repeatedMs }: AttemptFacts): number {
-  return role === "final" ? 2 + Math.ceil(repeatedMs) : 0;
+  return role === "final" ? 2 + Math.min(Math.ceil(repeatedMs), RANK_US_MAX) : 0;
 }
 
 /** The highest stamp that a first attempt takes from the clock. */
@@ -165,7 +169,7 @@ function ageOf(facts: AttemptFacts, met: Met): "newer" | "disputed" | "maybe-old
 function mayReplace(facts: AttemptFacts, { timeUs, content }: Met, age: ReturnType<typeof ageOf>): boolean {
   const { role, begunUs, repeatedMs, seenUs, timeoutMs } = facts;
   if (timeUs <= seenUs || (timeUs <= begunUs && age !== "newer")) return true;
-  if (role === "only") return !isLate(facts) || timeUs <= begunUs + WINDOW_US;
+  if (role === "only") return !isLate(facts) || !isBeyondSkew(facts, timeUs);
   // The time of a tombstone does not tell when it was written: a delete of what was read is stamped right after that.
   if (role === "first")
     return !isLate(facts) || (hasWaitedSinceInTime(facts) && content === "other" && !isLate(facts, timeUs));
@@ -174,6 +178,14 @@ function mayReplace(facts: AttemptFacts, { timeUs, content }: Met, age: ReturnTy
   const sentUs = earliestBeginningUs(facts) + repeatedMs * US_PER_MS;
   const mayFollowCall = repeatedMs > lateAfterMs(timeoutMs) && timeUs > sentUs;
   return age === "maybe-older" && !isLate(facts) && !mayFollowCall;
+}
+
+/**
+ * Whether clocks are known to differ, but by too little to explain this stamp. In any other doubt, a write whose caller
+ * has left is made: a script that reads no replies would not notice its failure.
+ */
+function isBeyondSkew({ begunUs, clockSpreadMs }: AttemptFacts, timeUs: number): boolean {
+  return clockSpreadMs > CLOCKS_DIFFER_MS && timeUs > begunUs + WINDOW_US + clockSpreadMs * US_PER_MS;
 }
 
 function isRetry({ role }: AttemptFacts): boolean {

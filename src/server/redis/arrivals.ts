@@ -2,8 +2,8 @@
  * When the commands of one connection have arrived.
  *
  * A command runs even if its connection has ended, and its client may have sent it again meanwhile, and gone on. So a SET
- * that has waited counts as made on its arrival (core/coordinator/stamp-rule.ts). That would break the connection's order
- * if an earlier command has used the key since then, so such a SET counts from its own beginning.
+ * that has waited then counts as made on its arrival (core/coordinator/stamp-rule.ts). That would break the connection's
+ * order if an earlier command has used the key since then, so such a SET counts from its own beginning.
  */
 
 import type { Sender } from "../../core/coordinator/repeated-write.js";

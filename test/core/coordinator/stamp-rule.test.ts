@@ -12,7 +12,7 @@ const at = (ms: number) => BEGUN_US + Math.round(ms * 1000);
 function attempt(role: Role, sentMs: number, more: Partial<AttemptFacts> = {}): AttemptFacts {
   return {
     ...{ role, begunUs: BEGUN_US, repeatedMs: sentMs, timeoutMs: 2000 - sentMs, seenUs: 0 },
-    ...{ arrivedUs: at(sentMs + 1), nowUs: at(sentMs + 1), hasWaited: false, hasLeft: false },
+    ...{ arrivedUs: at(sentMs + 1), nowUs: at(sentMs + 1), hasWaited: false, hasLeft: false, clockSpreadMs: 0 },
     ...{ clockUs: undefined, read: "untried", met: undefined, ...more },
   };
 }
@@ -65,11 +65,21 @@ const TABLE: [situation: string, facts: AttemptFacts, step: string][] = [
   ["or the retry is late", final({ ...arrivedAt(900), ...found(300, DOUBT) }), "refuse"],
   ["or only the client's clock says that it is newer", final({ ...arrivedAt(700), ...found(300) }), "wait-for-change"],
   ["it gets above what its client has read", final({ seenUs: at(900), ...found(900) }), "send 900.503"],
+  ["it is not far ahead after days", attempt("final", 1e9, { seenUs: at(1e9), read: "done" }), "send 1000000100.003"],
   ["the retry of an earlier client stays low", attempt("retry", 500, found(-5)), "send 0.001"],
   ["a write without a beginning uses any stamp", only({ clockUs: at(1000) }), "send-by-clock"],
   ["one that has waited counts from its arrival", only(waitedUntil(3000)), "send 0"],
   ["in doubt it wins while its caller waits", only({ ...waitedUntil(3000), ...found(900, DOUBT) }), "send 900.001"],
-  ["and fails once that has left", only({ ...waitedUntil(3000), ...found(900, DOUBT), hasLeft: true }), "refuse"],
+  [
+    "or if the doubt has no measure",
+    only({ ...waitedUntil(3000), ...found(900, DOUBT), hasLeft: true }),
+    "send 900.001",
+  ],
+  [
+    "and otherwise fails",
+    only({ ...waitedUntil(3000), ...found(900, DOUBT), hasLeft: true, clockSpreadMs: 150 }),
+    "refuse",
+  ],
   ["to leave at once changes nothing", only({ ...supersededBy(900, DOUBT), hasLeft: true }), "tick"],
 ];
 
@@ -89,7 +99,13 @@ function stampUsOf(facts: AttemptFacts): number {
 
 test("with right clocks, hedges, the first attempt and final retries are stamped in this order, however they are delayed", () => {
   const delay = fc.nat(40_000);
-  const drawn = [fc.integer({ min: 1, max: 30_000 }), fc.integer({ min: -5000, max: 5000 }), delay, delay, delay] as const;
+  const drawn = [
+    fc.integer({ min: 1, max: 30_000 }),
+    fc.integer({ min: -5000, max: 5000 }),
+    delay,
+    delay,
+    delay,
+  ] as const;
   const law = fc.property(...drawn, (timeoutMs, seenMs, firstDelayMs, retryDelayMs, gapMs) => {
     const sent = (role: Role, sentMs: number, delayMs: number) =>
       stampUsOf(attempt(role, sentMs, { timeoutMs, seenUs: at(seenMs), ...arrivedAt(sentMs + delayMs) }));

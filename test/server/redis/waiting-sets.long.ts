@@ -18,19 +18,26 @@ after(() => cluster.stop());
 
 const clientOf = (node: string) => RawClient.to(Number(new URL(cluster.node(node).redisUrl).port));
 
-/** Sends commands behind the blockers, ends the connection, and lets another client write before they begin. */
-async function race(name: string, waiting: readonly string[], meanwhile: readonly string[]): Promise<RawClient> {
+/** Sends commands behind the blockers, and lets another client write before they begin. */
+async function race(
+  name: string,
+  waiting: readonly string[],
+  meanwhile: readonly string[],
+  endsAtOnce = true,
+): Promise<RawClient> {
   const [leaving, other] = await Promise.all([clientOf("n1"), clientOf("n2")]);
   await leaving.expect(["PING", "+PONG"]);
   await cluster.pause("n3");
   const commands = [`SET begun:${name} 1`, ...BLOCKERS, ...waiting];
-  leaving.socket.end(commands.map((command) => encoded(command.split(" "))).join(""));
+  const replied = endsAtOnce ? leaving.closed : leaving.pipeline(commands);
+  if (endsAtOnce) leaving.socket.end(commands.map((command) => encoded(command.split(" "))).join(""));
   await eventually(async () => (await other.ask(`GET begun:${name}`)) === "1");
   const laterMs = performance.now() + 2 * WINDOW_MS;
   await eventually(() => performance.now() > laterMs);
   for (const command of meanwhile) await other.expect([command, "+OK"]);
   await cluster.resume("n3");
-  await leaving.closed;
+  await replied;
+  leaving.socket.destroy();
   return other;
 }
 
@@ -47,5 +54,11 @@ test("a waiting SET follows the earlier commands of its connection, however late
   const filler = Array.from({ length: 300 }, (_, index) => `SET filler:${index} 1`);
   const client = await race("order", ["APPEND text early", ...filler, "SET text late"], []);
   await client.expect(["GET text", "late"]);
+  client.socket.destroy();
+});
+
+test("a SET that has waited on an open connection replaces what was written meanwhile", async () => {
+  const client = await race("open", ["SET open mine"], ["SET open other"], false);
+  await client.expect(["GET open", "mine"]);
   client.socket.destroy();
 });

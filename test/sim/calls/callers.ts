@@ -95,6 +95,7 @@ export class Caller {
             isAcknowledged: result === "ok",
             seen: call.kind === "deleteAllCells" ? "itself" : seen,
             isPlain: program.caller === "plain",
+            hasId: call.hasId === true && call.kind === "put",
             lastReadMs: () => requests.lastReadMs,
             wasDelayed: call.fates.some(({ requestMs }) => requestMs !== undefined),
           };

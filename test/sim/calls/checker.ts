@@ -21,6 +21,9 @@ type Entry = Read | Write;
 const WINDOW_MS = 200;
 /** Timestamps count whole milliseconds, and requests take a little time. */
 const SLACK_MS = 12;
+const CLOCKS_DIFFER_MS = 100;
+/** A killed node continues with timestamps that are ahead by up to this time. */
+const AFTER_RESTART_MS = 2500;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export function violationsOf({ entries, feed }: History, conditions: Conditions): string[] {
@@ -44,11 +47,16 @@ function spanOf(write: Write): Entry {
   return write.seen === undefined || write.seen === "itself" ? write : write.seen;
 }
 
+/** Both attempts of a put with an idempotency key may have read before either has written. */
+function mayHaveTwoStamps({ hasId, attempts }: Write): boolean {
+  return hasId && attempts > 1;
+}
+
 class KeyChecker {
   private readonly reads: readonly Read[];
   private readonly writes: readonly Write[];
-  /** A killed node continues with timestamps that are ahead, as if its clock were wrong. */
-  private readonly areStampsRight: boolean;
+  /** How far a timestamp may be ahead of one that is taken at the same moment. */
+  private readonly aheadMs: number;
   /** Nodes cannot measure their clocks over a link that is slow or paused, and then doubt them. */
   private readonly areClocksTrusted: boolean;
 
@@ -59,8 +67,8 @@ class KeyChecker {
     const has = (...kinds: Fault["kind"][]) => conditions.faults.some(({ kind }) => kinds.includes(kind));
     this.reads = entries.filter((entry) => entry.kind === "read");
     this.writes = entries.filter((entry) => entry.kind === "write");
-    this.areStampsRight = conditions.skewMs === 0 && !has("restart");
-    this.areClocksTrusted = this.areStampsRight && !has("slow-link", "pause");
+    this.aheadMs = conditions.skewMs + (has("restart") ? AFTER_RESTART_MS : 0);
+    this.areClocksTrusted = this.aheadMs <= CLOCKS_DIFFER_MS && !has("slow-link", "pause");
   }
 
   ofReads(): string[] {
@@ -96,7 +104,7 @@ class KeyChecker {
 
     const earlier = this.reads.filter((other) => other.value !== read.value && this.isVisibleTo(read, other));
     const afterEnd = earlier.find((other) => this.isOverBefore(source, other) && overlap(spanOf(source), other));
-    if (afterEnd !== undefined && source.seen === undefined)
+    if (afterEnd !== undefined && source.seen === undefined && !mayHaveTwoStamps(source))
       return `${afterEnd.name} had found ${afterEnd.value ?? "nothing"} after the end of ${source.name}`;
 
     const newer = this.writes.find((write) => this.isVisibleTo(read, write) && this.followsEffect(write, source));
@@ -112,20 +120,20 @@ class KeyChecker {
 
   /** Whether `later` must win over every effect of `write`. */
   private replaces(later: Write, write: Write): boolean {
-    if (later === write) return false;
+    if (later === write || (later.seen !== undefined && mayHaveTwoStamps(write))) return false;
     if (later.seen === write) return this.effectsEndMs(write) <= later.beganMs;
 
     const [earlierSpan, laterSpan] = [spanOf(write), spanOf(later)];
     if (!this.isOverBefore(earlierSpan, laterSpan)) return false;
     const isSeenByLevels = overlap(earlierSpan, laterSpan) && this.isDurable(earlierSpan);
     const isOrderedByClocks =
-      later.seen === undefined && this.areStampsRight && this.isOverBefore(earlierSpan, laterSpan, SLACK_MS);
+      later.seen === undefined && this.isOverBefore(earlierSpan, laterSpan, this.aheadMs + SLACK_MS);
     return isSeenByLevels || isOrderedByClocks;
   }
 
   /** Whether the replicas of an entry's level hold what it has written or read. */
   private isDurable(entry: Entry): boolean {
-    return entry.kind === "write" ? entry.seen === undefined : entry.level !== "ONE";
+    return entry.kind === "write" ? spanOf(entry) === entry : entry.level !== "ONE";
   }
 
   private isOverBefore(entry: Entry, later: Span, marginMs = 0): boolean {
@@ -137,16 +145,25 @@ class KeyChecker {
     const isJudged = this.areClocksTrusted && write.isAcknowledged && !write.isPlain && !write.wasDelayed;
     if (!isJudged || write.value === undefined || later.seen !== undefined) return false;
     const isStoredBy = (read: Read) => read.value === write.value && read.endedMs < later.beganMs;
-    return later.beganMs > write.beganMs + WINDOW_MS + SLACK_MS && overlap(write, later) && this.reads.some(isStoredBy);
+    return (
+      later.beganMs > write.beganMs + WINDOW_MS + this.aheadMs + SLACK_MS &&
+      overlap(write, later) &&
+      this.reads.some(isStoredBy)
+    );
   }
 
   /** Until when a write may take effect. */
   private effectsEndMs(write: Write): number {
     if (!write.isAcknowledged) return NEVER;
     if (write.attempts === 1) return write.endedMs;
-    // A caller that resends without the required wait has only the order of arrival, and only with trusted clocks.
-    if (write.isPlain) return this.areClocksTrusted ? Math.max(write.endedMs, write.lastReadMs() + WINDOW_MS) : NEVER;
-    // The clocks differ by more than a twentieth of the timeout.
-    return this.conditions.skewMs > write.timeoutMs / 20 ? NEVER : write.endedMs;
+
+    const { skewMs, faults } = this.conditions;
+    const heldUpMs = faults.reduce((sum, { kind, forMs }) => sum + (kind === "restart" ? 0 : forMs), 0);
+    const lastStampMs = write.lastReadMs() + WINDOW_MS + this.aheadMs;
+    // A caller that resends without the required steps has only the order of arrival, and only with trusted clocks.
+    if (write.isPlain)
+      return Math.max(write.endedMs, lastStampMs + (this.areClocksTrusted ? 0 : write.timeoutMs + heldUpMs));
+    const mayMistakeDelay = skewMs > Math.min(WINDOW_MS, write.timeoutMs / 20);
+    return mayMistakeDelay ? Math.max(write.endedMs, lastStampMs + heldUpMs) : write.endedMs;
   }
 }

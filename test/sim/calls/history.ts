@@ -34,6 +34,7 @@ export interface Write extends Entry {
   readonly seen?: Read | Write | "itself" | undefined;
   readonly timeoutMs: number;
   readonly isPlain: boolean;
+  readonly hasId: boolean;
   readonly attempts: number;
   /** When a node has read the last of the attempts, which may be after the end of the call. */
   readonly lastReadMs: () => number;

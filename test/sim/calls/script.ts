@@ -126,7 +126,7 @@ function drawSwarm(random: Random, type: Script["type"], usual: CallLevel): Swar
     kinds: type === "row" ? ON_ROWS : ON_KEYS,
     faults,
     levels: happens(random, 0.7) ? [usual] : [usual, "QUORUM", "ONE", "ALL"],
-    timeoutMs: pick(random, [600, 2000, 2000, 2000, 5000]),
+    timeoutMs: pick(random, [600, 600, 2000, 2000, 2000, 2000, 5000, 10_000]),
     keys: happens(random, 0.6) ? 1 : KEYS,
     largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0.5]),
     idShare: pick(random, [0, 0, 0, 0, 0.7]),
