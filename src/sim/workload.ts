@@ -406,9 +406,10 @@ export class Workload {
     const firstName = name.replace(/( time \d+)? at .*/, "");
     const isNamed = "isNamed" in operation;
     if (isNamed) this.keptIds.onAsked(firstName, cluster.clock.nowMs());
+    const sentMs = cluster.clock.nowMs();
     const retry = () => {
       const isInTime = !isNamed || this.keptIds.mayAsk(operation, firstName, cluster.clock.nowMs() + RETRY_AFTER_MS);
-      if (tryNumber < operation.retries && isInTime) this.retry(operation, firstName, tryNumber + 1);
+      if (tryNumber < operation.retries && isInTime) this.retry(operation, firstName, tryNumber + 1, sentMs);
     };
     const onGone = () => {
       finish("its node died", isWrite ? "unknown" : "refused");
@@ -427,9 +428,10 @@ export class Workload {
     };
   }
 
-  private retry(operation: AnyRequest, name: string, tryNumber: number): void {
-    const begunMs = this.firstAttempts.get(name)?.begunMs ?? Number.NEGATIVE_INFINITY;
-    const untilLateMs = begunMs + repeatableAfterMs(operation.deadlineMs) - this.host.cluster.clock.wallMs();
+  private retry(operation: AnyRequest, name: string, tryNumber: number, sentMs: number): void {
+    const isOfRegister = this.firstAttempts.has(name);
+    const lateAtMs = sentMs + repeatableAfterMs(operation.deadlineMs);
+    const untilLateMs = isOfRegister ? lateAtMs - this.host.cluster.clock.nowMs() : 0;
     this.later(Math.max(RETRY_AFTER_MS, untilLateMs), () => this.attempt(operation, name, tryNumber));
   }
 

@@ -71,7 +71,10 @@ test("a put or delete of a register is repeated, and each attempt says when the 
   for (const call of [() => users.put("k", 1), () => users.delete("k")]) {
     written = [];
     deeds = [breaks, breaks, () => false];
-    await whenRepeatable(call());
+    const ended = call();
+    // Each lost attempt must be late before the next one is sent.
+    await whenRepeatable(eventually(() => written.length === 2));
+    await whenRepeatable(ended);
     const [first, ...repeated] = written;
     const began = first?.headers["murmur-began"];
     const aheadMs = Number(began) / 1000 - Date.now();
@@ -81,6 +84,7 @@ test("a put or delete of a register is repeated, and each attempt says when the 
     for (const { query, headers } of repeated) {
       assert.match(String(query.get("repeated")), /^\d+ms$/);
       assert.equal(headers["murmur-began"], began);
+      assert.equal(headers["murmur-attempt"], "final");
     }
   }
   // A node of release 0.1.0 refuses the second attempt. The error of the first is what its caller needs.
@@ -91,7 +95,9 @@ test("a put or delete of a register is repeated, and each attempt says when the 
 /** Lets the time pass for which a register's write waits after its connection has broken. */
 async function whenRepeatable<Result>(call: Promise<Result>): Promise<Result> {
   await eventually(() => world.timers.filter((dueMs) => dueMs > 0).length === 2);
-  return world.passing(Math.min(...world.timers), call);
+  const waitMs = Math.min(...world.timers);
+  if (cluster.clockMs !== undefined) cluster.clockMs += waitMs;
+  return world.passing(waitMs, call);
 }
 
 test(

@@ -61,10 +61,15 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     find: "if (waitMs > 0)",
     replace: "if (false)",
   }),
+  mutant("second-retry-does-not-wait", "the client waits for its first attempt to become late, but not for a retry", {
+    file: OPERATION,
+    find: "if (failure.mayHaveApplied)",
+    replace: "if (failure.mayHaveApplied && !this.wasMarked)",
+  }),
   mutant("retry-passes-as-first", "a retry after a broken connection does not say that it is one", {
     file: OPERATION,
-    find: "nowMs, this.isUnknown || this.flights.isAnyUnderWay,",
-    replace: "nowMs, this.flights.isAnyUnderWay,",
+    find: "nowMs, this.isUnknown || this.flights.isAnyUnderWay)",
+    replace: "nowMs, this.flights.isAnyUnderWay)",
   }),
   mutant("earlier-attempt-is-forgotten", "a call says not applied because its last attempt was refused", {
     file: OPERATION,
