@@ -32,13 +32,15 @@ else await runSeeds(Number(values.from), Number(values.count));
 
 async function runSeeds(from: number, count: number): Promise<void> {
   let [runs, failures] = [0, 0];
-  while (runs < count && (values.record === undefined || failures === 0)) {
-    const seed = from + runs++;
+  for (let seed = from; seed < from + count; seed++) {
+    runs++;
     const { violations } = await simulate(drawScript(seed));
     if (violations.length === 0) continue;
     failures++;
     say(`seed ${seed}: ${violations[0]}`);
-    if (values.record !== undefined) recordFound(values.record, await shrunk(drawScript(seed)));
+    if (values.record === undefined) continue;
+    recordFound(values.record, await shrunk(drawScript(seed)));
+    break;
   }
   const { user, system } = process.cpuUsage();
   const perSecond = Math.round(runs / ((user + system) / 1e6));
