@@ -175,7 +175,7 @@ const LOG_ENTRIES: Readonly<Record<Command["kind"], true | string>> = {
   "drop-bucket": true,
   "fence-buckets": true,
   "forget-buckets": true,
-  convert: "the simulator draws conversions",
+  convert: true,
   cancel: LAYOUTS,
   recover: LOSS,
 };

@@ -14,6 +14,7 @@ import * as backups from "./backup-actions.js";
 import * as buckets from "./bucket-actions.js";
 import { msOf, REPLICAS, ttlOf } from "./buckets.js";
 import * as nodes from "./cluster-actions.js";
+import { convert } from "./conversion.js";
 import { lastRelease } from "./earlier-release.js";
 import { checkAll, checkLogs } from "./final-checks.js";
 import { Operator } from "./operator.js";
@@ -76,6 +77,8 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
     drops: true,
   },
   rewind: { perform: rewind, onTable: "skipped", locks: ["all buckets", "disks", "tokens"], drops: true },
+  // The step holds another bucket than its own, so that it waits for backups and restores, and they for it.
+  convert: { perform: convert, onTable: convert },
   token: { perform: nodes.token, locks: ["tokens"], repeats: true },
   repair: { perform: nodes.repair },
   "add node": { perform: nodes.addNode, locks: ["nodes", "disks"] },

@@ -11,6 +11,7 @@ import { type Random, SeededRandom, shuffled } from "../../../../src/util/seeded
 import { backUp, bringBack, restore } from "./backup-actions.js";
 import { type Bucket, kindOf, traitsOf } from "./buckets.js";
 import { edit, upgrade } from "./cluster-actions.js";
+import { checkerOfConverted } from "./conversion.js";
 import type { Doors } from "./doors.js";
 import { BRIEF, documentOf, entriesOf, type Item, LETTERS, letterOf } from "./entries.js";
 import type { Level } from "./levels.js";
@@ -28,10 +29,12 @@ export async function checkAll(operatorOf: (action: Action, bucket?: string) => 
   const operator = operatorOf("restore");
   const { site, random } = operator;
   const present = [...site.buckets.values()].filter(({ settings }) => !settings.isDropped);
+  const checkConverted = await checkerOfConverted(site);
   const checkBuckets = async (when: string) => {
     site.note(`checks ${when}`);
     for (const bucket of site.buckets.values()) await expectSettings(site, bucket);
     await Promise.all(present.map((bucket) => checkBucket(operator, bucket, when)));
+    await checkConverted(when);
   };
   await Promise.all(present.filter((bucket) => !isAgreed(bucket)).map((bucket) => readAtAll(operator, bucket)));
   await checkBuckets("at the end");

@@ -14,7 +14,7 @@ const USUAL_WORKLOADS = ["client", "session", "http", "redis", "dynamodb", "comm
 export const WORKLOADS = [...USUAL_WORKLOADS, "heavy"] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
-/** The actions of an operator, each with the number of its cards. Upgrades and rewinds are put in afterwards. */
+/** The actions of an operator, each with the number of its cards. Upgrades, rewinds and conversions are put in afterwards. */
 export const ACTIONS = {
   create: 1,
   drop: 3,
@@ -35,6 +35,7 @@ export const ACTIONS = {
   "remove node": 1,
   upgrade: 0,
   rewind: 0,
+  convert: 0,
 } as const;
 export type Action = keyof typeof ACTIONS;
 
@@ -141,6 +142,9 @@ export function drawScript(seed: number, length = STEPS): Script {
   const disks = new SeededRandom(`${seed}/sync faults`);
   const limping = { kind: pick(disks, SYNC_FAULTS), bucket, seed: `${seed}/syncs`, overlaps: true, heldSteps: 0 };
   steps.splice(between(disks, 0, length), 0, limping);
+  const conversions = new SeededRandom(`${seed}/conversion`);
+  const convert = { kind: "convert", bucket: pick(conversions, names), seed: `${seed}/conversion` } as const;
+  steps.splice(between(conversions, 0, length), 0, { ...convert, overlaps: true, heldSteps: 0 });
   const setup = { isMixed, hasArchive, backedUpBy: pick(random, BACKERS), laggard, listBounds };
   const workloads = happens(new SeededRandom(`${seed}/heavy caller`), HEAVY_SHARE) ? WORKLOADS : USUAL_WORKLOADS;
   return { seed, ...setup, declared, created, focus, workloads, steps };
