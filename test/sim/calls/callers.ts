@@ -38,11 +38,16 @@ export class Caller {
     private readonly name: string,
     private readonly program: Program,
   ) {
-    const { datacenter } = program;
+    const { datacenter, onlyNode } = program;
+    const urls = site.urlsOf(datacenter);
+    const addresses =
+      onlyNode === undefined
+        ? { nodes: urls }
+        : { nodes: [urls[onlyNode % urls.length] as string], onlyGivenNodes: true };
     const random = new SeededRandom(`${script.seed}/${name}`);
     this.wire = new Wire(site, name);
     this.plainNode = random.u32();
-    this.client = new MurmurClient({ nodes: site.urlsOf(datacenter), datacenter }, this.wire.world(random));
+    this.client = new MurmurClient({ ...addresses, datacenter }, this.wire.world(random));
   }
 
   async run(): Promise<void> {

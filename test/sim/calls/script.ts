@@ -51,6 +51,8 @@ export interface Program {
   /** A plain caller sends HTTP requests, and sends them again at once after a broken connection. */
   readonly caller: "client" | "plain";
   readonly datacenter: string;
+  /** If set, a client has only the node with this index in its datacenter, which need not be a replica. */
+  readonly onlyNode?: number;
   readonly calls: readonly Call[];
 }
 
@@ -85,6 +87,7 @@ interface Swarm {
   readonly keys: number;
   readonly largeShare: number;
   readonly idShare: number;
+  readonly oneAddressShare: number;
   readonly harmedShare: number;
 }
 
@@ -98,7 +101,13 @@ export function drawScript(seed: number): Script {
   const programs = Array.from({ length: between(random, 2, 3) }, (_, index): Program => {
     const caller = index > 0 && happens(random, 0.2) ? "plain" : "client";
     const datacenter = shape === "two-datacenters" && index === 2 ? "dc2" : "dc1";
-    return { caller, datacenter, calls: drawCalls(random, caller === "plain" ? OF_PLAIN_CALLER : swarm.kinds, swarm) };
+    const onlyNode = happens(random, swarm.oneAddressShare) && { onlyNode: between(random, 0, nodes - 1) };
+    return {
+      caller,
+      datacenter,
+      ...onlyNode,
+      calls: drawCalls(random, caller === "plain" ? OF_PLAIN_CALLER : swarm.kinds, swarm),
+    };
   });
   const faults = Array.from({ length: swarm.faults.length === 0 ? 0 : between(random, 0, 2) }, () => ({
     ...drawFault(random, swarm),
@@ -128,8 +137,9 @@ function drawSwarm(random: Random, type: Script["type"], usual: CallLevel): Swar
     levels: happens(random, 0.7) ? [usual] : [usual, "QUORUM", "ONE", "ALL"],
     timeoutMs: pick(random, [600, 600, 2000, 2000, 2000, 2000, 5000, 10_000]),
     keys: happens(random, 0.6) ? 1 : KEYS,
-    largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0.5]),
+    largeShare: faults.includes("full-queue") ? 0.5 : pick(random, [0, 0, 0.5, 0.9]),
     idShare: pick(random, [0, 0, 0, 0, 0.7]),
+    oneAddressShare: pick(random, [0, 0, 0.7]),
     harmedShare: pick(random, [0.3, 0.6]),
   };
 }

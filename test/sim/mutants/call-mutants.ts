@@ -18,13 +18,22 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     find: "return attempt.role ?? (",
     replace: 'return attempt.role === "final" ? "retry" : attempt.role ?? (',
   }),
-  mutant("waiting-put-is-not-stored", "a put that has waited succeeds unstored if its read misses the higher value", {
-    file: ATTEMPT,
-    find: "const hasMissed =",
-    replace: `if (found.ok && this.hasWaited && (this.met?.timeUs ?? 0) > (last?.timeUs ?? 0))
+  mutant(
+    "waiting-put-is-not-stored",
+    "a put that has waited succeeds unstored if its read misses the higher value",
+    {
+      file: ATTEMPT,
+      find: "const hasMissed =",
+      replace: `if (found.ok && this.hasWaited && (this.met?.timeUs ?? 0) > (last?.timeUs ?? 0))
       return host.succeed(contextUpTo({ timeUs: this.arrivedUs, actor: CLIENT }));
       const hasMissed =`,
-  }),
+    },
+    {
+      file: RULE,
+      find: 'age === "newer" && read === "untried"',
+      replace: '(age === "newer" || facts.hasWaited) && read === "untried"',
+    },
+  ),
   mutant("stamp-from-after-a-pause", "a stamp that has waited for the disk is used, however late it has become", {
     file: ATTEMPT,
     find: "this.ticked = { stamp, createdAtUs };",
