@@ -152,11 +152,27 @@ export function heldUntilMs({ deadlineMs, timeoutMs }: Groupable): number {
   return deadlineMs - (1 - HELD_SHARE) * timeoutMs;
 }
 
+/**
+ * Like `groupsOf`, for a record whose writes cost little. A shared write holds back the later changes of its fields. If
+ * those cannot share one write either, each write would end only one change of a field, and the others would pile up.
+ */
+export function groupsWithoutBacklog<Change extends Groupable>(
+  waiting: readonly Change[],
+  underWay: readonly Group<Change>[],
+  nowMs: number,
+): Grouping<Change> {
+  const shared = groupsOf(waiting, underWay, nowMs);
+  if (groupsOf(shared.held, [], nowMs).held.length === 0) return shared;
+  const single = groupsOf(waiting, underWay, nowMs, false);
+  return single.held.length < shared.held.length ? single : shared;
+}
+
 /** Groups the waiting changes of a record, which are in the order of their arrival. */
 export function groupsOf<Change extends Groupable>(
   waiting: readonly Change[],
   underWay: readonly Group<Change>[],
   nowMs: number,
+  mayShare = true,
 ): Grouping<Change> {
   const groups: Group<Change>[] = [];
   const held: Change[] = [];
@@ -164,7 +180,7 @@ export function groupsOf<Change extends Groupable>(
   for (const change of waiting) {
     const before = groups.filter(({ effects }) => effects.isOrderedWith(change.effects));
     const firstAllowed = before.length === 0 ? 0 : groups.indexOf(before.at(-1) as Group<Change>);
-    const joined = groups.findLast((group, index) => index >= firstAllowed && group.takes(change));
+    const joined = groups.findLast((group, index) => mayShare && index >= firstAllowed && group.takes(change));
     const others = before.filter((group) => group !== joined);
 
     const holdsBack = (group: Group<Change>) => group.holdsBack(change);

@@ -23,7 +23,7 @@ import { isEmptyContext } from "../crdt/causal-context.js";
 import { seenText } from "../crdt/seen.js";
 import type { Cancel, Clock } from "../ports.js";
 import { bytesOfOp } from "../rpc/codec-fields.js";
-import { Effects, Group, type Groupable, groupsOf, heldUntilMs } from "./edit-groups.js";
+import { Effects, Group, type Groupable, groupsOf, groupsWithoutBacklog, heldUntilMs } from "./edit-groups.js";
 import type { Requester } from "./request-queue.js";
 
 type OnWritten = (outcome: WriteOutcome) => void;
@@ -172,19 +172,24 @@ class RecordQueue {
 
     this.waiting.push(edit);
     // The long wait for a large record must not look like an overload, nor take the place of a small request.
-    const hasMemory = weightOf(this.recordBytes) <= SLICE_WEIGHT || edit.requester?.joinQueue?.() !== false;
+    const hasMemory = this.isSmall || edit.requester?.joinQueue?.() !== false;
     if (hasMemory) this.wakeAt(edit.dueMs);
     else this.beginWaiting();
   }
 
   /** Begins all edits but those that have to stay back. */
   beginWaiting(): void {
-    const { groups, held } = groupsOf(this.waiting, this.underWay, this.host.clock.nowMs());
+    const grouping = this.isSmall ? groupsWithoutBacklog : groupsOf;
+    const { groups, held } = grouping(this.waiting, this.underWay, this.host.clock.nowMs());
     this.waiting = held;
     this.timer?.cancel();
     this.timer = undefined;
     if (held.length > 0) this.wakeAt(held.reduce((atMs, edit) => Math.min(atMs, heldUntilMs(edit)), Infinity));
     this.begin(groups, (group) => this.writeAfterWait(group));
+  }
+
+  private get isSmall(): boolean {
+    return weightOf(this.recordBytes) <= SLICE_WEIGHT;
   }
 
   private get isIdle(): boolean {

@@ -190,6 +190,23 @@ test("the last of the assignments to one field wins, also if their shared write 
   assert.equal(storedValue(cluster).latest, 199);
 });
 
+test("assignments to a few fields of a small map do not pile up, although their callers get the value", () => {
+  const cluster = started("map", { commitMs: 20 });
+  assert.ok(cluster.write("n1", assign("f0", "0")).ok);
+  const tookMs: number[] = [];
+  for (let index = 0; index < 200; index++) {
+    const sentMs = cluster.clock.nowMs();
+    cluster.member("n1").write(shown(assign(`f${index % 4}`, String(index))), ({ ok }) => {
+      if (ok) tookMs.push(cluster.clock.nowMs() - sentMs);
+    });
+    cluster.run(2);
+  }
+  cluster.run(2000);
+  assert.equal(tookMs.length, 200);
+  assert.ok(Math.max(...tookMs) < 200, `an edit took ${Math.max(...tookMs)} simulated ms`);
+  assert.deepEqual(storedValue(cluster), { f0: 196, f1: 197, f2: 198, f3: 199 });
+});
+
 test("a batch does not pass the edits that wait", () => {
   const cluster = started("map");
   assert.ok(cluster.write("n1", assign("latest", "0")).ok);
