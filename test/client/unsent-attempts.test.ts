@@ -81,3 +81,13 @@ test("only a request that has waited for a connection says so", async (context) 
   assert.equal(first, undefined);
   assert.match(String(next), /^\d+$/);
 });
+
+test("the wait of a call that has more time than a node may get is not taken off the node's timeout", async (context) => {
+  const { cluster, bucket, held, free } = await start(context);
+  const puts = [bucket.put("held", 1), bucket.put("patient", 1, { timeoutMs: 600_000 })];
+  const sinceMs = performance.now();
+  await eventually(() => held.length === 1 && performance.now() > sinceMs + 5);
+  await free();
+  await Promise.all(puts);
+  assert.equal(cluster.asked[1]?.headers["murmur-waited"], "0");
+});

@@ -22,6 +22,8 @@ export interface HttpRequest {
   readonly isForFeed?: boolean | undefined;
   /** Whether it is a background request that must not wait. These have connections of their own too. */
   readonly isUrgent?: boolean | undefined;
+  /** How much more time its call has than the timeout in the request, which nodes limit. */
+  readonly spareMs?: number | undefined;
 }
 
 export interface ReceivedResponse extends KeyResult {
@@ -102,9 +104,12 @@ export function headersByName(...lists: (readonly string[])[]): Record<string, s
   return headers;
 }
 
-/** The header of a request that has waited behind the client's other requests, while its timeout was running. */
-export function waitedSince(sinceMs: number): readonly string[] {
-  return [WAITED_HEADER, String(Math.floor(performance.now() - sinceMs))];
+/**
+ * The header of a request that has waited behind the client's other requests, while its timeout was running. The wait
+ * uses up the spare time of its call first.
+ */
+export function waitedSince(sinceMs: number, { spareMs = 0 }: HttpRequest): readonly string[] {
+  return [WAITED_HEADER, String(Math.max(0, Math.floor(performance.now() - sinceMs - spareMs)))];
 }
 
 export function tooLong(answerBytesMax: number): string {

@@ -7,7 +7,7 @@
 
 import { callersContext } from "../time/callers-context.js";
 import { HeldRequest } from "./held-request.js";
-import { type HttpOutcome, type Sent, waitedSince } from "./messages.js";
+import { type HttpOutcome, type HttpRequest, type Sent, waitedSince } from "./messages.js";
 
 /** Sends a request with these further headers. It calls `onOver` once, when it has ended or was given up. */
 type Send = (headers: readonly string[], onOver: () => void) => Sent;
@@ -20,11 +20,11 @@ export class SocketQueue {
 
   constructor(private readonly socketsMax: number) {}
 
-  add(send: Send, done: (outcome: HttpOutcome) => void): Sent {
+  add(question: HttpRequest, send: Send, done: (outcome: HttpOutcome) => void): Sent {
     if (this.underWay < this.socketsMax) return this.begin(send, NO_HEADERS);
     const sinceMs = performance.now();
     const inContext = callersContext();
-    const held = new HeldRequest(() => inContext(() => this.begin(send, waitedSince(sinceMs))), done);
+    const held = new HeldRequest(() => inContext(() => this.begin(send, waitedSince(sinceMs, question))), done);
     this.#held.push(held);
     return held;
   }

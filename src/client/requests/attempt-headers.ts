@@ -12,7 +12,15 @@ export function withHeader(request: HttpRequest, name: string, value: string | n
   if (value === undefined) return request;
   const { method, path, headers, body, keyed, isSmall, isForFeed, isUrgent } = request;
   const all = [...headers, name, String(value)];
-  return { method, path, headers: all, body, keyed, isSmall, isForFeed, isUrgent } satisfies EveryField<HttpRequest>;
+  return { method, path, headers: all, body, keyed, isSmall, isForFeed, isUrgent } satisfies EveryField<
+    HttpRequest,
+    "spareMs"
+  >;
+}
+
+/** Comes after all headers. Most calls have no time to spare, and their requests need no copy. */
+export function withSpareTime(request: HttpRequest, spareMs: number): HttpRequest {
+  return spareMs > 1 ? { ...request, spareMs } : request;
 }
 
 /** A background request says when it was sent, so that its wait for a connection counts toward the node's limit. */
