@@ -43,7 +43,7 @@ test("each trouble has a level, a sentence that names the node, and a command", 
     [verdict({ n1: ending(22, 61) }), "ok", /^All is well: all 4 nodes are up and ready\.$/],
     [archived({ failure: "its folder is missing" }), "warning", /n2 is not written.* mount its/, "mkdir -p shop/n2"],
     [paused(true), "warning", /^The writes of the bucket users are paused/, "murmur log"],
-    [paused(false), "error", /no leader to end the pause: start a majority/, "murmur log recover"],
+    [paused(false), "error", /is known at n1: mend the links .* start a majority/, "murmur log recover"],
     [archived({ needsBackup: true }), "warning", /n2 is new or had a gap/, "murmur backup DIR"],
     [
       archived({ needsBackup: true, ownBackups: { bytes: 0 } }),

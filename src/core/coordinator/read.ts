@@ -145,12 +145,7 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
 
   protected onReply(node: NodeId, reply: ReadReply | Refused): void {
     // The lattice of registers cannot decode what a replica has after the switch. The read begins again instead.
-    if (
-      this.restarts.isOutdated &&
-      this.lattice !== converted &&
-      this.deps.latticeOf(this.request.bucket) === converted
-    )
-      return;
+    if (this.lattice !== converted && this.deps.latticeOf(this.request.bucket) === converted) return;
 
     const response = reply.kind === "read-reply" ? reply.responses[0] : undefined;
     const isReadable = response !== undefined && response.status !== "damaged";

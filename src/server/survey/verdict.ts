@@ -377,8 +377,11 @@ function pauseOf(reports: Reports): Finding[] {
     return [
       finding("warning", "bucket", ids, `${what}, for half a minute at most: \`murmur log\` shows how that ends`),
     ];
-  const remedy = "start a majority of its voters, or run `murmur log recover` if they are lost for good";
-  return [finding("error", "bucket", ids, `${what}, and the cluster log has no leader to end the pause: ${remedy}`)];
+  // These nodes may merely be cut off from a leader that has ended the pause everywhere else.
+  const cause = `only a leader of the cluster log can end that, and none is known at ${named(ids)}`;
+  const remedy =
+    "mend the links between the nodes, start a majority of the voters, or run `murmur log recover` if they are lost for good";
+  return [finding("error", "bucket", ids, `${what}; ${cause}: ${remedy}`)];
 }
 
 function shelvesOf(reports: Reports): Finding[] {

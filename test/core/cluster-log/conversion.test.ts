@@ -4,6 +4,7 @@ import { test } from "node:test";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
 import { whyNotConvertible } from "../../../src/core/config/converted-buckets.js";
 import { storageKeyOf } from "../../../src/core/coordinator/locate.js";
+import { read } from "../../../src/core/coordinator/read.js";
 import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/requests.js";
 import { lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import { register } from "../../../src/core/crdt/register.js";
@@ -194,6 +195,24 @@ test("a hint that an old disk brings after the switch goes to the shelf, unless 
   assert.deepEqual([hints.progress.hints, cluster.get("other", "n2")], [0, ""]);
 });
 
+test("a plain write that a rolled-back disk takes after an agreed one goes to the shelf", () => {
+  const cluster = new ConvertingCluster();
+  cluster.put("k", "plain", { level: "ALL" });
+  cluster.disk("n3").copy();
+  cluster.convert();
+  cluster.put("k", "agreed");
+  cluster.run(1000);
+  cluster.crash("n3");
+  cluster.disk("n3").restore("snapshot");
+  cluster.loses = (from, to) => from === "n3" || to === "n3";
+  cluster.start("n3");
+  cluster.run(15_000);
+  cluster.put("k", "cut off", { level: "ONE" }, "n3");
+  cluster.loses = () => false;
+  cluster.run(60_000);
+  assert.deepEqual([cluster.get("k"), [...cluster.member("n3").shelf.counts()]], ["agreed", [[USERS, 1]]]);
+});
+
 test("rows, other types and buckets with clientStamps are refused, also by the nodes", () => {
   const cluster = new ConvertingCluster({ buckets: { [USERS]: { type: "row", cells: "register" } } });
   const reasonFor = (more: Partial<BucketConfig>) =>
@@ -290,10 +309,36 @@ test("a read at a node that has missed the switch finds an agreed write that no 
 
   assert.equal(cluster.phaseAt(behind), "settle");
   const values: string[] = [];
-  cluster.member(behind).read({ ...keyOf("k"), ...PATIENT }, (read) => values.push(read.ok ? textIn(read.view) : ""));
+  cluster
+    .member(behind)
+    .read({ ...keyOf("k"), ...PATIENT }, (found) => values.push(found.ok ? textIn(found.view) : ""));
   cluster.loses = () => false;
   cluster.runUntil(() => values.length > 0);
   assert.deepEqual(values, ["agreed"]);
+});
+
+test("a read that has begun again after the switch ignores an agreed record in a late reply", () => {
+  const cluster = new ConvertingCluster();
+  cluster.put("k", "plain", { level: "ALL" });
+  cluster.holdInSettle();
+  const { single } = cluster.depsOf("n1").coordinators;
+  const replies: (() => void)[] = [];
+  const call: typeof single.call = (node, request, timeoutMs, onReply) =>
+    single.call(node, request, timeoutMs, (reply) =>
+      request.kind === "read" ? void replies.push(() => onReply(reply)) : onReply(reply),
+    );
+  // The spare replica is asked only when it has an agreed record.
+  const request = {
+    ...keyOf("k"),
+    ...PATIENT,
+    hedge: { after: { kind: "after", ms: 3000 }, budgetPercent: 100 },
+  } as const;
+  cluster.inTurn("n1", () => read({ ...single, call }, request, () => {}));
+  cluster.loses = () => false;
+  cluster.reach("agreed");
+  cluster.put("k", "agreed");
+  cluster.runUntil(() => replies.length === 3);
+  for (const reply of [...replies]) assert.doesNotThrow(() => cluster.inTurn("n1", reply));
 });
 
 const OBSTACLES: readonly [string, RegExp, (cluster: ConvertingCluster) => void][] = [
