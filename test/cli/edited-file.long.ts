@@ -224,8 +224,8 @@ test("what errors about buckets advise can be done", async (context) => {
   await create("tags --type set");
   await run("put stock k v");
   const [, words = ""] = /`murmur (.*?)`/.exec(await run("put stock k v --if-absent")) ?? [];
-  assert.match(await run(words), /^0 /);
-  assert.match(await run("put NAME k v --if-absent"), /^0 /);
+  assert.match(await run(`${words} --yes`), /^0 /);
+  assert.match(await run("put stock new v --if-absent"), /^0 /);
   assert.match(await run("changes quiet"), /change its `feed: false`/);
   assert.doesNotMatch(await run("changes tags"), /cluster.yaml/);
   assert.match(await run("find tags byName x"), /a bucket of type set/);

@@ -46,7 +46,7 @@ export class Caller {
         : { nodes: [urls[onlyNode % urls.length] as string], onlyGivenNodes: true };
     const random = new SeededRandom(`${script.seed}/${name}`);
     this.wire = new Wire(site, name);
-    this.plainNode = random.u32();
+    this.plainNode = onlyNode ?? random.u32();
     this.client = new MurmurClient({ ...addresses, datacenter }, this.wire.world(random));
   }
 

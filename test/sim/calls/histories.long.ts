@@ -7,7 +7,13 @@ import { simulate } from "./simulate.js";
 
 const HISTORIES = 1500;
 /** A history without these would pass without having checked much. */
-const EXPECTED_IN_TRACES = [/\(hedge, .* gets 20/, /\(final, .* gets 20/, /delete-seen/, /feed: put/, /: overloaded/];
+const EXPECTED_IN_TRACES = [
+  /\(hedge, .* gets 20/,
+  /\(final, .* gets 20/,
+  /delete-seen/,
+  /feed: put/,
+  /waited in a queue/,
+];
 
 test(`${HISTORIES} histories keep the promises of the manual`, async () => {
   let missing = EXPECTED_IN_TRACES;

@@ -5,10 +5,15 @@ import { foundScripts } from "./found.js";
 import { drawScript, type Fate } from "./script.js";
 import { simulate } from "./simulate.js";
 
+/** The seed decides which nodes a client chooses. With several, a script still meets its defect when those choices change. */
+const VARIANTS = 8;
+
 for (const [mutant, script] of foundScripts()) {
   test(`the history that has found ${mutant} keeps the promises`, async () => {
-    const { violations, trace } = await simulate(script);
-    assert.deepEqual(violations, [], trace.join("\n"));
+    for (let seed = script.seed; seed < script.seed + VARIANTS; seed++) {
+      const { violations, trace } = await simulate({ ...script, seed });
+      assert.deepEqual(violations, [], trace.join("\n"));
+    }
   });
 }
 

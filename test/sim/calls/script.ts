@@ -4,7 +4,15 @@
  * Times are drawn as shares of a call's timeout too, because the rules for retries change at such shares. Most faults
  * belong to one request, since a fault at a random moment would rarely meet a call that takes two milliseconds.
  */
-import { between, fraction, happens, pick, type Random, SeededRandom } from "../../../src/util/seeded-random.js";
+import {
+  between,
+  fraction,
+  happens,
+  pick,
+  type Random,
+  SeededRandom,
+  shuffled,
+} from "../../../src/util/seeded-random.js";
 
 export type CallLevel = "ONE" | "QUORUM" | "LOCAL_QUORUM" | "ALL";
 
@@ -72,6 +80,7 @@ export interface Script {
 }
 
 export const KEYS = 2;
+const DIVIDED_CALLS = 16;
 
 const FAULTS = ["partition", "partial-partition", "slow-link", "pause", "restart", "hung-disk", "full-queue"] as const;
 const ON_KEYS: readonly CallKind[] = ["put", "put", "put", "get", "get", "delete", "delete-seen", "batch"];
@@ -93,6 +102,30 @@ interface Swarm {
 
 export function drawScript(seed: number): Script {
   const random = new SeededRandom(`calls/${seed}`);
+  const script = drawMixed(random, seed);
+  return script.shape === "four-nodes" && happens(random, 0.15) ? divided(random, script) : script;
+}
+
+/**
+ * Makes the replicas differ for a whole history: a partial partition lasts, and all clocks disagree. Each caller keeps to
+ * its own node and level, and nothing harms its requests.
+ */
+function divided(random: Random, script: Script): Script {
+  const nodes = shuffled(random, [...script.offsetsMs.keys()]);
+  const programs = script.programs.map((program, index): Program => {
+    const level = pick(random, ["ONE", "QUORUM", "QUORUM"] as const);
+    const isLarge = happens(random, 0.5);
+    const calls = Array.from({ length: DIVIDED_CALLS }, (): Call => {
+      const kind = pick(random, ["put", "get"] as const);
+      return { kind, level, isLarge, key: 0, afterMs: between(random, 0, 30), timeoutMs: 600, fates: [] };
+    });
+    return { ...program, onlyNode: nodes[index] as number, calls };
+  });
+  const faults = [{ kind: "partial-partition", node: pick(random, nodes), atMs: 0, forMs: 1000 }] as const;
+  return { ...script, programs, faults, offsetsMs: nodes.map(() => between(random, -500, 500)) };
+}
+
+function drawMixed(random: Random, seed: number): Script {
   const shape = pick(random, ["three-nodes", "three-nodes", "four-nodes", "four-nodes", "two-datacenters"] as const);
   const nodes = shape === "three-nodes" ? 3 : 4;
   const type = happens(random, 0.25) ? "row" : "register";

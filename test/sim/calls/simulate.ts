@@ -52,6 +52,8 @@ async function play(site: Site, script: Script, history: History): Promise<strin
     await site.time.sleep(SETTLE_MS);
   }
   await Promise.all(clients.map((client) => client.close()));
+  const queuedSeconds = site.cluster.ids.map((node) => site.cluster.meter(node).sum("murmur_queue_wait_seconds_total"));
+  if (queuedSeconds.some((seconds) => seconds > 0)) site.say("requests have waited in a queue");
   return problem === undefined ? [] : [problem];
 }
 

@@ -2,13 +2,17 @@
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { PIECE_MS_MAX } from "../../../src/core/queue/request-queue.js";
+import { partitionOf } from "../../../src/core/ring/layout.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { tokenOf } from "../../../src/util/hash.js";
 import type { Fault, Script } from "./script.js";
 import { ServedNode } from "./served-node.js";
 import { VirtualTime } from "./virtual-time.js";
 
 export const BUCKET = "calls";
+/** The bucket of the writes that fill a request queue. */
+const BLOCKERS = "blockers";
 
 /** A value of this size waits in the request queue. */
 export const LARGE_BYTES = 70_000;
@@ -151,11 +155,19 @@ export class Site {
     for (const sides of this.partitions) network.partition(sides);
   }
 
-  /** Large puts at `ALL` wait for the node's disk. Few of them are needed, because each holds its room for long. */
+  /** Large puts wait for the node's disk, which has their only replica. Few are needed, because each holds its room for long. */
   private fillQueue(node: string, forMs: number): () => void {
     const member = this.cluster.member(node);
     const storage = this.cluster.storage(node);
-    const request = { bucket: "other", key: utf8("blocker"), level: "ALL", timeoutMs: forMs + PIECE_MS_MAX } as const;
+    const { ring } = member;
+    const isReplica = (key: Uint8Array) =>
+      ring
+        .replicasOf(ring.placementOf(BLOCKERS), partitionOf(this.cluster.layout.partitions, tokenOf(key)))
+        .includes(node);
+    const keys = Array.from({ length: 32 }, (_, index) => utf8(String(index)));
+    const key = keys.find((each) => isReplica(each)) ?? utf8("elsewhere");
+    const level = this.script.shape === "two-datacenters" ? "LOCAL_QUORUM" : "QUORUM";
+    const request = { bucket: BLOCKERS, key, level, timeoutMs: forMs + PIECE_MS_MAX } as const;
     const op = { kind: "put", contentType: "", value: new Uint8Array(LARGE_BYTES), expiresAtMs: undefined } as const;
     // The queue is short only beside small requests.
     member.read({ ...request, hedge: DEFAULT_HEDGE, readRepair: false }, () => {});
@@ -179,7 +191,10 @@ function optionsOf(script: Script): SimClusterOptions {
   const { seed, shape, commitMs, offsetsMs, isCreated, hasFeed } = script;
   const options = {
     ...{ seed, commitMs, nodes: offsetsMs.length, partitions: 4, hasLog: isCreated || hasFeed },
-    buckets: isCreated ? {} : { [BUCKET]: settingsOf(script) },
+    buckets: {
+      ...(!isCreated && { [BUCKET]: settingsOf(script) }),
+      [BLOCKERS]: { replication: shape === "two-datacenters" ? { dc1: 1 } : 1 },
+    },
     clock: (index: number) => ({ offsetMs: offsetsMs[index] ?? 0, isNeverIdle: true }),
   };
   if (shape !== "two-datacenters") return options;
