@@ -104,7 +104,10 @@ test(
     await untilDisk("n1", "refusing");
 
     // The CLI asks n1 first, and must go on to a node that can store the change.
-    for (const bucket of ["carts", "orders"]) assert.equal((await run(`bucket create ${bucket}`)).code, 0);
+    for (const bucket of ["carts", "orders"]) {
+      const { code, stderr } = await run(`bucket create ${bucket}`);
+      assert.equal(code, 0, stderr);
+    }
     const refused = await ask("n1", "/v1/buckets/users/keys/ada");
     assert.equal(refused.status, 503);
     assert.match(refused.text, /the disk of n1 does not store/);

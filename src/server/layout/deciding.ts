@@ -91,8 +91,19 @@ export async function localViewOf(call: AtNode): Promise<ClusterView | Problem> 
 export async function freshViewOf(call: AtNode): Promise<ClusterView | Problem> {
   const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
+  const withoutLeader = log.leader === undefined ? await refusalIfDiskFails(call) : undefined;
+  if (withoutLeader !== undefined) return withoutLeader;
+
   const state = await new Promise<ClusterState | undefined>((resolve) => log.read(resolve));
-  return state === undefined ? (refusalIfOutdated(log) ?? noMajority(log, "nothing was changed")) : localViewOf(call);
+  if (state !== undefined) return localViewOf(call);
+  return refusalIfOutdated(log) ?? (await refusalIfDiskFails(call)) ?? noMajority(log, "nothing was changed");
+}
+
+/** A voter that cannot store a new term never learns who leads, although the others have a majority. */
+async function refusalIfDiskFails(call: AtNode): Promise<Problem | undefined> {
+  if (call.edge.reports.failingDisk() === undefined) return undefined;
+  const view = await localViewOf(call);
+  return view instanceof Problem ? undefined : refusalForOwnDisk(view);
 }
 
 /** Refuses a request about the cluster at a node that knows its own state to be outdated, and cannot change that. */
