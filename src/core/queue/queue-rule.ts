@@ -84,6 +84,26 @@ export function usableMs(timeoutMs: number): number {
   return timeoutMs - Math.min(RESERVE_MS_MAX, RESERVE_SHARE * timeoutMs);
 }
 
+/** What is known of a batch that has used half of the time that it had at its beginning. */
+export interface LateFacts {
+  readonly weight: number;
+  /** The weight of all other requests that wait. */
+  readonly waitingWeight: number;
+  readonly isOverloaded: boolean;
+}
+
+/** The rest of a late batch begins at once, or only passes all others and is refused at its deadline. */
+export type LateVerdict = "begin-rest" | "hurry";
+
+/**
+ * A node that is never idle cannot tell whether its slices wait for disks and links, or for CPU time. In the first case
+ * the batch ends in time only if its rest begins at once. In the second that holds up small requests, so it is not done
+ * while the queue has more work than it can end.
+ */
+export function lateVerdictOf({ weight, waitingWeight, isOverloaded }: LateFacts): LateVerdict {
+  return isOverloaded || waitingWeight >= weight ? "hurry" : "begin-rest";
+}
+
 /** What is known of a request of which nothing has begun. */
 export interface QueueFacts {
   /** Whether the request is next, and the work under way leaves room for it. */

@@ -25,6 +25,8 @@ import type { Cancel, Clock, Meter } from "../ports.js";
 import type { BackgroundRequest } from "./background-queue.js";
 import {
   ALONE,
+  type LateVerdict,
+  lateVerdictOf,
   MIDDLING_WEIGHT_MAX,
   type Pace,
   paceOf,
@@ -123,8 +125,8 @@ export class Ticket implements Slicing {
   begunMs: number | undefined;
   /** How much of its timeout the request had used by then. */
   usedMs = 0;
-  /** Set when a batch has used half of the time that it had at its beginning. It then passes all other requests. */
-  mustHurry = false;
+  /** Set when a batch has used half of the time that it had at its beginning. */
+  lateVerdict: LateVerdict | undefined;
   /** Makes room, if the request is under way as one piece. */
   private endWhole: (() => void) | undefined;
 
@@ -144,6 +146,10 @@ export class Ticket implements Slicing {
     this.weightOfItem = work.weightOfItem;
   }
 
+  get mustHurry(): boolean {
+    return this.lateVerdict === "hurry";
+  }
+
   precedes(other: Ticket): boolean {
     if (this.mustHurry !== other.mustHurry) return this.mustHurry;
     return this.rank === other.rank ? this.number < other.number : this.rank < other.rank;
@@ -160,6 +166,7 @@ export class Ticket implements Slicing {
   }
 
   mustYield(): boolean {
+    if (this.lateVerdict === "begin-rest") return false;
     return this.weightOfItem !== undefined || this.request.yielding?.mustYield() === true;
   }
 
@@ -307,19 +314,27 @@ class LevelQueue {
     const verdict = this.verdictOn(piece, isNext && this.hasRoom(), waitedMs, true);
     if (verdict !== "wait") return this.obey(verdict, piece, waitedMs);
 
-    // The rest of a late batch never begins at once. On nodes that are short of CPU time it would still end too late, and
-    // so would all small requests behind it.
-    const mayHurry = ticket.begunMs !== undefined && !ticket.mustHurry;
-    const untilMs = mayHurry ? (timeoutMs + ticket.usedMs) / 2 : usableMs(timeoutMs);
+    const mayGetLate = ticket.begunMs !== undefined && ticket.lateVerdict === undefined;
+    const untilMs = mayGetLate ? (timeoutMs + ticket.usedMs) / 2 : usableMs(timeoutMs);
     piece.cancelDeadline = this.deps.clock.after(Math.max(0, untilMs - waitedMs), () => {
       this.remove(piece);
-      if (!mayHurry) return this.obey("refuse", piece, this.waitedMsOf(piece));
-      ticket.mustHurry = true;
-      this.add(piece);
+      if (mayGetLate) this.onLate(piece);
+      else this.obey("refuse", piece, this.waitedMsOf(piece));
     });
     this.waiting.splice(this.waiting.findLastIndex((other) => other.ticket.precedes(ticket)) + 1, 0, piece);
     this.all.countWaiting(1);
     this.beginNextAfter(this.msUntilRoom());
+  }
+
+  private onLate(piece: Piece): void {
+    const { ticket } = piece;
+    ticket.lateVerdict = lateVerdictOf({
+      weight: ticket.request.work.weight(),
+      waitingWeight: this.waiting.reduce((sum, other) => sum + other.ticket.request.work.weight(), 0),
+      isOverloaded: this.deps.clock.nowMs() < this.overloadedUntilMs,
+    });
+    if (ticket.mustHurry) this.add(piece);
+    else this.obey("begin", piece, this.waitedMsOf(piece));
   }
 
   beginNext(): void {

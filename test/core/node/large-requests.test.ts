@@ -389,10 +389,28 @@ test("the time that a request has waited at its client counts toward its timeout
   ]);
 });
 
-test("the rest of a batch that runs out of time is refused, and exactly its other items are written", () => {
+for (const [company, largePuts] of [
+  ["is alone", 0],
+  ["has some large puts beside it", 20],
+] as const) {
+  test(`a batch that ${company} ends in time, although it needs more commits than its timeout allows in a row`, () => {
+    const cluster = started();
+    for (let index = 0; index < largePuts; index++) {
+      const put = putOf(`large${index}`, "v", LARGE_BYTES);
+      cluster.clock.after(10 * index, () => cluster.member("n1").write(put, () => {}));
+    }
+    const { writes } = cluster.batch("n1", { reads: [], writes: putsOf("late", 1000, { timeoutMs: 200 }) });
+    assert.equal(writes.filter(({ ok }) => !ok).length, 0);
+  });
+}
+
+test("in an overload the rest of a late batch is refused, and exactly its other items are written", () => {
   const cluster = started();
   const writes = putsOf("late", 1000, { timeoutMs: 200 });
   const reads = [{ ...HOW, key: utf8("small"), timeoutMs: 200 }];
+  for (const name of ["second", "third"]) {
+    cluster.clock.after(1, () => cluster.member("n1").batch({ reads: [], writes: putsOf(name, 1000) }, () => {}));
+  }
   const outcome = cluster.batch("n1", { reads, writes });
   cluster.run(1000);
   const ends = outcome.writes.map((each, index) => {

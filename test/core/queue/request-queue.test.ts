@@ -5,6 +5,7 @@ import {
   ALONE,
   BEHIND,
   BESIDE_SMALL,
+  lateVerdictOf,
   MIDDLING_WEIGHT_MAX,
   paceOf,
   type QueueFacts,
@@ -84,6 +85,14 @@ test("the pace is careful only beside small requests, and less so if the queue o
   assert.ok(paceOf({ ...usual, isBehind: true }).underWayWeight > BESIDE_SMALL.underWayWeight);
   assert.equal(paceOf({ ...usual, isBehind: true, isOverloaded: true }), BESIDE_SMALL);
   assert.equal(paceOf({ ...usual, mustHurry: true, isOverloaded: true }), BEHIND);
+});
+
+test("the rest of a late batch begins at once, unless much else waits or has been refused", () => {
+  const alone = { weight: 1000, waitingWeight: 0, isOverloaded: false };
+  assert.equal(lateVerdictOf(alone), "begin-rest");
+  assert.equal(lateVerdictOf({ ...alone, waitingWeight: 100 }), "begin-rest");
+  assert.equal(lateVerdictOf({ ...alone, waitingWeight: 1000 }), "hurry");
+  assert.equal(lateVerdictOf({ ...alone, isOverloaded: true }), "hurry");
 });
 
 /** A node with small requests that is never idle, unless a test says so. */
@@ -186,12 +195,12 @@ test("work that waits for far or hung replicas holds up nothing while the node i
   }
 });
 
-test("replicas that are short of CPU time get one slice at a time, even of a batch that is late", () => {
+test("while batches wait, replicas that are short of CPU time get one slice at a time, even of a late batch", () => {
   const scene = new Scene();
-  scene.add("a", { slices: 20, takesMs: 1900 });
+  for (const name of "ab") scene.add(name, { slices: 20, takesMs: 1900 });
   // From half of the timeout on, the batch has the room of three slices.
   assert.deepEqual(
-    scene.run().map((event) => Number(event.split(" ")[2])),
+    scene.run().flatMap((event) => (event.includes("begins") ? Number(event.split(" ")[2]) : [])),
     [0, 250, 500, 750, 1000, 1000, 1000, 1250, 1500, 1750],
   );
 });
