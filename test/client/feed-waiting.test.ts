@@ -1,5 +1,6 @@
 /** Iterators before nodes that are silent or fail, and what a watch keeps while its caller is away. */
 import assert from "node:assert/strict";
+import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { BACKLOG_MAX, Backlog } from "../../src/client/feed/backlog.js";
@@ -49,6 +50,20 @@ test("the request for now keeps the process alive only for a loop, and no later 
 
   world.pass(1000);
   await assert.rejects(async () => failed?.next(), { code: "timeout" });
+});
+
+test("a stream of the changes from now waits through an outage", async (context) => {
+  const { node, world, bucket } = await setUp(context);
+  node.instead = (_asked, response) => reply(response, 503, { code: "unavailable", detail: "too few nodes" });
+  const reported: string[] = [];
+  const stream = Readable.from(bucket.changes({ after: "now", onError: ({ code }) => void reported.push(code) }));
+  stream.on("error", () => reported.push("the stream has failed")).resume();
+  await eventually(() => {
+    world.pass(100);
+    return reported.length > 0;
+  });
+  stream.destroy();
+  assert.equal(reported[0], "unavailable");
 });
 
 test("a watch without onError warns of a long outage", async (context) => {

@@ -21,8 +21,9 @@ export class EarlyPage {
     bucket: string,
     optionsOf: () => ChangesOptions,
   ) {
-    // A loop that begins at once has loaded nothing yet. It asks by itself, and can wait through an outage.
-    void Promise.resolve().then(() => {
+    // A loop that begins in this turn of the event loop, as a stream's does, has loaded nothing yet. It asks by itself,
+    // and can wait through an outage.
+    shared.world.soon(() => {
       if (this.isTaken) return;
       const ask = async () => askForPage(unawaited(shared), bucket, "now", { ...optionsOf(), follow: false });
       this.page = ask();
