@@ -59,6 +59,12 @@ const CASES: readonly (readonly [name: string, read: string, Change, written: st
   ["copies with counts", "[{id:A,likes:0},{id:B,likes:1}]", (l) => l.map(liked), "[{id:A,likes:1},{id:B,likes:2}]"],
   ["one copy", "[{id:A,likes:0},{id:B,likes:1}]", ([a, b]) => [b, liked(a)], "[{id:B,likes:1},{id:A,likes:1}]"],
   [
+    "one copy that gets the state of a record which is still there",
+    "[{id:A,state:'new'},{id:B,state:'paid'}]",
+    ([a, b]) => [{ ...a, state: "paid" }, b],
+    "[{id:A,state:'paid'},{id:B,state:'paid'}]",
+  ],
+  [
     "sorted copies",
     "[{id:A,u:{r:9,n:'a'}},{id:B,u:{r:8,n:'b'}}]",
     (list) => copy(list).reverse(),
@@ -84,6 +90,13 @@ const CASES: readonly (readonly [name: string, read: string, Change, written: st
     "[{id:A,state:'running',at:0},{id:B,state:'waiting',at:1}]",
     ([, next]) => numbered([{ ...next, state: "running" }]),
     "[{id:ROUNDED,state:'running',at:0}]",
+    "lost",
+  ],
+  [
+    "a copy that gets the state of another copy",
+    "[{id:A,state:'new'},{id:B,state:'paid'}]",
+    ([a, b]) => [{ ...a, state: "paid" }, { ...b }],
+    "[{id:ROUNDED,state:'paid'},{id:B,state:'paid'}]",
     "lost",
   ],
   [

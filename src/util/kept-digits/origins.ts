@@ -87,6 +87,8 @@ class Copies {
   /** The origin of each copy if the function has left it in its place, and the same pairs the other way round. */
   private readonly inPlace = new Map<Slot, ReadSlot>();
   private readonly successors = new Map<ReadSlot, Slot>();
+  /** The slots whose objects are still there, and those together with the origins of the copies that are settled. */
+  private readonly kept: ReadonlySet<ReadSlot>;
   private readonly taken: Set<ReadSlot>;
   private readonly byPath: readonly (readonly Slot[])[];
   private readonly keepsAllBy = new Map<string, boolean>();
@@ -99,7 +101,8 @@ class Copies {
   ) {
     for (const slot of read) for (const [path, value] of this.labelsOf(slot)) this.addBearer(slot, path, value);
 
-    this.taken = new Set(written.flatMap((slot) => origins.get(slot) ?? []));
+    this.kept = new Set(written.flatMap((slot) => origins.get(slot) ?? []));
+    this.taken = new Set(this.kept);
     const left = groupBy(
       read.filter((slot) => !this.taken.has(slot)),
       "path",
@@ -167,6 +170,7 @@ class Copies {
   /** Whether the order alone may decide for the copies at one path: nothing hints that any of them has moved. */
   private isOrderCredible(slots: readonly Slot[]): boolean {
     const countedUp = this.labelsCountedUp(slots);
+    const isKept = (slot: ReadSlot) => this.kept.has(slot);
     return slots.every((slot) => {
       const stayed = this.inPlace.get(slot);
       if (stayed === undefined) return false;
@@ -175,8 +179,10 @@ class Copies {
       const hints = [...this.labelsOf(slot)].flatMap(([path, value]) => {
         const rivals = countedUp.has(path) ? undefined : this.rivalsOf(stayed, path, value);
         if (rivals === undefined) return [];
-        if (typeof value === "string") return [false];
-        return this.areAccountedInList(rivals, slot, path) ? [] : [rivals.areForeign && this.isOwnId(slot)];
+        const areAccounted = this.areAccountedInList(rivals, slot, path);
+        // A string may be a name, so the records that had it must be there themselves, and not as copies.
+        if (typeof value === "string") return areAccounted && rivals.slots.every(isKept) ? [] : [false];
+        return areAccounted ? [] : [rivals.areForeign && this.isOwnId(slot)];
       });
       // One count or flag of a key often gets the value that it has in another key.
       return hints.length === 0 || (hints.length === 1 && hints[0] === true);
