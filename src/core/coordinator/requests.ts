@@ -159,6 +159,8 @@ export interface WriteRequest extends Checked {
   readonly id?: ChangeId | undefined;
   /** Other clients' changes, which follow this one and share its outcome (coalesced-increments.ts, shared-edits.ts). */
   readonly further?: readonly FurtherChange[];
+  /** Set if later changes of the record may stay back for this one (core/queue/shared-edits.ts). */
+  readonly followers?: Followers;
   /** The condition under which the change is made. Only agreed buckets have conditions. */
   readonly condition?: Condition | undefined;
   /** With a condition, the client's call, if it reads and tries again after a refusal. */
@@ -181,6 +183,12 @@ export interface WriteRequest extends Checked {
   readonly isMinimal?: boolean | undefined;
   readonly level: Level;
   readonly timeoutMs: number;
+}
+
+/** The changes that must reach a replica after an update. */
+export interface Followers {
+  /** Called when a replica has been asked for the update, if no later request can arrive there before it. */
+  onAsked(): void;
 }
 
 /** The operation without removals of values that the client has not seen; undefined if nothing is left to do. */

@@ -14,7 +14,7 @@ import { BODY_BYTES, type ChangeId, type Op, type OpRefusal } from "../crdt/oper
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
-import { writeOp } from "../rpc/codec-fields.js";
+import { bytesOfKeyChange, writeOp } from "../rpc/codec-fields.js";
 import {
   isOverload,
   type KeyChange,
@@ -179,13 +179,14 @@ export class UpdatePath {
   private askOne(replica: NodeId, change: KeyChange): void {
     // The replica has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
-    const { further } = this.request;
+    const { further, followers } = this.request;
     // An earlier release cannot read a message with further changes.
     if (further !== undefined && !this.deps.can(replica, "further-changes")) return this.askNext(change);
     this.undecided.add(replica);
     this.calls.ask(replica, "first", { kind: "update", changes: [change], further }, (reply) =>
       this.onReply(replica, change, reply),
     );
+    if (replica === this.deps.self || bytesOfKeyChange(change) <= IN_ORDER_BYTES_MAX) followers?.onAsked();
     if (this.isRepeatable) this.calls.after(this.deps.limits.mintRepeatAfterMs, () => this.onSilence(replica, change));
     if (change.op.kind === "edit-redis") this.watch(replica);
   }
@@ -274,6 +275,8 @@ export class UpdatePath {
   }
 }
 
+/** A larger message to a peer may take the bulk lane, where later ones pass it (core/rpc/lanes.ts). */
+const IN_ORDER_BYTES_MAX = 60 * 1024;
 const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 /** A read that a change can do without gets this share of its time. */
 const OPTIONAL_READ_SHARE = 0.25;

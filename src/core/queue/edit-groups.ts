@@ -5,6 +5,7 @@
  * side. So a change stays back while it could overtake an earlier one in another group, if their order matters.
  */
 
+import type { Level } from "../config/limits.js";
 import type { EditMap, EditSet, Op } from "../crdt/operation.js";
 
 /** What the grouping needs to know of a change. */
@@ -17,6 +18,9 @@ export interface Groupable {
   readonly bytes: number;
   /** Whether its write reads the record before a replica is asked to change it. */
   readonly readsFirst: boolean;
+  readonly level: Level;
+  /** Whether its write may wait in the request queue of its level. */
+  readonly isLarge: boolean;
   /** Whether its caller gets the new value, which must then show what this change has done. */
   readonly isShown: boolean;
   readonly deadlineMs: number;
@@ -103,6 +107,8 @@ export class Group<Change extends Groupable> {
   readonly effects: Effects = new Effects();
   /** Set when a later write relies on this one as it is: with more changes it might be overtaken. */
   isClosed = false;
+  /** Set when the write has asked its replica for the change, so that later writes arrive there after it. */
+  hasAsked = false;
   private readonly shown = new Effects();
   private bytes = 0;
 
@@ -125,11 +131,13 @@ export class Group<Change extends Groupable> {
   }
 
   /**
-   * Whether `later` must not begin before this write has ended. Writes that begin in order reach their replica in order,
-   * unless only the first has to read, or it is shared: then it may be refused, and be made again in parts.
+   * Whether `later` must not begin yet. Writes that begin in order reach their replica in order, unless only the first has
+   * to read, or it waits in another queue. A shared write may be refused, and be made again in parts.
    */
   holdsBack(later: Change): boolean {
-    const mayBeOvertaken = this.changes.length > 1 || (this.changes[0].readsFirst && !later.readsFirst);
+    const [first] = this.changes;
+    const mayBeSlower = (first.readsFirst && !later.readsFirst) || (first.isLarge && first.level !== later.level);
+    const mayBeOvertaken = this.changes.length > 1 || (mayBeSlower && !this.hasAsked);
     return mayBeOvertaken && this.effects.isOrderedWith(later.effects);
   }
 

@@ -8,12 +8,13 @@
  * - If a shared write is refused, its edits are written again in smaller groups, until the refused one is alone.
  *
  * Edits wait here before they enter the core (core/node/client-requests.ts), so a shared write is one request to the
- * request queue. Nothing here runs within a turn.
+ * request queue. Only `onAsked` runs within a turn.
  */
 
 import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { TransientMap } from "../../util/transient-map.js";
+import { withFields } from "../../util/with-fields.js";
 import type { Level } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { locate, storageKeyOf } from "../coordinator/locate.js";
@@ -92,7 +93,8 @@ export class SharedEdits {
     const queue = known ?? new RecordQueue(host, request, stored, () => queues.delete(name));
     if (known === undefined) queues.set(name, queue);
     const { deps, clock } = host;
-    const { op, context, id, seen, isMinimal, timeoutMs, checkedAtVersion = deps.ring.topologyVersion } = request;
+    const { op, context, id, seen, isMinimal, level, timeoutMs } = request;
+    const { checkedAtVersion = deps.ring.topologyVersion } = request;
     const removesLatest = lattice.readsFirst(op, context);
     const nowMs = clock.nowMs();
     queue.add({
@@ -108,6 +110,8 @@ export class SharedEdits {
       effects: Effects.of(op),
       bytes: bytesOfOp(op),
       readsFirst: removesLatest || id !== undefined || seen !== undefined,
+      level,
+      isLarge: !queue.isSmall,
       isShown: isMinimal !== true,
       timeoutMs,
       deadlineMs: nowMs + timeoutMs,
@@ -188,7 +192,7 @@ class RecordQueue {
     this.begin(groups, (group) => this.writeAfterWait(group));
   }
 
-  private get isSmall(): boolean {
+  get isSmall(): boolean {
     return weightOf(this.recordBytes) <= SLICE_WEIGHT;
   }
 
@@ -216,7 +220,7 @@ class RecordQueue {
 
   private writeAsItCame(group: Group<Edit>): void {
     const [{ request, requester }] = group.changes;
-    this.host.write(request, (outcome) => this.onWritten(group, outcome), requester);
+    this.write(group, request, requester);
   }
 
   private writeAfterWait(group: Group<Edit>): void {
@@ -226,7 +230,21 @@ class RecordQueue {
     if (edits.length > 1) host.deps.meter.count("murmur_edits_coalesced_total", undefined, edits.length - 1);
     const requester = requesterOf(edits, nowMs);
     requester.onWaited(0);
-    host.write(requestOf(edits, nowMs), (outcome) => this.onWritten(group, outcome), requester);
+    this.write(group, requestOf(edits, nowMs), requester);
+  }
+
+  private write(group: Group<Edit>, request: WriteRequest, requester: Requester | undefined): void {
+    const [{ readsFirst, isLarge }] = group.changes;
+    const mayHoldBack = group.changes.length === 1 && (readsFirst || isLarge);
+    const watched = mayHoldBack ? withFields(request, { followers: { onAsked: () => this.onAsked(group) } }) : request;
+    this.host.write(watched, (outcome) => this.onWritten(group, outcome), requester);
+  }
+
+  /** The edits that have stayed back for this write need not wait for its commits. */
+  private onAsked(group: Group<Edit>): void {
+    const held = this.waiting.find((edit) => group.holdsBack(edit));
+    group.hasAsked = true;
+    if (held !== undefined) this.wakeAt(held.dueMs);
   }
 
   private onWritten(group: Group<Edit>, outcome: WriteOutcome): void {

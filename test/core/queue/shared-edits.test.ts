@@ -207,6 +207,43 @@ test("assignments to a few fields of a small map do not pile up, although their 
   assert.deepEqual(storedValue(cluster), { f0: 196, f1: 197, f2: 198, f3: 199 });
 });
 
+test("additions and removals of one element do not pile up, and the last one counts", () => {
+  const cluster = started("set", { nodes: 4, commitMs: 20 });
+  assert.ok(cluster.write("n1", add("first")).ok);
+  for (const node of cluster.ids) {
+    const tookMs: number[] = [];
+    for (let index = 0; index <= 60; index++) {
+      const sentMs = cluster.clock.nowMs();
+      cluster.member(node).write(shown(index % 2 === 0 ? add(node) : remove(node)), ({ ok }) => {
+        if (ok) tookMs.push(cluster.clock.nowMs() - sentMs);
+      });
+      cluster.run(10);
+    }
+    cluster.run(2000);
+    assert.equal(tookMs.length, 61);
+    assert.ok(Math.max(...tookMs) < 200, `an edit at ${node} took ${Math.max(...tookMs)} simulated ms`);
+  }
+  assert.deepEqual(storedValue(cluster), ["first", ...cluster.ids]);
+});
+
+test("an edit of a large map does not pass an earlier one that waits in the request queue of another level", () => {
+  const cluster = started("map", {
+    commitMs: 20,
+    buckets: { files: { type: "register" } },
+    clock: () => ({ offsetMs: 0, isNeverIdle: true }),
+  });
+  const storage = cluster.storage("n1");
+  Object.assign(storage, { sizeOf: (key: Uint8Array) => storage.durable(key)?.length ?? 0 });
+  assert.ok(cluster.write("n1", change({ ...NOTHING, set: names(8000).map((name) => [name, "12345"]) })).ok);
+  assert.ok(cluster.write("n1", { ...assign("small", "1"), key: utf8("other") }).ok);
+  const put = { kind: "put", contentType: "", value: new Uint8Array(200_000), expiresAtMs: undefined } as const;
+  const file = { ...change(put), bucket: "files" };
+  for (const _ of names(14)) cluster.member("n1").write(file, () => {});
+  cluster.run(100);
+  assert.deepEqual(failuresOf(cluster, [assign("latest", "1"), { ...assign("latest", "2"), level: "ALL" }]), []);
+  assert.equal(storedValue(cluster).latest, 2);
+});
+
 test("a batch does not pass the edits that wait", () => {
   const cluster = started("map");
   assert.ok(cluster.write("n1", assign("latest", "0")).ok);

@@ -37,7 +37,7 @@ export const SHARED_EDIT_MUTANTS: readonly Mutant[] = [
     name: "addition-overtakes-a-removal",
     defect: "an addition begins while an earlier removal of its element still reads",
     killedBy: [OF_EDITS, "does not overtake the removal"],
-    edits: [{ file: GROUPS, find: "this.changes[0].readsFirst && !later.readsFirst", replace: "false" }],
+    edits: [{ file: GROUPS, find: "first.readsFirst && !later.readsFirst", replace: "false" }],
   },
   {
     name: "shared-removal-reads-nothing",
