@@ -166,6 +166,7 @@ test("a lone node whose folder is deleted refuses writes, and its data can be ex
 for (const [name, nodes, losers] of [
   ["a lone node has", 1, ["n1"]],
   ["the peers of the node that is asked have", 3, ["n2", "n3"]],
+  ["only the node that is asked has", 3, ["n1"]],
 ] as const) {
   test(`an export saves agreed keys beside expired ones, when ${name} lost the files`, async (context) => {
     // The second export learns of the disks when a page has timed out.
@@ -190,6 +191,8 @@ for (const [name, nodes, losers] of [
     const { code, stdout, stderr } = await murmur(["export", "codes", "--node", cluster.node("n1").url]);
     assert.equal(code, 0, stderr);
     assert.deepEqual(stdout.match(/(?<="key":")[^"]+/g)?.sort(), KEYS.toSorted());
+    // A majority can still agree, and a page without consensus might have half of a transaction.
+    if (2 * losers.length < nodes) return assert.doesNotMatch(stderr, /without consensus/);
     if (!needsRescue) return;
 
     assert.match(stderr, /no write is stored at .*, so the export goes on without read repair/);

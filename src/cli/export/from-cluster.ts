@@ -61,7 +61,8 @@ export async function clusterSource(
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const settings = bucketSettingsIn(status, bucket);
-  const reader = new BucketReader(cluster, bucket, settings, options.consistency, new Rescue(cluster, status));
+  const rescue = new Rescue(cluster, status, settings);
+  const reader = new BucketReader(cluster, bucket, settings, options.consistency, rescue);
   return {
     cluster: status.cluster,
     type: settings.type,

@@ -3,10 +3,12 @@
  *
  * An ordinary page may need writes: a read repair, or the consensus that an agreed value has expired. So the export asks
  * for pages that write nothing, from the same number of replicas: at once if its node has lost its files, and otherwise
- * when a page has failed beside such a disk.
+ * when a page has failed beside such a disk. Such a page may have half of a transaction, so an agreed bucket gets none
+ * while a majority of each key's replicas can still agree.
  */
 
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import { type Replication, replicationFactor } from "../../core/config/cluster.js";
 import { askJson, Cluster, urlOf } from "../connection/cluster.js";
 import { ignoreFailure } from "../exit.js";
 import { say, shown } from "../output/terminal.js";
@@ -20,8 +22,9 @@ export class Rescue {
   constructor(
     private readonly cluster: Cluster,
     private readonly status: ClusterStatus,
+    private readonly bucket: ClusterStatus["defaults"],
   ) {
-    if (status.failingDisk?.state === "deleted") this.begin([shown(status.self)]);
+    if (status.failingDisk?.state === "deleted" && !this.canAgreeWithout(1)) this.begin([shown(status.self)]);
   }
 
   /** Looks for such disks after a page has failed. */
@@ -36,8 +39,14 @@ export class Rescue {
     const failing = reports.flatMap((report) =>
       report?.cluster === this.status.cluster && takesNoWrites(report) ? shown(report.self) : [],
     );
-    if (failing.length > 0) this.begin(failing);
+    const working = reports.filter((report) => report?.cluster === this.status.cluster && !takesNoWrites(report));
+    if (failing.length > 0 && !this.canAgreeWithout(nodes.length - working.length)) this.begin(failing);
   };
+
+  private canAgreeWithout(lostNodes: number): boolean {
+    const { writes, replication = 1 } = this.bucket;
+    return writes === "agreed" && 2 * lostNodes < replicationFactor(replication as Replication);
+  }
 
   private begin(failing: readonly string[]): void {
     this.isNeeded = true;
