@@ -65,6 +65,12 @@ function brief(comment: string): string {
   return sentences.filter((each, at) => at === 0 || /^(Default|Needs|Undefined|With `)/.test(each)).join(" ");
 }
 
+/** A comment that says "as for `put`", and adds no default of its own, repeats what the table of that method says. */
+function methodThatExplains(comment: string): string | undefined {
+  const method = /, as for `(\w+)`/.exec(brief(comment))?.[1];
+  return method === undefined || comment.includes("Default") ? undefined : `bucket.${method}`;
+}
+
 function linkTo(heading: string, text = heading): string {
   return `[${text}](#${heading.toLowerCase().replaceAll(".", "").replaceAll(" ", "-")})`;
 }
@@ -181,7 +187,7 @@ class ClientPage {
       const { name, comment } = member;
       const row = rowOf(member);
       if (inherited?.includes(row.join())) continue;
-      const home = this.homes.get(row.join()) ?? heading;
+      const home = this.homes.get(row.join()) ?? methodThatExplains(comment) ?? heading;
       this.homes.set(row.join(), home);
       if (home === heading || comment === "") rows.push(row);
       else known.set(home, [...(known.get(home) ?? []), name]);
