@@ -3,9 +3,11 @@
  * late, so that it cannot undo what is written after the call.
  */
 import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
 import { after, afterEach, before, beforeEach, test } from "node:test";
 import type { MurmurClient } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import type { ClientDeps } from "../../src/client/shared.js";
 import { eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
@@ -94,6 +96,34 @@ test(
     assert.deepEqual(arrivalsMs, [0, quarterMs]);
   },
 );
+
+test("a slow batch succeeds although a second node has refused each of its items", OVER_HTTP, async (context) => {
+  const busy = await FakeCluster.start(2);
+  busy.clockMs = Date.now();
+  const client = world.client({ nodes: busy.urls, timeoutMs: TIMEOUT_MS });
+  context.after(() => client.close().then(() => busy.stop()));
+  const responses: ServerResponse[] = [];
+  for (const node of busy.nodes) {
+    node.instead = ({ method }, response) => {
+      if (method === "GET") return false;
+      return responses.push(response) === 1 || reply(response, 200, { results: [{ status: 503, code: "overloaded" }] });
+    };
+  }
+  await client.ready();
+
+  let isOver = false;
+  const written = client.batch({ writes: [{ bucket: "users", key: "ada", value: 1 }] }).finally(() => {
+    isOver = true;
+  });
+  await eventually(() => responses.length === 1);
+  world.pass(TIMEOUT_MS / 4);
+  const { shared } = client as unknown as { shared: ClientDeps };
+  await eventually(() => shared.knownNodes.nodes.some(({ anyResponseAtMs }) => anyResponseAtMs >= TIMEOUT_MS / 4));
+  reply(responses[0] as ServerResponse, 200, { results: [{ status: 204, context: CONTEXT }] });
+  await eventually(() => isOver || responses.length > 2);
+  assert.equal(responses.length, 2);
+  assert.equal((await written).writes[0]?.ok, true);
+});
 
 test("a write with its own stamp is repeated at once, because all its attempts are equal", OVER_HTTP, async () => {
   fault = (_asked, response) => response.destroy() !== undefined;

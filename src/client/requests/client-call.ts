@@ -24,6 +24,8 @@ export interface ClientCall extends CallTraits {
    * part was refused, which `request` then repeats. `isUnknown` says that another attempt may have been applied.
    */
   take(response: ReceivedResponse, from: Endpoint, isUnknown: boolean): boolean | AttemptFailure;
+  /** Whether `take` would accept a response of 2xx. A batch has that status even if all its items were refused. */
+  wouldTake?(response: ReceivedResponse, from: Endpoint): boolean;
   /** Gets the error, unless a response was the result: a MurmurError, or the reason of the signal. */
   onFailed(reason: unknown): void;
 }
