@@ -42,6 +42,8 @@ export type Role = "only" | "first" | "hedge" | "final" | "retry";
 /** The highest stamp that an attempt has met at the replicas. */
 export interface Met {
   readonly timeUs: number;
+  /** The time of the last edit of that value, if it is a Redis key. A write that replaces the value goes above it. */
+  readonly editedUs?: number;
   /** Whether this node has stamped that value since the attempt joined the request queue. */
   readonly hasPassed: boolean;
   /** What a read has found there. `same` is what this write would store. A reply to a write does not tell. */
@@ -101,7 +103,8 @@ export function nextStep(facts: AttemptFacts): Step {
   // A value that only a reply has named may be at one replica alone, and hide an older value above this write.
   if (age === "newer" && read === "untried") return { kind: "read" };
   const isBelowPlace = read === "done" && met.timeUs < placeUs(facts);
-  if (isBelowPlace || mayReplace(facts, met, age)) return writeAbove(facts, Math.max(facts.seenUs, met.timeUs));
+  if (isBelowPlace || mayReplace(facts, met, age))
+    return writeAbove(facts, Math.max(facts.seenUs, met.editedUs ?? met.timeUs));
 
   if (met.content === "same") return { kind: "skip" };
   if (read === "untried") return { kind: "read" };

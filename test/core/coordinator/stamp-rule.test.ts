@@ -33,6 +33,7 @@ function found(ms: number, more: Partial<Met> = {}) {
 }
 
 const DOUBT = { clocks: "doubtful" } as const;
+const EDITED = { editedUs: at(500) };
 
 const TABLE: [situation: string, facts: AttemptFacts, step: string][] = [
   ["a first attempt asks the clock", first(), "tick"],
@@ -69,6 +70,7 @@ const TABLE: [situation: string, facts: AttemptFacts, step: string][] = [
   ["the retry of an earlier client stays low", attempt("retry", 500, found(-5)), "send 0.001"],
   ["a write without a beginning uses any stamp", only({ clockUs: at(1000) }), "send-by-clock"],
   ["one that has waited counts from its arrival", only(waitedUntil(3000)), "send 0"],
+  ["and gets above the edits of a value", only({ ...waitedUntil(900), ...found(40, EDITED) }), "send 500.001"],
   ["in doubt it wins while its caller waits", only({ ...waitedUntil(3000), ...found(900, DOUBT) }), "send 900.001"],
   [
     "or if the doubt has no measure",

@@ -458,5 +458,6 @@ export const redis: Lattice<RedisState> = {
   decode,
   isBlind,
   supersedes,
+  baseStamp: ({ base }) => base?.stamp,
   responsesTo,
 };
