@@ -73,6 +73,22 @@ test("puts that wait for the new bucket keep the options that they had at their 
   );
 });
 
+test("batches that wait for the new bucket read the keys that they named at their calls", async (context) => {
+  const db = await runningClient(context);
+  await real.db.createBucket("reread");
+  for (const key of ["a", "b"]) await real.db.bucket("reread").put(key, key);
+  await db.bucket("notes").exists("ada");
+  const read = { bucket: "reread", key: "" };
+  const writes = [{ bucket: "notes", key: "seen", value: true }];
+  const results = await Promise.all(
+    ["a", "b"].map((key) => db.batch({ reads: [Object.assign(read, { key })], writes })),
+  );
+  assert.deepEqual(
+    results.map(({ reads: [result] }) => result?.ok && result.value),
+    ["a", "b"],
+  );
+});
+
 for (const [name, put] of Object.entries({
   put: (db: MurmurClient, write: BatchPut) => db.bucket(write.bucket).put(write.key, write.value, new Creation()),
   batch: (db: MurmurClient, write: BatchPut) => db.batch({ writes: [write], partial: false }),
