@@ -37,7 +37,7 @@ const SMALL_BYTES_MAX = 16 * 1024;
 const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
 const STOPPING = "this node is stopping";
 
-export interface AgreedCellsDeps extends ProposalDeps, Pick<CoordinatorDeps, "storedBytesOf"> {
+export interface AgreedCellsDeps extends ProposalDeps, Pick<CoordinatorDeps, "storedBytesOf" | "whyOutdated"> {
   readonly lastProposers: Pick<LastProposers, "isOutbid">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (callback: () => void) => void;
@@ -71,6 +71,9 @@ export class AgreedCells {
   /** Makes a change once those before it are done. `reply` is called exactly once. */
   propose(request: QueuedRequest["request"], reply: (reply: ProposeReply) => void): void {
     if (this.isStopped) return reply(notMade("failed", STOPPING));
+    // The acceptors refuse an outdated proposer, and its coordinator asks no other one while it waits.
+    const outdated = this.deps.whyOutdated?.();
+    if (outdated !== undefined) return reply(notMade("failed", outdated));
     const { limits, clock } = this.deps;
     if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)
       return reply(notMade("failed", "too many changes wait here"));

@@ -52,6 +52,16 @@ test("a node that peers refuse for its topology version refuses each request at 
   for (const [name, request] of Object.entries(REQUESTS)) assert.ok(request(cluster).ok, name);
 });
 
+test("the others write all agreed keys while a node with a hung disk has missed a change", () => {
+  const cluster = outdated(0);
+  cluster.disk("n3").fail(0, "io");
+  cluster.storage("n3").delaySyncs(Number.POSITIVE_INFINITY);
+  const command = { kind: "bucket", name: "new", settings: cluster.config.defaults } as const;
+  assert.deepEqual(propose(cluster, "n1", command), { kind: "done" });
+  cluster.run(8000);
+  for (let key = 0; key < 12; key++) assert.equal(kindOf(cluster.put("n1", `k${key}`, "1")), "ok", `k${key}`);
+});
+
 test("a node whose disk refuses writes, and which has missed no change, lets no request wait either", () => {
   const cluster = outdated(0);
   for (const [name, request] of Object.entries(REQUESTS)) {
