@@ -6,6 +6,7 @@
  *   for about as long as a write of that size takes. So a small collection with far replicas is hardly delayed.
  * - edit-groups.ts decides which of the waiting edits share a write, and keeps their order.
  * - If a shared write is refused, its edits are written again in smaller groups, until the refused one is alone.
+ * - An edit of a large record does not begin after a wait if its client has left, because that client may have gone on.
  *
  * Edits wait here before they enter the core (core/node/client-requests.ts), so a shared write is one request to the
  * request queue. Only `onAsked` runs within a turn.
@@ -18,7 +19,12 @@ import { withFields } from "../../util/with-fields.js";
 import type { Level } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { locate, storageKeyOf } from "../coordinator/locate.js";
-import type { FailureKind, WriteOutcome, WriteRequest } from "../coordinator/requests.js";
+import {
+  type FailureKind,
+  failureBeforeSending,
+  type WriteOutcome,
+  type WriteRequest,
+} from "../coordinator/requests.js";
 import { SLICE_WEIGHT, weightOf } from "../coordinator/slicing.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
 import { seenText } from "../crdt/seen.js";
@@ -67,6 +73,7 @@ const CAUSED_BY_ONE: readonly FailureKind[] = [
   "id-reused",
   "too-many-ids",
 ];
+const HAS_LEFT = "the client has left while this change waited; nothing was done";
 /** At these levels the read before a removal needs no more replicas than the write itself. */
 const WITH_MAJORITY: readonly Level[] = ["QUORUM", "LOCAL_QUORUM", "EACH_QUORUM", "ALL"];
 
@@ -227,6 +234,12 @@ class RecordQueue {
     const { host } = this;
     const edits = group.changes;
     const nowMs = host.clock.nowMs();
+    if (!this.isSmall && edits.some(hasLeft))
+      return this.onWritten(group, {
+        ok: false,
+        failure: failureBeforeSending("overloaded", edits[0].level, HAS_LEFT),
+      });
+
     if (edits.length > 1) host.deps.meter.count("murmur_edits_coalesced_total", undefined, edits.length - 1);
     const requester = requesterOf(edits, nowMs);
     requester.onWaited(0);
@@ -251,10 +264,10 @@ class RecordQueue {
     const edits = group.changes;
     this.underWay.splice(this.underWay.indexOf(group), 1);
     if (outcome.ok) this.knownBytes = outcome.stateBytes ?? 0;
-    const again = editsToRepeat(edits, outcome);
+    const { ended, again } = fatesOf(edits, outcome);
     if (again.length > 0) this.waiting = [...again, ...this.waiting];
     if (this.isIdle) this.onEmpty();
-    if (again.length === 0) for (const edit of edits) edit.done(outcomeFor(edit, outcome));
+    for (const edit of ended) edit.done(outcomeFor(edit, outcome));
 
     const nowMs = this.host.clock.nowMs();
     if (this.waiting.some(({ dueMs }) => dueMs <= nowMs || this.underWay.length === 0)) this.beginWaiting();
@@ -289,7 +302,7 @@ function requesterOf(edits: readonly Edit[], nowMs: number): Requester {
   return {
     size: edits.find(({ requester }) => requester?.size === "large")?.requester?.size,
     get hasLeft() {
-      return edits.every(({ requester }) => requester?.hasLeft === true);
+      return edits.some(hasLeft);
     },
     joinQueue: () => edits.every(({ requester }) => requester?.joinQueue?.() !== false),
     onWaited(queuedMs) {
@@ -299,6 +312,22 @@ function requesterOf(edits: readonly Edit[], nowMs: number): Requester {
       }
     },
   };
+}
+
+function hasLeft({ requester }: Edit): boolean {
+  return requester?.hasLeft === true;
+}
+
+/** Divides the edits of a write into those that get its outcome, and those that are written again. */
+function fatesOf(edits: readonly Edit[], outcome: WriteOutcome): { ended: readonly Edit[]; again: Edit[] } {
+  const isUnsent = !outcome.ok && outcome.failure.kind === "overloaded" && !outcome.failure.mayHaveApplied;
+  if (isUnsent && edits.some(hasLeft))
+    return {
+      ended: edits.filter(hasLeft),
+      again: edits.flatMap((edit) => (hasLeft(edit) ? [] : { ...edit, dueMs: -Infinity })),
+    };
+  const again = editsToRepeat(edits, outcome);
+  return { ended: again.length === 0 ? edits : [], again };
 }
 
 /** The edits of a shared write that one of them may have got refused, ready to be written in smaller groups. */

@@ -226,7 +226,8 @@ test("additions and removals of one element do not pile up, and the last one cou
   assert.deepEqual(storedValue(cluster), ["first", ...cluster.ids]);
 });
 
-test("an edit of a large map does not pass an earlier one that waits in the request queue of another level", () => {
+/** A cluster with a large map, in which large puts keep the request queue of n1 full for a while. */
+function withFullQueue(): SimCluster {
   const cluster = started("map", {
     commitMs: 20,
     buckets: { files: { type: "register" } },
@@ -240,9 +241,37 @@ test("an edit of a large map does not pass an earlier one that waits in the requ
   const file = { ...change(put), bucket: "files" };
   for (const _ of names(14)) cluster.member("n1").write(file, () => {});
   cluster.run(100);
+  return cluster;
+}
+
+test("an edit of a large map does not pass an earlier one that waits in the request queue of another level", () => {
+  const cluster = withFullQueue();
   assert.deepEqual(failuresOf(cluster, [assign("latest", "1"), { ...assign("latest", "2"), level: "ALL" }]), []);
   assert.equal(storedValue(cluster).latest, 2);
 });
+
+for (const [place, afterMs] of [
+  ["for others", 0],
+  ["in the request queue", 80],
+] as const) {
+  test(`an edit of a large map is refused alone if its caller leaves while it waits ${place}`, () => {
+    const cluster = withFullQueue();
+    const leaving = { hasLeft: false, onWaited() {} };
+    const outcomes: Record<string, string> = {};
+    for (const name of ["a", "b", "left", "c"]) {
+      const done = (outcome: WriteOutcome) => {
+        outcomes[name] = outcome.ok ? "ok" : outcome.failure.kind;
+      };
+      cluster.member("n1").write(assign(name, "1"), done, name === "left" ? leaving : undefined);
+    }
+    cluster.run(afterMs);
+    leaving.hasLeft = true;
+    cluster.run(3000);
+    assert.deepEqual(outcomes, { a: "ok", b: "ok", left: "overloaded", c: "ok" });
+    const { a, b, left, c } = storedValue(cluster);
+    assert.deepEqual([a, b, left, c], [1, 1, undefined, 1]);
+  });
+}
 
 test("a batch does not pass the edits that wait", () => {
   const cluster = started("map");
