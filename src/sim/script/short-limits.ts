@@ -6,11 +6,13 @@
  */
 
 import type { Limits } from "../../core/config/limits.js";
+import { neededUntilMs } from "../../core/crdt/agreement/id-page.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
 import type { NodeId, StoreEntry } from "../../core/ports.js";
 import { COLLECT_INTERVAL_SPREAD } from "../../core/repair/collection/tombstone-collection.js";
+import { isPageKey } from "../../core/replica/agreement/page-records.js";
 import { entriesGoneAfterMs, skewMsMax } from "../../core/replica/entry-age.js";
-import { bucketIn, stateOfRecord } from "../../core/replica/storage-keys.js";
+import { bucketIn, sortIn, stateOfRecord } from "../../core/replica/storage-keys.js";
 import { pick, type Random } from "../../util/seeded-random.js";
 import type { Shape } from "./script.js";
 
@@ -19,6 +21,11 @@ const CLOCK_SKEW_MS = 200;
 const ID_KEPT_MS: readonly number[] = [3000, 6000];
 /** The time for both votes and the deletion of one slice of records, on a network without faults. */
 const EXCHANGES_MS = 10;
+/**
+ * Pages of ids "are written once and deleted after about two minutes" (docs/internals/retries.md), whatever the limits.
+ * The name of a page says until when it is needed, which is about a minute. This long after that, it is overdue.
+ */
+const PAGE_OVERDUE_MS = 90_000;
 
 /** Returns the cluster with short limits. */
 export function withShortLimits(random: Random, shape: Shape): Shape {
@@ -82,6 +89,7 @@ export function deadRecord(
   wallMs: number,
 ): string | undefined {
   const dead = stored.find(({ key, value }) => {
+    if (isPageKey(key)) return neededUntilMs(sortIn(key).subarray(1)) + PAGE_OVERDUE_MS < wallMs;
     const lattice = latticeOf(bucketIn(key));
     return lattice.isDead(lattice.decode(stateOfRecord(key, value)), wallMs);
   });
