@@ -44,7 +44,8 @@ export class IndexPages {
     if (isAgreed && !hasAllAccepted()) return { kind: "find-reply", status: "unable" };
     try {
       // The record of an agreed key may be behind its accepted state, so only a read can tell its value.
-      const { hits, last, entriesSeen } = this.read(index, request, !isAgreed);
+      // That read also decides the expiry of a value from before a conversion, whose entry still names its time.
+      const { hits, last, entriesSeen } = this.read(index, isAgreed ? { ...request, nowMs: 0 } : request, !isAgreed);
       const expired = entriesSeen - hits.length;
       if (expired > 0) this.deps.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
       return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), hits, last, entriesSeen };

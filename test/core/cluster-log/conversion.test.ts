@@ -430,6 +430,25 @@ test("an index finds a value whose plain predecessor had an expiry", () => {
   }
 });
 
+test("a plain value that an index query has found expired after the switch stays expired", () => {
+  const cluster = new ConvertingCluster({
+    buckets: { [USERS]: { indexes: { byN: ["n"] } } },
+    clock: (index) => ({ offsetMs: index === 0 ? 2000 : 0 }),
+  });
+  cluster.runUntil(() => cluster.ids.every((id) => cluster.member(id).indexStatus()[0]?.isBuilt === true));
+  const expiresAtMs = Math.floor(cluster.clock.wallMs()) + 20_000;
+  cluster.put("k", "", { op: { ...putOf('{"n":1}', expiresAtMs), contentType: "application/json" } }, "n2");
+  cluster.convert();
+  const foundAtFastClock = () => {
+    const query = { index: "byN", query: {}, isReverse: false, after: undefined, itemsMax: 9 };
+    const found = cluster.find("n1", { ...keyOf(""), ...query });
+    return found.ok ? found.items.length : found.failure.detail;
+  };
+  assert.equal(foundAtFastClock(), 1);
+  cluster.run(expiresAtMs - 1900 - cluster.clock.wallMs());
+  assert.deepEqual([foundAtFastClock(), cluster.get("k", "n2")], [0, ""]);
+});
+
 test("plain tombstones, expired values and idempotency keys are collected after the switch", () => {
   const limits = { carrierAgeMaxMs: 2000, clockSkewMsMax: 500, reapIntervalMs: 200, idKeptMs: 60_000 };
   const cluster = new ConvertingCluster({ limits });
