@@ -39,8 +39,8 @@ export class Rescue {
     const failing = reports.flatMap((report) =>
       report?.cluster === this.status.cluster && takesNoWrites(report) ? shown(report.self) : [],
     );
-    const working = reports.filter((report) => report?.cluster === this.status.cluster && !takesNoWrites(report));
-    if (failing.length > 0 && !this.canAgreeWithout(nodes.length - working.length)) this.begin(failing);
+    const voting = reports.filter((report) => report?.cluster === this.status.cluster && canVote(report));
+    if (failing.length > 0 && !this.canAgreeWithout(nodes.length - voting.length)) this.begin(failing);
   };
 
   private canAgreeWithout(lostNodes: number): boolean {
@@ -57,4 +57,9 @@ export class Rescue {
 
 function takesNoWrites({ disk, slowDisk, failingDisk }: ClusterStatus): boolean {
   return failingDisk !== undefined || disk === "full" || slowDisk?.state === "hung";
+}
+
+/** A node with a new disk stores writes, but takes no part in consensus until it is ready. */
+function canVote(report: ClusterStatus): boolean {
+  return !takesNoWrites(report) && report.waitsFor === undefined;
 }
