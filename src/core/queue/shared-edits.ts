@@ -190,6 +190,7 @@ class RecordQueue {
 
   /** Begins all edits but those that have to stay back. */
   beginWaiting(): void {
+    if (!this.isSmall) this.refuseAbandoned();
     const grouping = this.isSmall ? groupsWithoutBacklog : groupsOf;
     const { groups, held } = grouping(this.waiting, this.underWay, this.host.clock.nowMs());
     this.waiting = held;
@@ -205,6 +206,18 @@ class RecordQueue {
 
   private get isIdle(): boolean {
     return this.underWay.length === 0 && this.waiting.length === 0;
+  }
+
+  /** Refuses the waiting edits whose clients have left, all in one pass, because there may be thousands. */
+  private refuseAbandoned(): void {
+    const abandoned = this.waiting.filter(hasLeft);
+    if (abandoned.length === 0) return;
+    this.waiting = this.waiting.filter((edit) => !hasLeft(edit));
+    if (this.isIdle) this.onEmpty();
+    for (const edit of abandoned) {
+      const failure = failureBeforeSending("overloaded", edit.level, HAS_LEFT);
+      edit.done(outcomeFor(edit, { ok: false, failure }));
+    }
   }
 
   private couldOvertake(edit: Edit): boolean {
@@ -234,12 +247,6 @@ class RecordQueue {
     const { host } = this;
     const edits = group.changes;
     const nowMs = host.clock.nowMs();
-    if (!this.isSmall && edits.some(hasLeft))
-      return this.onWritten(group, {
-        ok: false,
-        failure: failureBeforeSending("overloaded", edits[0].level, HAS_LEFT),
-      });
-
     if (edits.length > 1) host.deps.meter.count("murmur_edits_coalesced_total", undefined, edits.length - 1);
     const requester = requesterOf(edits, nowMs);
     requester.onWaited(0);

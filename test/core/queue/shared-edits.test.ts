@@ -273,6 +273,22 @@ for (const [place, afterMs] of [
   });
 }
 
+test("thousands of waiting edits that hold each other back are all refused when their caller has left", () => {
+  const cluster = withFullQueue();
+  const leaving = { hasLeft: false, onWaited() {} };
+  const outcomes: WriteOutcome[] = [];
+  for (let index = 0; index < 6000; index++) {
+    const edit = shown(assign(index % 2 === 0 ? "even" : "odd", String(index)));
+    cluster.member("n1").write(edit, (outcome) => outcomes.push(outcome), leaving);
+  }
+  leaving.hasLeft = true;
+  cluster.run(3000);
+  assert.equal(outcomes.filter((each) => !each.ok && each.failure.kind === "overloaded").length, 6000);
+  assert.deepEqual(failuresOf(cluster, [assign("even", '"next"')]), []);
+  const { even, odd } = storedValue(cluster);
+  assert.deepEqual([even, odd], ["next", undefined]);
+});
+
 test("a batch does not pass the edits that wait", () => {
   const cluster = started("map");
   assert.ok(cluster.write("n1", assign("latest", "0")).ok);
