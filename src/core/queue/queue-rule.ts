@@ -16,6 +16,8 @@ const HALFWAY_WEIGHT = 1000;
 /** A request must end this long before its deadline, or a tenth of its timeout, so that its client still gets the response. */
 const RESERVE_MS_MAX = 250;
 const RESERVE_SHARE = 0.1;
+/** A piece no longer counts as under way when so many small requests for each unit of its weight have passed it. */
+const OVERTAKING_PER_WEIGHT = 4;
 
 /** A small request passes the queue, a large one joins it, and a middling one joins it when there are many like it. */
 export type Size = "small" | "middling" | "large";
@@ -62,6 +64,15 @@ export interface PaceFacts {
 export function paceOf({ hasSmallRequests, isBehind, isOverloaded, mustHurry }: PaceFacts): Pace {
   if (!hasSmallRequests) return ALONE;
   return mustHurry || (isBehind && !isOverloaded) ? BEHIND : BESIDE_SMALL;
+}
+
+/**
+ * Whether a piece gives up its room, because so many small requests have passed since it began. A node that these keep
+ * busy is never idle, but its time does not go to the queue's work. Without this rule it would begin only one slice per
+ * commit or round trip. A node that large work keeps busy serves few small requests, and keeps its pace.
+ */
+export function isOvertaken(weight: number, smallRequests: number): boolean {
+  return smallRequests >= OVERTAKING_PER_WEIGHT * Math.max(weight, SLICE_WEIGHT);
 }
 
 export interface Ranked {

@@ -7,8 +7,9 @@
  * (queue-rule.ts). As in CockroachDB's admission control, work is queued only before it begins, and never at a replica.
  *
  * Work is measured by *weight* (request-weights.ts), and begins in *pieces*: a slice of a batch, or any other request as
- * a whole. A piece makes room for the next when its replicas have responded, or when this node has been idle for as
- * long as their work should take. So far replicas, slow disks and hung peers cost little throughput.
+ * a whole. A piece makes room for the next when its replicas have responded, when this node has been idle for as long
+ * as their work should take, or when many small requests have passed it. So far replicas, slow disks and hung peers
+ * cost little throughput.
  *
  * Each consistency level has a queue and room of its own. Requests at ALL may wait for a slow replica, and must not hold
  * up those that do without it.
@@ -25,6 +26,7 @@ import type { Cancel, Clock, Meter } from "../ports.js";
 import type { BackgroundRequest } from "./background-queue.js";
 import {
   ALONE,
+  isOvertaken,
   type LateVerdict,
   lateVerdictOf,
   MIDDLING_WEIGHT_MAX,
@@ -38,7 +40,7 @@ import {
 } from "./queue-rule.js";
 
 /**
- * A node that small requests keep busy is never idle, so it also gives up waiting for a piece after this time. It gives
+ * A busy node is never idle, so it also gives up waiting for a piece after this time. It gives
  * up only one at a time, because its replicas may simply be short of CPU time.
  */
 export const PIECE_MS_MAX = 250;
@@ -108,6 +110,8 @@ interface PieceUnderWay {
   readonly room: number;
   readonly begunMs: number;
   readonly idleMs: number;
+  /** `RequestQueue.smallRequests` when it began. */
+  readonly smallRequests: number;
 }
 
 interface QueueDeps {
@@ -209,6 +213,8 @@ export class Ticket implements Slicing {
 
 export class RequestQueue {
   isClosed = false;
+  /** How many small requests have passed the queue. */
+  smallRequests = 0;
   private readonly levels = new Map<string, LevelQueue>();
   private tickets = 0;
   private waitingPieces = 0;
@@ -228,6 +234,7 @@ export class RequestQueue {
       this.carefulUntilMs.middling = Number.NEGATIVE_INFINITY;
       return true;
     }
+    if (size === "small") this.smallRequests++;
     if (isNormal) this.carefulUntilMs[size] = this.deps.clock.nowMs() + LATELY_MS;
     return false;
   }
@@ -402,7 +409,8 @@ class LevelQueue {
   private holdRoom(weight: number): () => void {
     // Whole numbers add up to 0 again.
     const room = Math.min(Math.ceil(weight), this.pace.sliceWeight);
-    const held = { weight, room, begunMs: this.deps.clock.nowMs(), idleMs: this.idleMs() };
+    const { smallRequests } = this.all;
+    const held = { weight, room, begunMs: this.deps.clock.nowMs(), idleMs: this.idleMs(), smallRequests };
     this.underWay.add(held);
     this.underWayWeight += held.room;
     return () => {
@@ -419,7 +427,10 @@ class LevelQueue {
   private hasRoom(): boolean {
     if (this.underWayWeight === 0 || this.all.isClosed) return true;
     const { pace } = this;
-    for (const held of this.underWay) if (this.msUntilStale(held, pace) <= 0) this.release(held);
+    for (const held of this.underWay) {
+      const passedBy = this.all.smallRequests - held.smallRequests;
+      if (this.msUntilStale(held, pace) <= 0 || isOvertaken(held.weight, passedBy)) this.release(held);
+    }
     if (this.underWayWeight >= pace.underWayWeight && this.msUntilGivingUp() <= 0) this.giveUpSlice(pace);
     return this.underWayWeight < pace.underWayWeight;
   }

@@ -195,6 +195,27 @@ test("work that waits for far or hung replicas holds up nothing while the node i
   }
 });
 
+/** When requests of weight 10 begin, of which one comes every 10 ms, beside so many small ones in that time. */
+function middlingBeside(smallRequests: number): number[] {
+  const scene = new Scene();
+  for (let index = 0; index < 300; index++) {
+    scene.clock.after(10 * index, () => {
+      for (let count = 0; count < smallRequests; count++) scene.queue.takes(1, true);
+      scene.add("middling", { weight: 10, takesMs: 200 });
+    });
+  }
+  return scene.run().flatMap((event) => (event.includes("begins") ? Number(event.split(" ")[2]) : []));
+}
+
+test("a node that small requests keep busy refuses no middling ones because its disks are slow", () => {
+  assert.equal(middlingBeside(50).length, 300);
+});
+
+test("a few small requests make no room on a node that is never idle", () => {
+  assert.deepEqual(middlingBeside(1), middlingBeside(0));
+  assert.deepEqual(middlingBeside(1).slice(0, 6), [0, 10, 20, 30, 40, 200]);
+});
+
 test("while batches wait, replicas that are short of CPU time get one slice at a time, even of a late batch", () => {
   const scene = new Scene();
   for (const name of "ab") scene.add(name, { slices: 20, takesMs: 1900 });
