@@ -156,6 +156,8 @@ class RecordQueue {
   private readonly underWay: Group<Edit>[] = [];
   /** The writes in `underWay` that have yet to begin. They keep their order if a caller writes again meanwhile. */
   private readonly starting: (() => void)[] = [];
+  /** How many calls of `begin` are on the stack. */
+  private beginDepth = 0;
   private timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
   private knownBytes: number | undefined;
 
@@ -235,7 +237,9 @@ class RecordQueue {
   private begin(groups: readonly Group<Edit>[], write: (group: Group<Edit>) => void): void {
     this.underWay.push(...groups);
     this.starting.push(...groups.map((group) => () => write(group)));
+    this.beginDepth++;
     while (this.starting.length > 0) this.starting.shift()?.();
+    this.beginDepth--;
   }
 
   private writeAsItCame(group: Group<Edit>): void {
@@ -277,7 +281,10 @@ class RecordQueue {
     for (const edit of ended) edit.done(outcomeFor(edit, outcome));
 
     const nowMs = this.host.clock.nowMs();
-    if (this.waiting.some(({ dueMs }) => dueMs <= nowMs || this.underWay.length === 0)) this.beginWaiting();
+    if (!this.waiting.some(({ dueMs }) => dueMs <= nowMs || this.underWay.length === 0)) return;
+    // A write that is refused at once ends within `begin`. A long chain of those would overflow the stack.
+    if (this.beginDepth > 0) this.wakeAt(nowMs);
+    else this.beginWaiting();
   }
 }
 

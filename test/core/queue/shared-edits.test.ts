@@ -289,6 +289,22 @@ test("thousands of waiting edits that hold each other back are all refused when 
   assert.deepEqual([even, odd], ["next", undefined]);
 });
 
+test("thousands of waiting edits that hold each other back all end when their writes are refused at once", () => {
+  const cluster = started("map", { commitMs: 20 });
+  const fields = names(10_000).map((name) => [name, "0"] as const);
+  assert.ok(cluster.write("n1", change({ ...NOTHING, set: fields })).ok);
+  const storage = cluster.storage("n1");
+  Object.assign(storage, { sizeOf: (key: Uint8Array) => storage.durable(key)?.length ?? 0 });
+  const outcomes: WriteOutcome[] = [];
+  for (let index = 0; index < 2000; index++) {
+    const edit = shown(assign(index % 2 === 0 ? "even" : "odd", String(index)));
+    cluster.member("n1").write({ ...edit, level: "ALL" }, (outcome) => outcomes.push(outcome));
+  }
+  cluster.stop("n3", () => {});
+  cluster.runUntil(() => outcomes.length === 2000);
+  assert.ok(outcomes.slice(1).every((each) => !each.ok && each.failure.kind === "unavailable"));
+});
+
 test("a batch does not pass the edits that wait", () => {
   const cluster = started("map");
   assert.ok(cluster.write("n1", assign("latest", "0")).ok);
