@@ -67,6 +67,12 @@ test("a value has its own ttl, or one that its bucket had while it was written",
   assert.deepEqual(allowed(), [undefined]);
 });
 
+test("a write that may have been slow to arrive can move its expiry by that delay, and no further", async () => {
+  await acknowledge({ ...put(1, HOUR_MS), delayMs: 3000 });
+  const movedBy = (ms: number) => allows(1, timeMs + HOUR_MS + ms);
+  assert.deepEqual([movedBy(-2000), movedBy(0), movedBy(2500), movedBy(4000)], [false, true, true, false]);
+});
+
 test("a backup has the writes before it, may have those beside it, and lacks later ones", async () => {
   await acknowledge(put(1));
   const beganMs = now();

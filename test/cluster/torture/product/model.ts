@@ -34,6 +34,8 @@ export interface Effect {
   readonly value?: number;
   /** Without one, the ttl of the bucket applies. `any` is for the parts of a key, which expire with the whole. */
   readonly ttlMs?: number | "any" | undefined;
+  /** How long the write may have taken to arrive, if that was before the period in which it is noted. */
+  readonly delayMs?: number;
 }
 
 export interface Period {
@@ -198,7 +200,7 @@ export class Model {
     const now = this.now();
     return this.ttlsOf(write).some((ttlMs) => {
       const earliestMs = write.beganMs + ttlMs - this.slackMs;
-      const latestMs = Math.min(write.endedMs, now) + ttlMs + this.slackMs;
+      const latestMs = Math.min(write.endedMs, now) + ttlMs + Math.max(this.slackMs, write.delayMs ?? 0);
       if (entry === undefined) return earliestMs <= now;
       const { value, expiresAtMs = latestMs } = entry;
       return value === write.value && read.beganMs <= latestMs && earliestMs <= expiresAtMs && expiresAtMs <= latestMs;

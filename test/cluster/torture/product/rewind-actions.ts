@@ -185,9 +185,13 @@ async function withHeldCorrections<Result>(
 /** Notes that `send` deletes these scopes, and writes these items. */
 async function replace(model: Model, deletes: Effect[], items: Item[], send: () => Promise<void>): Promise<void> {
   const entries = entriesOf(items);
-  await model.write([...deletes, ...earlierSiblingsOf(items), ...effectsOf(entries, nowMs())], send);
-  // From here on, the past values must have replaced the deletes too.
-  await model.write(effectsOf(entries, nowMs()), async () => {});
+  const beganMs = nowMs();
+  await model.write([...deletes, ...earlierSiblingsOf(items), ...effectsOf(entries, beganMs)], send);
+  // From here on, the past values must have replaced the deletes too. They "keep their expiry to within two seconds,
+  // unless a correction takes longer than that to arrive" (docs/reference/point-in-time.md).
+  const delayMs = nowMs() - beganMs;
+  const corrections = effectsOf(entries, nowMs()).map((effect) => ({ ...effect, delayMs }));
+  await model.write(corrections, async () => {});
 }
 
 /** After a failure it goes on with the command that the rewind has printed for that. */
