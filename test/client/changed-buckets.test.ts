@@ -145,7 +145,7 @@ async function outdatedClient(context: TestContext) {
   const release = (step: number) => {
     cluster.facts = { step };
     cluster.answer = answer;
-    for (const respond of held) respond();
+    for (const respond of held.splice(0)) respond();
   };
   const users = db.bucket("users");
   await users.get("ada");
@@ -201,3 +201,24 @@ for (const [situation, step] of Object.entries({ "has caught up": 2, "has gone b
     });
   });
 }
+
+test("a node that sets the client back leaves the types unknown, before any response names the later version", async (context) => {
+  const { db, users, node, world, named, release } = await outdatedClient(context);
+  release(2);
+  await users.put("ada", 1, { version: undefined });
+  assert.equal(node.last.headers["if-none-match"], undefined);
+
+  // The bucket may be agreed in version 2, of which this node knows nothing.
+  named.step = 1;
+  release(1);
+  await db.describeBucket("users");
+  await users.put("ada", 2, { version: undefined });
+  assert.equal(node.last.headers["if-none-match"], "*");
+
+  // No node names version 2 again, as after a restore.
+  await eventually(async () => {
+    world.pass(2000);
+    await users.put("ada", 3, { version: undefined });
+    return node.last.headers["if-none-match"] === undefined;
+  });
+});
