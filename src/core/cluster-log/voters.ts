@@ -53,10 +53,14 @@ export function nextVoterChange(
   return isSafe ? { kind: "remove-voter", voterId: removed } : undefined;
 }
 
-/** The reports of the nodes on which the log's majority may depend. */
+/**
+ * The reports of the nodes on which the log's majority may depend. A poll can take a second, so it may have a report from
+ * a member that has been declared dead since.
+ */
 function dependableOf(topology: Topology, reports: ProgressReports): ProgressReports {
-  if (!canBeCancelled(topology)) return reports;
-  return new Map([...reports].filter(([node]) => topology.old.members.some(({ id }) => id === node)));
+  const mayLeaveByCancel = (node: NodeId) =>
+    canBeCancelled(topology) && !topology.old.members.some(({ id }) => id === node);
+  return new Map([...reports].filter(([node]) => !topology.dead?.includes(node) && !mayLeaveByCancel(node)));
 }
 
 /** Whether a majority of these voters has reported, each under the id with which it is a voter. */

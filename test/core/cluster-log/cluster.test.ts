@@ -5,7 +5,9 @@ import { test } from "node:test";
 import { ClusterLog } from "../../../src/core/cluster-log/cluster-log.js";
 import { clusterIdOf } from "../../../src/core/cluster-log/founding.js";
 import type { ProposalOutcome } from "../../../src/core/cluster-log/log-api.js";
+import type { ProgressReports } from "../../../src/core/cluster-log/next-command.js";
 import type { ClusterState } from "../../../src/core/cluster-log/state.js";
+import { nextVoterChange } from "../../../src/core/cluster-log/voters.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { whyNoLeader } from "../../../src/sim/invariants.js";
@@ -196,6 +198,20 @@ test("a voter that loses its disk votes as another store", () => {
   assert.deepEqual([...clusterLogOf(cluster, "n1").voters].sort(), Object.values(stores));
   assert.ok(!before.some((voter) => voter === stores.n2));
   assert.deepEqual(kindsOf(stateOf(cluster, "n2")), ["found", "disk"]);
+});
+
+test("a report that a dead voter gave just before its removal does not make room for a new voter", () => {
+  const cluster = founded({ nodes: 4, spares: 1, partitions: 1 });
+  const clusterLog = clusterLogOf(cluster, "n1");
+  const { voters } = clusterLog;
+  const reports = resultOf<ProgressReports>(cluster, (done) => clusterLog.collectReports(done));
+  assert.deepEqual([...reports.keys()].sort(), ["n1", "n2", "n3", "n4"]);
+
+  cluster.crash("n3");
+  propose(cluster, "n1", planOf(cluster, "n1", ["n1", "n2", "n4"], ["n3"]));
+  // With n4 as a fourth voter, the log would have no majority if that node died too.
+  const change = nextVoterChange(stateOf(cluster, "n1").topology, voters, reports);
+  assert.deepEqual(change, { kind: "remove-voter", voterId: reports.get("n3")?.voterId });
 });
 
 test("when most voters have lost their disks and all members run, a new log goes on with the newest state", () => {

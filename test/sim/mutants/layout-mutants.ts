@@ -249,8 +249,14 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "depends-on-newcomers",
     defect: "new nodes become most of the voters while the change can still be cancelled",
-    edits: [{ file: VOTERS, find: "if (!canBeCancelled(topology))", replace: "if (true)" }],
+    edits: [{ file: VOTERS, find: "&& !mayLeaveByCancel(node)", replace: "" }],
     killedBy: [SECOND_TRIES, "all new nodes have died"],
+  },
+  {
+    name: "depends-on-the-dead",
+    defect: "the last report of a member that is removed as dead counts toward the majority of the next voters",
+    edits: [{ file: VOTERS, find: "!topology.dead?.includes(node) &&", replace: "" }],
+    killedBy: ["core/cluster-log/cluster.test", "a report that a dead voter gave"],
   },
   {
     name: "waits-for-the-given-up",
