@@ -50,6 +50,8 @@ export interface Call {
   readonly name: string;
   /** The words for it in docs/speed.md. */
   readonly text: string;
+  /** The caller waits for each call before it makes the next one. */
+  readonly isSerial?: boolean;
   /** `keys` is the number of keys that `fill` has written. `serial` is different for each call. */
   make(store: CallStore, keys: number, serial: number): Promise<unknown>;
 }
@@ -70,6 +72,12 @@ export const CALLS: readonly Call[] = [
     make: (store, keys) => expect(20, store.getMany(someKeys(20, keys))),
   },
   { name: "put", text: "a put", make: (store, keys) => store.put(keyOf(anyBelow(keys))) },
+  {
+    name: "serial-put",
+    text: "one put at a time",
+    isSerial: true,
+    make: (store, keys) => store.put(keyOf(anyBelow(keys))),
+  },
   { name: "batch", text: "a batch of ten puts", make: (store, keys) => store.putMany(someKeys(10, keys)) },
   {
     name: "append",

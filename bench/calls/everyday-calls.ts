@@ -47,7 +47,7 @@ export async function run(options: BenchOptions): Promise<Result> {
     await rounds.alternate(arms);
 
     const notes = [
-      `${NODES} nodes that hold every key, QUORUM, ${IN_FLIGHT} calls in flight. Each type has ${keys} keys, and values have ${VALUE.length} bytes.`,
+      `${NODES} nodes that hold every key, QUORUM, ${IN_FLIGHT} calls in flight unless the row says otherwise. Each type has ${keys} keys, and values have ${VALUE.length} bytes.`,
       `Sets have ${ELEMENTS} elements, maps ${FIELDS} fields, and the rows that are read ${CELLS} cells. Changes of sets and maps return no value.`,
       "Cassandra's batch is unlogged, its index is storage-attached, and its `create` is a lightweight transaction with the default Paxos.",
       ...new Set(stores.map(({ about }) => about)),
@@ -82,10 +82,11 @@ async function startAll(keep: Keep, chosen: ChosenStores, say: Rounds["say"]): P
 
 function armsOf(keep: Keep, store: Named, calls: readonly Call[], keys: number): Arm[] {
   const generator = keep(new ClientProcess<CallOrder, LoadReport>(GENERATOR));
-  return calls.map(({ name }) => ({
+  return calls.map(({ name, isSerial }) => ({
     row: name,
     store,
-    load: (lastingMs) => generator.run({ access: store.access, keys, call: name, inFlight: IN_FLIGHT, lastingMs }),
+    load: (lastingMs) =>
+      generator.run({ access: store.access, keys, call: name, inFlight: isSerial ? 1 : IN_FLIGHT, lastingMs }),
     rounds: [],
   }));
 }

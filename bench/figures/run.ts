@@ -14,7 +14,7 @@ import { SECTIONS, type Section } from "./tables.js";
 const ROOT = new URL("../../../", import.meta.url);
 const RESULTS = fileURLToPath(new URL("bench/results/", ROOT));
 const BENCH = fileURLToPath(new URL("../run.js", import.meta.url));
-/** This word stands for all sections that have a sentence in the README. */
+/** This word stands for all sections that the README quotes. */
 const README = "readme";
 /** `--block NAME` is another way to write `NAME`. */
 const FLAGS = ["--measure", "--block"];

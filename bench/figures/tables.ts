@@ -4,11 +4,10 @@ import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { counted } from "../../src/cli/output/terminal.js";
 import { CALLS } from "../calls/calls.js";
 import { USUAL } from "../chores/cases.js";
-import { BUSY_CORES, IMPORT } from "../chores/work.js";
 import { FAULTS } from "../limping/cases.js";
 import { HEAVY_LOADS } from "../neighbours/loads.js";
 import { THIS_BUILD } from "../release/builds.js";
-import { type Cell, numberText, type Row } from "../shared/report.js";
+import { type Cell, type Circumstances, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";
 import { type Name, type Results, type Saved, Unfit } from "./results.js";
 
@@ -38,11 +37,10 @@ const LOADS: Readonly<Record<string, string>> = {
 };
 /** The words for the setups of the bench `release`, with which the names of its rows begin. */
 const SETUPS: Readonly<Record<string, string>> = { os: "", tokens: ", with tokens", synced: ", with fsync" };
-const HEADLINE_LOADS = {
-  "read-quorum/16": "concurrent reads",
-  "write-quorum/16": "concurrent writes",
-  "write-quorum/1": "one write at a time",
-};
+/** The README has these everyday calls, and all those in which Cassandra is ahead. */
+const HEADLINE_CALLS = ["get", "get-many", "put", "increment"];
+/** Two clusters of one build can differ by this share in every round. */
+const NOISE = 0.05;
 const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
 const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional reads, %"];
 /** The bench `tail` has these rows for each fault, in this order. */
@@ -68,18 +66,18 @@ export interface Section {
 
 export const SECTIONS: Readonly<Record<string, Section>> = {
   tail: { ...sectionOf("tail", tailTable), headline: ({ tail }) => headlineTail(tail), pictured: "tail" },
-  peers: {
-    ...sectionOf("peers", (peers) => `${comparison(CASSANDRA, ratesOf(peers, CASSANDRA))}\n${stallTable(peers)}`),
-    headline: ({ peers }) => headlinePeers(peers),
+  neighbours: {
+    ...sectionOf("neighbours", neighboursTable),
+    headline: ({ neighbours }) => headlineNeighbours(neighbours),
   },
   calls: {
     ...sectionOf("calls", (calls) => comparison(CASSANDRA, ratesOf(calls, CASSANDRA))),
     headline: ({ calls }) => headlineCalls(calls),
   },
+  peers: sectionOf("peers", (peers) => `${comparison(CASSANDRA, ratesOf(peers, CASSANDRA))}\n${stallTable(peers)}`),
   "mild-faults": sectionOf("mild-faults", tailTable),
   limping: sectionOf("limping", limpingTable),
-  chores: { ...sectionOf("chores", choresTable), headline: ({ chores }) => headlineChores(chores) },
-  neighbours: sectionOf("neighbours", neighboursTable),
+  chores: sectionOf("chores", choresTable),
   sessions: sectionOf("sessions", sessionsTable),
   release: sectionOf("release", releaseTable),
   size: sectionOf("size", (size) => `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${footprintTable(size)}`),
@@ -100,6 +98,11 @@ export const SECTIONS: Readonly<Record<string, Section>> = {
 
 function sectionOf(name: Name, tablesOf: (result: Saved) => string): Section {
   return { benches: [name], text: (results) => tablesOf(results[name]) + methodOf(results[name]) };
+}
+
+/** A page outlasts the build that it has measured, so it names that build by its version. */
+function versionOf(build: Cell, { version }: Circumstances): Cell {
+  return build === THIS_BUILD.name ? version : build;
 }
 
 /** Whether the figures of all these stores count in a row. */
@@ -143,8 +146,9 @@ export function releaseTable(result: Saved): string {
     loadText(String(row)),
     ...builds.map((store) => rowOf(result, { row, store })["servers us"]),
   ]);
-  const rates = comparison(release, ratesOf(result, release), THIS_BUILD.name);
-  return `${rates}\n${tableOf(["CPU time of all nodes for a request, µs", ...builds], costs)}`;
+  const { version } = result.measured;
+  const rates = comparison(release, ratesOf(result, release), version);
+  return `${rates}\n${tableOf(["CPU time of all nodes for a request, µs", version, release], costs)}`;
 }
 
 /** Each line has a figure, the one with which it took turns, and their ratio. */
@@ -190,9 +194,9 @@ export function comparison(peer: string, rates: readonly Rates[], ourName = OURS
   return tableOf(["per second", ourName, peer, "ratio", "least", "most", "ahead"], rows);
 }
 
-/** A store is ahead only if it is so in every round. */
+/** A store is ahead only if it leads in every round. Our own lead must also exceed the noise, so that no doubt favours us. */
 function leaderOf({ least, most }: Spread, ourName: string, peer: string): string {
-  if (least > 1) return ourName;
+  if (least > 1 + NOISE) return ourName;
   return most < 1 ? peer : "within the noise";
 }
 
@@ -205,39 +209,27 @@ function footprintTable(size: Saved): string {
   return tableOf(["", OURS, CASSANDRA, "ahead"], cells);
 }
 
-/** The README has the ratio of each load that it names, and the range of the rounds if neither store led in all. */
-export function headlinePeers(peers: Saved): string {
-  const clauses = Object.entries(HEADLINE_LOADS).map(([name, load]) => {
-    if (!counts(peers, name, THIS_BUILD.name, CASSANDRA)) return `not known for ${load}`;
-    const ratio = peers.rows.find(({ row }) => row === name)?.[`of ${CASSANDRA}`];
-    if (typeof ratio !== "object") throw new Unfit(`peers: ${name} has no ratio to ${CASSANDRA}`);
-    const isClose = ratio.least <= 1 && ratio.most >= 1;
-    const range = isClose ? ` (${roughly(ratio.least)} to ${roughly(ratio.most)} in single rounds)` : "";
-    return `${ratio.most < 1 ? "only " : ""}${roughly(ratio.median)} times Cassandra's for ${load}${range}`;
-  });
-  const setting = "[Beside Cassandra](docs/speed.md#beside-cassandra), at `QUORUM` and without fsync";
-  return `${setting}, MurmurDB's throughput is ${new Intl.ListFormat("en").format(clauses)}.${worstLossText(peers)}\n`;
-}
-
-/** The README always says where MurmurDB is furthest behind, also if that load is not among those of the headline. */
-function worstLossText(peers: Saved): string {
-  const losses = peers.rows.flatMap(({ row, [`of ${CASSANDRA}`]: ratio }) => {
-    const isLoss = typeof ratio === "object" && ratio.most < 1 && counts(peers, row, THIS_BUILD.name, CASSANDRA);
-    return isLoss ? [{ name: String(row), share: ratio.median }] : [];
-  });
-  const [worst] = losses.sort((one, other) => one.share - other.share);
-  if (worst === undefined || worst.name in HEADLINE_LOADS) return "";
-  return ` It is behind for ${loadText(worst.name)}, with ${roughly(worst.share)} times Cassandra's throughput.`;
-}
-
-/** The README has the lowest and the highest ratio among the everyday calls. */
 export function headlineCalls(calls: Saved): string {
-  const rates = ratesOf(calls, CASSANDRA).sort((one, other) => one.ratio.median - other.ratio.median);
-  const [lowest, highest] = [rates[0], rates.at(-1)];
-  if (lowest === undefined || highest === undefined) throw new Unfit("calls: no row counts");
+  const rows = ratesOf(calls, CASSANDRA).flatMap(({ load, ours, theirs, ratio }) => {
+    const leader = leaderOf(ratio, OURS, CASSANDRA);
+    const isShown = leader === CASSANDRA || HEADLINE_CALLS.some((name) => LOADS[name] === load);
+    return isShown ? [[load, ours, theirs, ratio.median, leader]] : [];
+  });
+  if (rows.length === 0) throw new Unfit("calls: no row counts");
+  return tableOf(["per second", `${OURS} ${calls.measured.version}`, CASSANDRA, "ratio", "ahead"], rows);
+}
+
+/** The README has the range of the light caller's p99 over all heavy loads, and the number of its failed calls. */
+export function headlineNeighbours({ rows }: Saved): string {
+  const ours = rows.filter(({ build }) => build === THIS_BUILD.name);
+  const p99sMs = ours.flatMap(({ "light p99, ms": cell }) => (typeof cell === "object" ? cell.median : []));
+  if (p99sMs.length < ours.length) throw new Unfit("neighbours: all light calls of a row have failed");
+
+  const failures = ours.reduce((sum, row) => sum + Number(row["failed light calls"]), 0);
+  const range = `${roughly(Math.min(...p99sMs))} to ${roughly(Math.max(...p99sMs))} ms`;
   return (
-    `Among [${rates.length} everyday calls](docs/speed.md#everyday-calls), its throughput ranges from ` +
-    `${roughly(lowest.ratio)} times Cassandra's, for ${lowest.load}, to ${roughly(highest.ratio)} times, for ${highest.load}.\n`
+    `[Beside a heavy caller](docs/speed.md#beside-a-heavy-caller) that keeps the cluster busy, a light\n` +
+    `caller has a p99 of **${range}**, depending on the load, and ${failures || "none"} of its calls failed.\n`
   );
 }
 
@@ -261,20 +253,21 @@ export function headlineTail({ rows, measured }: Saved): string {
   if (!unhedged?.["p99.9 ms"] || !hedged?.["p99.9 ms"]) throw new Unfit("tail: there are too few reads for a p99.9");
   const [withoutMs, withMs] = [unhedged, hedged].map((row) => roughly(row["p99.9 ms"]));
   return (
-    `While ${FAULT_TEXTS.stall}, the slowest get in a thousand takes **${withoutMs} ms** without hedging ` +
-    `and **${withMs} ms** with it, for ${roughly(hedged["extra reads %"])} % more reads ` +
-    `([measured on ${counted(measured.cores, "core")}](docs/speed.md#the-tail)).\n`
+    `While ${FAULT_TEXTS.stall}, the slowest get in a thousand takes\n` +
+    `**${withoutMs} ms** without hedging and **${withMs} ms** with it, for ${roughly(hedged["extra reads %"])} % more reads\n` +
+    `([${measured.version} on ${counted(measured.cores, "core")}](docs/speed.md#the-tail)).\n`
   );
 }
 
 /** Each fault has a line for each build. */
-function limpingTable({ columns, rows }: Saved): string {
-  const heads = columns.slice(1).map(({ name }) => name);
+function limpingTable({ columns, rows, measured }: Saved): string {
+  const heads = columns.slice(2).map(({ name }) => name);
   const cells = rows.map((row) => [
     row.build === THIS_BUILD.name ? (FAULTS.find(({ name }) => name === row.row)?.text ?? row.row) : "",
+    versionOf(row.build, measured),
     ...heads.map((name) => row[name]),
   ]);
-  return tableOf(["one node", ...heads], cells);
+  return tableOf(["one node", "version", ...heads], cells);
 }
 
 function withRange(cell: Cell): Cell {
@@ -282,36 +275,27 @@ function withRange(cell: Cell): Cell {
 }
 
 /** Each heavy load has a line for each build. */
-function neighboursTable({ columns, rows }: Saved): string {
-  const heads = columns.slice(1).map(({ name }) => name);
+function neighboursTable({ columns, rows, measured }: Saved): string {
+  const heads = columns.slice(2).map(({ name }) => name);
   const cells = rows.map((row) => [
     row.build === THIS_BUILD.name ? (HEAVY_LOADS.find(({ name }) => name === row.row)?.text ?? row.row) : "",
+    versionOf(row.build, measured),
     ...heads.map((name) => withRange(row[name])),
   ]);
-  return tableOf(["beside", ...heads], cells);
+  return tableOf(["beside", "version", ...heads], cells);
 }
 
 /** Each chore has a line for each build. */
-export function choresTable({ rows }: Saved): string {
+export function choresTable({ rows, measured }: Saved): string {
   const cells = rows.map(({ row, build, ...figures }) => [
     build === THIS_BUILD.name ? (USUAL.chores.find(({ name }) => name === row)?.text ?? row) : "",
-    build,
+    versionOf(build, measured),
     ...["gets", "puts"].flatMap((kind) => [withRange(figures[`${kind} p99 ms`]), figures[`${kind}, of busy cores`]]),
     figures.failed,
     figures.seconds,
   ]);
   const tails = ["p99 of gets, ms", "ratio", "p99 of puts, ms", "ratio"];
-  return tableOf(["beside", "build", ...tails, "failed requests", "seconds"], cells);
-}
-
-export function headlineChores(chores: Saved): string {
-  const [besideImport, control] = [IMPORT, BUSY_CORES].map(({ name }) =>
-    roughly(rowOf(chores, { row: name, build: THIS_BUILD.name })["gets p99 ms"]),
-  );
-  return (
-    `[During an import](docs/speed.md#beside-other-work), the p99 of an application's gets is **${besideImport} ms**; ` +
-    `beside programs that merely keep all cores busy, it is ${control} ms.\n`
-  );
+  return tableOf(["beside", "version", ...tails, "failed requests", "seconds"], cells);
 }
 
 function stallTable(peers: Saved): string {
@@ -354,19 +338,21 @@ const SAID_ELSEWHERE =
 function methodOf(...results: [Saved, ...Saved[]]): string {
   const commands = results.map(({ command }) => command).join("\n");
   const all = results
-    .flatMap(({ name, notes }) => notes.map((note) => noteOnPage(name, note)))
+    .flatMap((result) => result.notes.map((note) => noteOnPage(result, note)))
     .filter((note) => !SAID_ELSEWHERE.test(note));
   const notes = [machineText(results[0]), ...new Set(all)].map((note) => `- ${note}\n`);
   const needsReading = results.some(({ hasFailed, leftOut = [] }) => hasFailed || leftOut.length > 0);
-  const head = `<details${needsReading ? " open" : ""}><summary>Command and method</summary>`;
+  const summary = `Measured on ${OURS} ${results[0].measured.version}: command and method`;
+  const head = `<details${needsReading ? " open" : ""}><summary>${summary}</summary>`;
   return `\n${head}\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${notes.join("")}\n</details>\n\n`;
 }
 
-function noteOnPage(bench: string, note: string): string {
+function noteOnPage({ name: bench, measured }: Saved, note: string): string {
   // Two benches may refuse equally many rounds, and then both notes must stay.
   const text = note.replace(/^Refused/, `Refused in \`${bench}\``);
   // Beside the last release, both stores are MurmurDB.
-  return ["release", "chores", "neighbours", "limping"].includes(bench) ? text : text.replaceAll(THIS_BUILD.name, OURS);
+  const hasTwoBuilds = ["release", "chores", "neighbours", "limping"].includes(bench);
+  return text.replaceAll(THIS_BUILD.name, hasTwoBuilds ? measured.version : OURS);
 }
 
 /** The first row, in any table of the result, that has these cells. */

@@ -4,7 +4,7 @@
  */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus, loadavg, type as systemName, totalmem } from "node:os";
 import { join } from "node:path";
 import { type CurvePanel, curveChart } from "../../src/cli/bench/svg.js";
@@ -15,6 +15,8 @@ import type { Choice } from "./choice.js";
 import type { LeftOut } from "./refusals.js";
 import type { Spread } from "./spread.js";
 import { type Timeline, timeChart } from "./time-chart.js";
+
+const ROOT = new URL("../../../", import.meta.url);
 
 /** How much of a bench to run. */
 export interface BenchOptions {
@@ -82,6 +84,8 @@ export interface Circumstances {
   readonly node: string;
   readonly cores: number;
   readonly machine: string;
+  /** The version in package.json. */
+  readonly version: string;
   /** The last commit that has changed the product. */
   readonly build: string;
   /** The load average of the minute before the bench: what else the machine was doing. */
@@ -100,6 +104,7 @@ export function circumstances({ quick }: BenchOptions): Circumstances {
     node: process.version,
     cores: availableParallelism(),
     machine,
+    version: JSON.parse(readFileSync(new URL("package.json", ROOT), "utf8")).version,
     build: presentBuild(),
     loadAverage,
     quick,
@@ -110,7 +115,7 @@ export function circumstances({ quick }: BenchOptions): Circumstances {
 export const UNKNOWN_BUILD = "unknown";
 
 function presentBuild(): string {
-  const options = { cwd: new URL("../../../", import.meta.url), encoding: "utf8" } as const;
+  const options = { cwd: ROOT, encoding: "utf8" } as const;
   const git = (...words: string[]) =>
     spawnSync("git", [...words, "--", "src", "package-lock.json"], options).stdout?.trim();
   return (git("status", "--porcelain") === "" && git("log", "-1", "--format=%h")) || UNKNOWN_BUILD;
@@ -201,9 +206,10 @@ function chartedColumn(result: Result): Column {
   return column;
 }
 
-function setting({ date, node, cores, loadAverage, quick }: Circumstances): string {
+function setting({ version, date, node, cores, loadAverage, quick }: Circumstances): string {
   const load = `load ${loadAverage} before`;
-  return `${date.slice(0, 10)}, Node ${node}, ${cores} cores, ${load}${quick ? ", quick: do not quote" : ""}`;
+  const warning = quick ? ", quick: do not quote" : "";
+  return `MurmurDB ${version}, ${date.slice(0, 10)}, Node ${node}, ${cores} cores, ${load}${warning}`;
 }
 
 function cellText(cell: Cell, { digits }: Omit<Column, "name">, between = "-"): string {

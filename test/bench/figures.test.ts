@@ -11,8 +11,8 @@ import {
   archiveTable,
   choresTable,
   comparison,
-  headlineChores,
-  headlinePeers,
+  headlineCalls,
+  headlineNeighbours,
   headlineTail,
   ratesOf,
   releaseTable,
@@ -24,7 +24,16 @@ import { spreadOf } from "../../bench/shared/spread.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { Tally } from "../../src/testing/load/tally.js";
 
-const measured = { date: "", node: "v20", cores: 2, machine: "a", build: "abc", loadAverage: 0, quick: false };
+const measured = {
+  version: "0.8.0",
+  date: "",
+  node: "v20",
+  cores: 2,
+  machine: "a",
+  build: "abc",
+  loadAverage: 0,
+  quick: false,
+};
 const result = { name: "peers", title: "", command: "", columns: [], rows: [{}], notes: [], measured };
 
 test("a section needs full runs of one committed build on a quiet machine, whatever their outcome", (t) => {
@@ -80,17 +89,34 @@ test("the table beside the last release has the CPU time of lone requests, and l
 });
 
 test("the README tells wins, ties and losses, and no figure that does not count", () => {
-  const ratios = { "read-quorum/16": [1.64], "write-quorum/16": [0.9, 1.3], "write-quorum/1": [0.66] };
-  const rows = Object.entries(ratios).map(([row, each]) => ({ row, "of Cassandra": spreadOf(each) }));
-  assert.match(
-    headlinePeers({ ...result, rows }),
-    /is 1\.6 times .* reads, 1\.1 times .* writes \(0\.9 to 1\.3 .*, and only 0\.66 times/,
-  );
-  const leftOut = [{ row: "read-quorum/16", store: "Cassandra", reason: REASONS.cold }];
-  assert.match(headlinePeers({ ...result, rows, leftOut }), /is not known for concurrent reads/);
-  assert.doesNotMatch(headlinePeers({ ...result, rows }), /It is behind/);
-  const withWorse = [...rows, { row: "write-one/16", "of Cassandra": spreadOf([0.5]) }];
-  assert.match(headlinePeers({ ...result, rows: withWorse }), /behind for writes at ONE, 16 in flight, with 0\.5 /);
+  const ratios = {
+    get: [1.5, 1.7],
+    put: [1.04, 1.2],
+    batch: [0.6, 0.8],
+    append: [0.9, 1.02],
+    query: [2],
+    increment: [9],
+  };
+  const rows = Object.entries(ratios).map(([row, each]) => ({ row, "calls/s": 120, "of Cassandra": spreadOf(each) }));
+  const theirs = rows.map(({ row }) => ({ row, store: "Cassandra", "calls/s": 100 }));
+  const leftOut = [{ row: "increment", store: "Cassandra", reason: REASONS.cold }];
+  assert.deepEqual(headlineCalls({ ...result, rows, leftOut, more: [{ ...result, rows: theirs }] }).split("\n"), [
+    "| per second | MurmurDB 0.8.0 | Cassandra | ratio | ahead |",
+    "| --- | --: | --: | --: | --- |",
+    "| a get | 120 | 100 | 1.60 | MurmurDB |",
+    "| a put | 120 | 100 | 1.12 | within the noise |",
+    "| a batch of ten puts | 120 | 100 | 0.70 | Cassandra |",
+    "",
+  ]);
+
+  const lightOf = (build: string, p99Ms: number, failed: number) => ({
+    build,
+    "light p99, ms": spreadOf([p99Ms]),
+    "failed light calls": failed,
+  });
+  const lights = [lightOf("this build", 412, 0), lightOf("0.7.0", 2000, 90), lightOf("this build", 57, 3)];
+  assert.match(headlineNeighbours({ ...result, rows: lights }), /57 to 410 ms\W.* and 3 of its calls failed/);
+  assert.match(headlineNeighbours({ ...result, rows: lights.slice(0, 2) }), /and none of its calls failed/);
 
   const tails = [180, 57.9].map((ms) => ({
     fault: FAULT_TEXTS.stall,
@@ -161,15 +187,20 @@ test("a chore's p99 is compared with the control of its own round and build, and
       .split("\n")
       .slice(4),
     [
-      "| an import | this build | 20 (10 to 40) | 4 | 40 (20 to 80) | 4 | 0 | 9 |",
+      "| an import | 0.8.0 | 20 (10 to 40) | 4 | 40 (20 to 80) | 4 | 0 | 9 |",
       "|  | 0.7.0 | 160 (40 to 160) | 32 | 320 (80 to 320) | 32 | 2 | 9 |",
     ],
   );
-  assert.match(headlineChores({ ...result, rows }), /gets is \*\*20 ms\*\*; .* it is 10 ms/);
   assert.deepEqual(failuresOf({ ...sampleOf("import", "0.7.0", 160), failure: "exit code 1" }), [
     "FAILED in a round of import, 0.7.0: 1 of the application's requests, overloaded.",
     "FAILED in a round of import, 0.7.0: the chore, exit code 1",
   ]);
+});
+
+test("the pages name the version that each table has measured", () => {
+  const page = readFileSync(new URL("../../../docs/speed.md", import.meta.url), "utf8");
+  assert.doesNotMatch(page, /this build/);
+  assert.equal(page.match(/<summary>Measured on MurmurDB \d/g)?.length, Object.keys(SECTIONS).length);
 });
 
 test("each section has its place in the pages", () => {
