@@ -5,9 +5,10 @@ import { type BucketConfig, DEFAULT_HEDGE } from "../../src/core/config/cluster.
 import type { WriteRequest } from "../../src/core/coordinator/requests.js";
 import { type Context, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import type { FindOutcome, FindRequest, FoundItem } from "../../src/core/indexes/find.js";
-import { ALL_INDEXES, PLACE_OFFSET } from "../../src/core/indexes/index-entries.js";
+import { ALL_INDEXES, expiryOfEntry, PLACE_OFFSET } from "../../src/core/indexes/index-entries.js";
 import type { NodeId } from "../../src/core/ports.js";
 import { wrongEntryAt } from "../../src/sim/checkers/index-entries.js";
+import type { SimDisk } from "../../src/sim/disk.js";
 import { SimCluster, type SimClusterOptions } from "../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../src/util/bytes.js";
 
@@ -114,4 +115,10 @@ export function putOf(key: string, json: unknown, expiresAtMs?: number): WriteRe
   const value = utf8(JSON.stringify(json) ?? "");
   const put = { kind: "put", contentType: "application/json", value, expiresAtMs } as const;
   return { ...ASKED, key: utf8(key), op: json === undefined ? { kind: "delete" } : put, context: EMPTY_CONTEXT };
+}
+
+/** When each entry of the indexes in a store expires. */
+export function expiriesOfEntries(disk: SimDisk): number[] {
+  const records = disk.scan(ALL_INDEXES.from, ALL_INDEXES.to, 1000, Number.POSITIVE_INFINITY);
+  return records.filter(({ key }) => key.length > PLACE_OFFSET).map(expiryOfEntry);
 }

@@ -16,7 +16,7 @@ import { below, between, happens, pick } from "../../../src/util/seeded-random.j
 import { SEED } from "../../seed.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
 import { FeedCluster, Follower } from "../feed/feed-cluster.js";
-import { putOf } from "../indexed-cluster.js";
+import { expiriesOfEntries, putOf } from "../indexed-cluster.js";
 import { LIMITS, recordsOfAll } from "../replica/tombstone-cluster.js";
 import { ExpiringCluster, HOUR_MS, jsonIn, READ } from "./expiring-cluster.js";
 
@@ -250,4 +250,12 @@ test("in random walks with jumping clocks, values expire on time and never come 
   let expiries = 0;
   for (let index = 0; index < WALKS; index++) expiries += walk(`${SEED}/${index}`);
   assert.ok(expiries > WALKS, `only ${expiries} expiries were seen`);
+});
+
+// After a downgrade, a node of 0.10.0 would hide an entry with an expiry by its own clock.
+test("the index entry of an agreed value has no expiry", () => {
+  const cluster = new ExpiringCluster({}, { type: "row", cells: "register" }).build();
+  assert.equal(cluster.set({ n: 1 }, 1000, CELL), "ok");
+  cluster.run(100);
+  assert.deepEqual(expiriesOfEntries(cluster.disk(cluster.proposer)), [Number.POSITIVE_INFINITY]);
 });

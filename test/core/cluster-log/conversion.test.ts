@@ -15,6 +15,7 @@ import type { MergeResult } from "../../../src/core/rpc/messages.js";
 import { putOf, textIn, unchangedSince } from "../../../src/sim/agreed/load.js";
 import { areEqual } from "../../../src/sim/invariants.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { expiriesOfEntries } from "../indexed-cluster.js";
 import { ConvertingCluster, DELETE, keyOf, USERS, writeOf } from "./converting-cluster.js";
 import { clusterLogOf, planOf, propose, resultOf } from "./logged-cluster.js";
 
@@ -427,6 +428,7 @@ test("an index finds a value whose plain predecessor had an expiry", () => {
   for (const id of cluster.ids) {
     const page = cluster.find(id, { ...query, level: "ONE" });
     assert.equal(page.ok && page.items.length, 1, id);
+    assert.deepEqual(expiriesOfEntries(cluster.disk(id)), [Number.POSITIVE_INFINITY], id);
   }
 });
 

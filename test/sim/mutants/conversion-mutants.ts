@@ -121,4 +121,10 @@ export const CONVERSION_MUTANTS: readonly DirectedMutant[] = [
     ["core/indexes/index-entries.js", " && !isInherited(decoded)", ""],
     "an index finds",
   ),
+  mutant(
+    "with-queries-that-expire",
+    "a query hides a plain value of a converted bucket by its coordinator's clock",
+    ["core/indexes/index-pages.js", "isAgreed ? { ...request, nowMs: 0 } : request", "request"],
+    "has found expired after the switch",
+  ),
 ];

@@ -55,7 +55,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
         replace: "? content.expiresAtMs : content.expiresAtMs",
       },
     ],
-    killedBy: [CLUSTERS, "what a query has seen"],
+    killedBy: [CLUSTERS, "has no expiry"],
   },
   {
     name: "expiry-keeps-the-version",
