@@ -39,6 +39,7 @@ export class Gate {
   private hasGivenUp = false;
   private released: Promise<void> | undefined;
   private readonly sockets = new Set<Socket>();
+  private readonly callerSockets = new Set<Socket>();
   private readonly server = createServer({ noDelay: true }, (near) => this.onConnection(near));
 
   private constructor(
@@ -58,10 +59,13 @@ export class Gate {
     return gate;
   }
 
-  /** The caller loses its connection, and gets no other. Its request stays on the way. */
+  /**
+   * The caller loses all its connections, and gets no other. Its request stays on the way. A command with concurrent
+   * requests would go on over any connection that is left, and change data after its step has ended.
+   */
   giveUp(): void {
     this.hasGivenUp = true;
-    this.held?.near.destroy();
+    for (const socket of this.callerSockets) socket.destroy();
   }
 
   /** The caller loses its connection, as when a proxy reloads, and may open another. Its request stays on the way. */
@@ -83,6 +87,7 @@ export class Gate {
   private onConnection(near: Socket): void {
     this.watch(near);
     if (this.hasGivenUp) return void near.destroy();
+    this.callerSockets.add(near);
     const far = this.dial(near);
     near.on("close", () => this.isHeld(near) || far.end());
     near.on("data", (bytes: Buffer) => {
