@@ -1,21 +1,14 @@
-/** The model takes a caller that has given up for gone, so the gate must pass nothing of it but the held request. */
+/** The model assumes that a caller sends nothing after it has given up, so the gate must pass only its held request. */
 import assert from "node:assert/strict";
-import { Agent, request, type ServerResponse } from "node:http";
+import { Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import { FakeNode } from "../../../cli/harness.js";
 import { eventually } from "../../../eventually.js";
-import { type Asked, FakeServer, reply } from "../../../fake-server.js";
 import { Gate } from "./gate.js";
 
-class WillingNode extends FakeServer {
-  protected onAsked(asked: Asked, response: ServerResponse) {
-    return this.isAnsweredInstead(asked, response) || reply(response, 200, {});
-  }
-}
-
 test("a caller that gives up loses all its connections, and only its held request arrives", async (context) => {
-  const node = new WillingNode();
-  await node.listen();
+  const node = await FakeNode.start();
   const gate = await Gate.before(node.url, "body");
   const agent = new Agent({ keepAlive: true });
   context.after(() => {
@@ -37,7 +30,8 @@ test("a caller that gives up loses all its connections, and only its held reques
 
   gate.giveUp();
   await assert.rejects(held);
-  await assert.rejects(remove("/retried"));
+  await assert.rejects(remove("/over-the-second-connection"));
+  await assert.rejects(remove("/over-a-new-connection"));
 
   await gate.release();
   await eventually(() => node.asked.length > 1);
