@@ -8,7 +8,6 @@ import { chmodSync, cpSync, existsSync, readFileSync, writeFileSync } from 'node
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { writeForwarders } from './build-forwarders.mjs'
 
 const root = dirname(fileURLToPath(import.meta.url))
 const command = join(root, 'dist/src/cli/main.js')
@@ -32,7 +31,6 @@ function build() {
   if (status !== 0) return status
   completePages()
   chmodSync(command, 0o755)
-  writeForwarders(join(root, 'dist/src'))
   // Only other projects need the client in CommonJS.
   if (event !== 'prepare' && event !== 'build:cjs') return 0
   const cjsStatus = compile('tsconfig.cjs.json')

@@ -32,7 +32,7 @@ nodes:
 #   siblings           All concurrent values are kept until your application merges them (vector clocks).
 #   counter, set, map  These are CRDTs: all concurrent changes apply.
 #   row                A key has many sorted cells, and each cell is resolved by itself.
-#   redis              It holds the keys of Redis clients, which connect to the HTTP port (docs/redis.md).
+#   redis              It holds the merged keys of Redis clients, which connect to the HTTP port (docs/redis.md).
 # With `writes: agreed`, each write is decided by consensus, which compare-and-set and locks need (docs/agreement.md).
 # A bucket may also set replication, consistency, hedge and ttl (the time to live of its values, such as 60s).
 buckets:
@@ -47,8 +47,8 @@ buckets:
   redis: { type: redis }
 
 # This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
-# Uncomment it before Redis clients write their first key.
-# redis: { keys: exact }
+# Without it keys are merged, and live in another bucket. So choose before Redis clients write their first key.
+redis: { keys: exact }
 
 # The settings of buckets that are not declared above.
 defaults: { type: register }

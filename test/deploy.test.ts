@@ -74,6 +74,7 @@ test("the unit of systemd is valid, and gives a node time to stop", (context) =>
 
 test("Kubernetes: the pods are the nodes of the cluster file, and find each other before they are ready", () => {
   const cluster = parseClusterFile(pageText("deploy/kubernetes/cluster.yaml"), "cluster.yaml") as ClusterConfig;
+  assert.equal(cluster.redis?.isExact, true);
   const objects = parseAllDocuments(pageText("deploy/kubernetes/murmur.yaml")).map((document) => document.toJS());
   const set = objects.find(({ kind }) => kind === "StatefulSet");
   const headless = objects.find(({ spec }) => spec.clusterIP === "None");

@@ -17,63 +17,21 @@ const FILES = ["src", "test", "bench"].flatMap((folder) =>
   namesBelow(join(root, folder)).map((name) => `${folder}/${name}`),
 );
 
-/** The anchors that GitHub makes of headings, and those that a page keeps for a heading's earlier words. */
+/** The anchors that GitHub makes of headings. */
 function anchorsOf(page: string): string[] {
-  const ofHeadings = [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) =>
+  return [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) =>
     heading
       .toLowerCase()
       .replace(/[^\p{L}\p{N}_\- ]/gu, "")
       .replaceAll(" ", "-"),
   );
-  const kept = [...textOf(page).matchAll(/<a id="([^"]+)"><\/a>/g)].map(([, anchor = ""]) => anchor);
-  return [...ofHeadings, ...kept];
 }
-
-/** A page that only forwards is kept for the links of releases. Nothing of today may lead through it. */
-function isForwarding(page: string): boolean {
-  return PAGES.includes(page) && textOf(page).startsWith("# Moved\n");
-}
-
-/** The places below docs/ that messages, alerts and shipped files of a release name. None is ever taken out. */
-const RELEASED_LINKS = `agreement.md agreement.md#move-data-into-an-agreed-bucket
-  agreement.md#make-an-existing-bucket-agreed
-  architecture.md backup.md#several-hosts configuration.md conflicts.md deployment.md
-  consistency.md#sessions data-modelling.md#sessions-that-expire
-  disks.md docker.md feed.md http.md idempotency.md indexes.md known-problems.md kubernetes.md limits.md members.md
-  buckets.md shelf.md backup.md point-in-time.md point-in-time.md#two-histories
-  metrics.md monitoring.md operations.md planning.md#limits redis.md reference/configuration.md reference/http.md reference/limits.md
-  reference/metrics.md reference/types.md security.md tracing.md transactions.md troubleshooting.md types.md`.split(
-  /\s+/,
-);
-
-test("every link that a release names still leads to a page, or is forwarded to one", () => {
-  const dead = RELEASED_LINKS.filter((link) => {
-    const [page = "", anchor] = `docs/${link}`.split("#");
-    if (!PAGES.includes(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor))) return true;
-    return isForwarding(page) && !textOf(page).includes("](");
-  });
-  assert.deepEqual(dead, []);
-});
-
-test("the links of today's alerts and messages are on the list of those that must stay", () => {
-  const files = [...FILES.filter((file) => /^src\/.*\.ts$/.test(file)), "monitoring/alerts.yml", "cluster.yaml"];
-  // The descriptions in the schema appear only in the reference.
-  const texts = files.filter((file) => !file.endsWith("cluster-file/schema.ts")).map(textOf);
-  const links = texts
-    .join("\n")
-    .replace(/^ *(\/?\*|\/\/).*/gm, "")
-    .match(/(?<=docs\/)[a-z/-]+\.md(#[\w-]+)?/g);
-  assert.deepEqual(
-    [...new Set(links)].filter((link) => !RELEASED_LINKS.includes(link)),
-    [],
-  );
-});
 
 test("every link leads to a file and a heading that exist", () => {
   const dead = PAGES.flatMap((page) =>
     [...textOf(page).matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)/g)].flatMap(([link, file = "", anchor]) => {
       const target = file === "" ? page : join(dirname(page), file);
-      if (!existsSync(join(root, target)) || isForwarding(target)) return `${page}: ${link}`;
+      if (!existsSync(join(root, target))) return `${page}: ${link}`;
       return anchor === undefined || anchorsOf(target).includes(anchor) ? [] : `${page}: ${link}`;
     }),
   );
@@ -87,9 +45,7 @@ test("every page that code, messages or shipped files name exists", () => {
   const files = [...FILES, ...shipped, "cluster.yaml"].filter((file) => statSync(join(root, file)).isFile());
   const dead = files.flatMap((file) =>
     [...textOf(file).matchAll(/(docs\/[a-z/-]+\.md)(?:#([\w-]+))?/g)].flatMap(([link, page = "", anchor]) =>
-      PAGES.includes(page) && !isForwarding(page) && (anchor === undefined || anchorsOf(page).includes(anchor))
-        ? []
-        : `${file}: ${link}`,
+      PAGES.includes(page) && (anchor === undefined || anchorsOf(page).includes(anchor)) ? [] : `${file}: ${link}`,
     ),
   );
   assert.deepEqual(dead, []);

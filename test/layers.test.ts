@@ -30,7 +30,7 @@ const COPIES_FOR_PAGES: Record<string, string> = {
 const API_FOR_CLIENT = ["api/problem-codes.js", "api/passed-options.js"];
 /** A part of the core may import the parts in the rows above its own. */
 const CORE_ROWS = [
-  ["config", "ports"],
+  ["config", "ports", "previous-release"],
   ["crdt", "ring", "turn"],
   ["rpc", "jobs"],
   ["membership", "replica"],

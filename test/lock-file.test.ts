@@ -11,8 +11,7 @@ const checkout = new URL("../../", import.meta.url);
 test("after npm has saved the lock file, it again says that SQLite has nothing to build", (context) => {
   const clone = mkdtempSync(join(tmpdir(), "murmur-lock-file-"));
   context.after(() => rmSync(clone, { recursive: true }));
-  for (const name of ["build.mjs", "build-forwarders.mjs", "tsconfig.json"])
-    cpSync(new URL(name, checkout), join(clone, name));
+  for (const name of ["build.mjs", "tsconfig.json"]) cpSync(new URL(name, checkout), join(clone, name));
   const committed = readFileSync(new URL("package-lock.json", checkout), "utf8");
   const saved = JSON.parse(committed, (field, value) => (field === "gypfile" ? undefined : value));
   saved.packages["node_modules/better-sqlite3"].hasInstallScript = true;

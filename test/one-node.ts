@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MurmurClient } from "../src/client/client.js";
+import type { ClusterConfig } from "../src/core/config/cluster.js";
 import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { type StartOutcome, startNode } from "../src/server/start.js";
 import { freePorts } from "../src/testing/processes.js";
@@ -12,6 +13,7 @@ import { PATIENT, withPace } from "./patience.js";
 export interface OneNode {
   readonly url: string;
   readonly port: number;
+  readonly config: ClusterConfig;
   readonly db: MurmurClient;
   stop(): Promise<void>;
 }
@@ -36,5 +38,5 @@ export async function startOneNode(settings: string, cluster = "test"): Promise<
     await new Promise<void>((resolve) => running.stop(resolve));
     rmSync(folder, { recursive: true });
   };
-  return { url: running.httpUrl, port, db, stop };
+  return { url: running.httpUrl, port, db, config, stop };
 }

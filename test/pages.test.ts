@@ -19,9 +19,7 @@ for (const page of Object.keys(TABLES)) {
 
 test("docs/README.md leads to every page", () => {
   const index = pageText("docs/README.md");
-  const pages = manualPages().filter(
-    (name) => name !== "README.md" && !pageText(`docs/${name}`).startsWith("# Moved\n"),
-  );
+  const pages = manualPages().filter((name) => name !== "README.md");
   const missing = pages.filter((name) => !index.includes(`](${name})`));
   assert.deepEqual(missing, []);
 });

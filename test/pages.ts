@@ -6,7 +6,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
-import { aliasOf } from "../src/core/config/limit-aliases.js";
 import { LIMITS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
 import { manualPages } from "./names-below.js";
@@ -62,12 +61,10 @@ function limitsTable(): string {
   const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);
   const words = new Set([...SIZES, ...texts.join(" ").split(/\W+/)]);
   const rows = (Object.keys(LIMITS) as (keyof typeof LIMITS)[])
-    .filter((name) => words.has(name) || aliasOf(name) !== undefined)
+    .filter((name) => words.has(name))
     .map((name) => {
       const { value, reason } = LIMITS[name];
-      const alias = aliasOf(name);
-      const names = alias === undefined ? `\`${name}\`` : `\`${alias}\` (older name: \`${name}\`)`;
-      return [names, withUnit(name, value), reason];
+      return [`\`${name}\``, withUnit(name, value), reason];
     });
   return tableOf(["limit", "default", "meaning"], rows);
 }

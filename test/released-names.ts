@@ -1,9 +1,9 @@
 /**
  * All names that users depend on: commands and options, metrics with their labels, limits, keys of cluster.yaml,
- * parameters, codes of problems, fields of answers, exports. `test/released-names.txt` has those of all releases, one
+ * parameters, codes of problems, fields of answers, exports. `test/released-names.txt` has those of the previous release, one
  * per line.
  *
- *     node dist/test/released-names.js        before a release: adds the new names to the file
+ *     node dist/test/released-names.js        before a release: writes the file anew
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -11,10 +11,8 @@ import type { Command } from "commander";
 import { z } from "zod";
 import { PARAMETERS } from "../src/api/parameters.js";
 import { PROBLEMS } from "../src/api/problem.js";
-import { FORMER_NAMES } from "../src/api/query.js";
 import { buildProgram } from "../src/cli/program.js";
 import * as client from "../src/client/client.js";
-import { LIMIT_ALIASES } from "../src/core/config/limit-aliases.js";
 import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import * as index from "../src/index.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
@@ -31,28 +29,18 @@ export function releasedNames(): string[] {
 export function presentNames(): string[] {
   return [
     ...optionsOf(buildProgram({ exitCode: 0, json: false }), "murmur"),
-    ...Object.entries(METRICS).flatMap(([name, { labels, formerName = name }]) =>
-      [name, formerName].map((each) => `metric ${each} ${Object.keys(labels).join(" ")}`.trimEnd()),
-    ),
-    ...Object.keys({ ...DEFAULT_LIMITS, ...LIMIT_ALIASES }).map((name) => `limit ${name}`),
+    ...Object.entries(METRICS).map(([name, { labels }]) => `metric ${name} ${Object.keys(labels).join(" ")}`.trimEnd()),
+    ...Object.keys(DEFAULT_LIMITS).map((name) => `limit ${name}`),
     ...keysOf(clusterShape, "").map((key) => `key ${key}`),
     ...Object.entries(PARAMETERS).flatMap(([operation, parameters]) =>
-      withFormer([...parameters.keys()].map((name) => `parameter ${operation} ${name}`)),
+      [...parameters.keys()].map((name) => `parameter ${operation} ${name}`),
     ),
     ...Object.entries(PROBLEMS).map(([code, { status }]) => `problem ${code} ${status}`),
-    ...withFormer(fieldsOf(openApi("", DEFAULT_LIMITS), "").map((field) => `api ${field}`)),
+    ...fieldsOf(openApi("", DEFAULT_LIMITS), "").map((field) => `api ${field}`),
     ...Object.entries({ murmurdb: index, "murmurdb/client": client, "murmurdb/testing": testing }).flatMap(
       ([name, exported]) => Object.keys(exported).map((each) => `export ${name} ${each}`),
     ),
   ];
-}
-
-/** The names that end in a renamed word, each also with the former word. */
-function withFormer(names: readonly string[]): string[] {
-  const former = [...FORMER_NAMES].flatMap(([before, now]) =>
-    names.filter((name) => name.endsWith(` ${now}`)).map((name) => name.slice(0, -now.length) + before),
-  );
-  return [...names, ...former];
 }
 
 function optionsOf(command: Command, words: string): string[] {
@@ -86,6 +74,6 @@ function fieldsOf(json: unknown, path: string): string[] {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const all = new Set([...releasedNames(), ...presentNames()]);
+  const all = new Set(presentNames());
   writeFileSync(FILE, `${[...all].sort().join("\n")}\n`);
 }

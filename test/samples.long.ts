@@ -7,7 +7,7 @@ import { extname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import type { ClusterConfig } from "../src/core/config/cluster.js";
+import { type ClusterConfig, EXACT_BUCKET } from "../src/core/config/cluster.js";
 import { loadClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { freePorts } from "../src/testing/processes.js";
 import type { TestCluster } from "../src/testing/start-cluster.js";
@@ -26,12 +26,14 @@ let cluster: TestCluster;
 
 /** The buckets of this repository's cluster.yaml. */
 const { buckets } = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", import.meta.url))) as ClusterConfig;
-const typed = [...buckets].map(([name, { type }]) => [name, { type }] as const);
+const typed = [...buckets]
+  .filter(([name]) => name !== EXACT_BUCKET)
+  .map(([name, { type }]) => [name, { type }] as const);
 /** The buckets that docs/transactions.md tells its readers to create. */
 const agreed = ["accounts", "members", "emails"].map((name) => [name, { writes: "agreed" }] as const);
 
 before(async () => {
-  cluster = await startCluster({ buckets: Object.fromEntries([...typed, ...agreed]) });
+  cluster = await startCluster({ redis: "exact", buckets: Object.fromEntries([...typed, ...agreed]) });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "murmur"), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 });
   // For `npx murmur`, the real npx would first link this checkout into its cache.

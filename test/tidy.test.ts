@@ -55,13 +55,13 @@ test("server/ and sim/ implement the same ports", () => {
 
 test("every limit has a unit, a reason, a default within its range, and code that applies it", () => {
   const users = sources
-    .filter((file) => !/^src\/core\/config\/((core-)?limits|limit-aliases)\.ts$/.test(file))
+    .filter((file) => !/^src\/core\/config\/(core-)?limits\.ts$/.test(file))
     .map(textOf)
     .join("\n");
   for (const [name, { value, least, most, reason }] of Object.entries(LIMITS)) {
     assert.match(
       name,
-      /(Buckets|Bytes|Ids|Ms|Rows|Ranges|Blocks|Threads|Tokens|Items|Keys|Peers|Factor|connections|siblings(Warn)?|Listeners|Leaves|Percent|Pending)(Max|Min)?$/,
+      /(Buckets|Bytes|Ids|Ms|Rows|Ranges|Blocks|Threads|Tokens|Items|Keys|Peers|Factor|connections|siblings(Warn)?|Listeners|Leaves|Percent|Pending|Tombstones|Updates)(Max|Min)?$/,
       `${name}: the unit comes last, but for Max and Min`,
     );
     assert.ok(least <= value && value <= most, `${name}: the default lies outside its own range`);
@@ -94,7 +94,6 @@ const TOO_COMPLEX: readonly string[] = [
   "src/cli/import/import.ts: importFile",
   "src/cli/stores/backup-list.ts: listBackups",
   "src/cli/stores/backup.ts: backup",
-  "src/client/transactions/requests.ts: take",
   "src/core/cluster-log/next-command.ts: awaited",
   "src/core/crdt/packed/packed-merge.ts: walkBoth",
   "src/server/layout/bucket-creation.ts: creation",
@@ -102,7 +101,6 @@ const TOO_COMPLEX: readonly string[] = [
   "src/sim/checkers/registers.ts: onValue",
   "src/web/dashboard/key-value.ts: KeyValue",
   "test/cluster/torture/torturer.ts: disturb",
-  "test/cluster/upgrade/releases.long.ts: test",
   "test/core/coordinator/ids.test.ts: test",
   "test/server/http/openapi.test.ts: asyncProperty",
 ];

@@ -240,7 +240,8 @@ function roughly(cell: Cell): string {
 
 function tailCells(row: Row, index: number): Cell[] {
   const { least, most } = (row["p99.9 ms"] ?? {}) as Partial<Spread>;
-  return [SIDES[index % SIDES.length], ...PERCENTILES.map((name) => row[name]), least, most, row["extra reads %"]];
+  const side = `${String(row.side).startsWith("puts") ? "puts, " : ""}${SIDES[index % SIDES.length]}`;
+  return [side, ...PERCENTILES.map((name) => row[name]), least, most, row["extra reads %"]];
 }
 
 function tailTable({ rows }: Saved): string {
@@ -249,13 +250,15 @@ function tailTable({ rows }: Saved): string {
 }
 
 export function headlineTail({ rows, measured }: Saved): string {
-  const [unhedged, hedged] = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall);
+  const [unhedged, hedged] = rows.filter(
+    ({ fault, side }) => fault === FAULT_TEXTS.stall && !String(side).startsWith("puts"),
+  );
   if (!unhedged?.["p99.9 ms"] || !hedged?.["p99.9 ms"]) throw new Unfit("tail: there are too few reads for a p99.9");
   const [withoutMs, withMs] = [unhedged, hedged].map((row) => roughly(row["p99.9 ms"]));
   return (
     `While ${FAULT_TEXTS.stall}, the slowest get in a thousand takes\n` +
     `**${withoutMs} ms** without hedging and **${withMs} ms** with it, for ${roughly(hedged["extra reads %"])} % more reads\n` +
-    `([${measured.version} on ${counted(measured.cores, "core")}](docs/speed.md#the-tail)).\n`
+    `([${measured.version} on ${counted(measured.cores, "core")}](docs/speed.md#tail-latency-and-hedged-reads)).\n`
   );
 }
 

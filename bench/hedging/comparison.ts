@@ -26,13 +26,13 @@ export const COLUMNS: readonly Column[] = [
 ];
 
 /** Runs the command's own measurement, with the cluster file of the project. Ctrl-C stops it, and its cluster. */
-export function compare(fault: Fault, options: BenchOptions): Promise<BenchResult> {
+export function compare(fault: Fault, options: BenchOptions, mix: "reads" | "writes"): Promise<BenchResult> {
   const settings = settingsOf({
     compare: true,
     fault,
     ...(options.quick && { seconds: "3" }),
     ...(options.tiny && { rate: "200", seconds: "1", warmUp: "0" }),
-    mix: "reads",
+    mix,
     keys: options.tiny ? "50" : "10000",
     distribution: "zipfian",
     valueBytes: "100",
@@ -72,7 +72,7 @@ export function rowsOf(result: BenchResult): Row[] {
   return distributions(result).map(({ name, kind, reads }, index) => {
     const side = kind === "floor" ? undefined : result.figures[index];
     return {
-      side: name,
+      side: result.settings.readShare === 0 ? `puts, ${name}` : name,
       ...Object.fromEntries(PERCENTILES.map(([percentile, share]) => [percentile, reads.quantile(share)])),
       "p99.9 better by": kind === "subject" ? betterBy : undefined,
       "extra reads %": side?.extraPercent,

@@ -19,14 +19,17 @@ export const RUNS_MIN = 3;
 const REPEATS_MAX = 2;
 const CURVE_NAMES = { reference: "not hedged", subject: "hedged", floor: "no database" } as const;
 
+type Mix = Parameters<typeof compare>[2];
+
 interface Series {
   readonly fault: string;
+  readonly mix: Mix;
   readonly runs: readonly BenchResult[];
   readonly refused: readonly Reason[];
 }
 
 export function run(options: BenchOptions): Promise<Result> {
-  return measureTails("tail", ["stall"], RUNS, options);
+  return measureTails("tail", ["stall"], RUNS, options, ["reads", "writes"]);
 }
 
 export async function measureTails(
@@ -34,19 +37,20 @@ export async function measureTails(
   faults: readonly Fault[],
   count: number,
   options: BenchOptions,
+  mixes: readonly Mix[] = ["reads"],
 ): Promise<Result> {
   const { quick } = options;
   const series: Series[] = [];
-  for (const fault of faults) {
+  for (const [fault, mix] of faults.flatMap((each) => mixes.map((ofEach) => [each, ofEach] as const))) {
     const { runs, refused } = await collectRuns(
       { wanted: quick ? 1 : count, repeatsMax: REPEATS_MAX },
-      () => compare(fault, options),
+      () => compare(fault, options, mix),
       (result) => {
         options.onProgress?.([result.verdict.sentence, ...result.warnings].join("\n"));
         return quick ? undefined : refusalOf(result);
       },
     );
-    series.push({ fault: FAULT_TEXTS[fault], runs: quick || runs.length >= RUNS_MIN ? runs : [], refused });
+    series.push({ fault: FAULT_TEXTS[fault], mix, runs: quick || runs.length >= RUNS_MIN ? runs : [], refused });
   }
 
   const kept = series.filter(({ runs }) => runs.length > 0);
@@ -55,22 +59,22 @@ export async function measureTails(
   return {
     name,
     command: `npm run bench -- ${name}`,
-    title: "How long reads took, without hedging and with it",
+    title: "How long requests took, without hedging and with it",
     columns: [{ name: "fault", isLabel: true }, ...COLUMNS],
     rows: kept.flatMap(({ fault, runs }) => rowsOver(runs).map((row) => ({ fault, ...row }))),
     notes: [...settings.map(([subject, text]) => `${subject}: ${text}`), ...series.map(noteOn)],
     hasFailed: kept.length < series.length,
-    ...(first && { panels: kept.map(({ runs }) => plainPanel(middleOf(runs))) }),
+    ...(first && { panels: kept.filter(({ mix }) => mix === "reads").map(({ runs }) => plainPanel(middleOf(runs))) }),
   };
 }
 
-function noteOn({ fault, runs, refused }: Series): string {
+function noteOn({ fault, mix, runs, refused }: Series): string {
   const refusals = refusalsText("run", refused);
-  if (runs.length === 0) return `${fault}: left out. ${refusals}`;
+  if (runs.length === 0) return `${fault}: ${mix} left out. ${refusals}`;
 
   const rates = new Intl.ListFormat("en").format(runs.map(({ settings }) => grouped(settings.rate)));
   const failed = runs.flatMap(rowsOf).reduce((sum, { errors = 0 }) => sum + Number(errors), 0);
-  return `${fault}: runs at ${rates} reads a second, in which ${grouped(failed)} failed. ${refusals}`;
+  return `${fault}: runs at ${rates} ${mix} a second, in which ${grouped(failed)} failed. ${refusals}`;
 }
 
 /** The README shows the picture to readers who know no option of the CLI. */

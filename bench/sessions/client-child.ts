@@ -30,6 +30,7 @@ export interface Report extends LoadReport {
 }
 
 const VALUE = "v".repeat(100);
+const AT_ONE = { w: "ONE" } as const;
 const OF_WRITES = { remember: "writes" } as const;
 const ELEMENTS = 8;
 /** A lane of `read-back` has the keys of so many users in turn, so that no earlier write of a key is still on its way. */
@@ -51,7 +52,7 @@ class Users {
     const clientOf = (options: MurmurClientOptions) => new MurmurClient({ ...options, timeoutMs: TIMEOUT_MS });
     this.home = clientOf(setup.home);
     this.servers = setup.servers.map(clientOf);
-    this.sessions = Array.from({ length: setup.users }, () => bucketsOf(this.home.session()));
+    this.sessions = Array.from({ length: setup.users }, () => bucketsOf(this.home.session(undefined, AT_ONE)));
     this.sessionsOfWrites = this.sessions.map(() => bucketsOf(this.home.session([], OF_WRITES)));
   }
 
@@ -114,7 +115,7 @@ class Users {
         if (cookie !== undefined) cookies.push(cookie.value);
         return result;
       }
-      const session = server.session(token);
+      const session = server.session(token, AT_ONE);
       const result = await work(session.bucket("registers"));
       token = session.token();
       return result;

@@ -78,7 +78,7 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
   const folders = cluster.nodes.map(({ folder }) => folder);
   const format = Number(pragmaIn(folders[0] as string, "user_version"));
   const file = join(keep(temporaryFolder()).path, "store.db");
-  writeStore(file, "WAL", () => {}, format);
+  writeStore(file, "WAL", (to) => to.pragma(`user_version = ${format}`), format);
   let filled = 0;
   return {
     about: `storage format ${format}, \`durability: ${durability}\`.`,

@@ -123,7 +123,7 @@ export class Registers {
     try {
       await send();
     } catch (error) {
-      write.endedMs = this.nowMs() + WAITS.carrierAgeMaxMs;
+      write.endedMs = this.nowMs() + WAITS.writeAgeMsMax;
       if (!mayHaveApplied(error)) this.ruleOut(keys, (other) => other === write);
       throw error;
     }

@@ -5,12 +5,12 @@
 import type { Limits } from "../../src/core/config/limits.js";
 
 export const WAITS = {
-  carrierAgeMaxMs: 20_000,
+  writeAgeMsMax: 20_000,
   hintAgeMsMax: 20_000,
   clockSkewMsMax: 2000,
   idKeptMs: 20_000,
   feedKeptMs: 45_000,
-  treeNoteIntervalMs: 60_000,
+  treeSaveIntervalMs: 60_000,
 } as const satisfies Partial<Limits>;
 
 export const TTL_MS = 20_000;

@@ -20,11 +20,6 @@ security:
 # With this line the nodes back themselves up (docs/point-in-time.md). It needs the component in kustomization.yaml.
 # archive: { folder: /backup/archive, keep: 7d }
 
-# For Redis clients (docs/redis.md), uncomment these lines before their first write. Without this bucket, a first SET
-# makes `redis` an ordinary bucket for good, and a node that has rows of it does not start with these lines.
-# buckets:
-#   redis: { type: redis }
-
 # This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
-# Uncomment it before Redis clients write their first key.
-# redis: { keys: exact }
+# A cluster whose Redis clients have written keys without it must move them first, or its nodes do not start.
+redis: { keys: exact }

@@ -119,7 +119,6 @@ export default defineConfig({
       options: {
         detailedView: true,
         miniSearch: { searchOptions: { combineWith: 'AND', boostDocument: historyLast } },
-        _render: (source, page, markdown) => (source.startsWith('# Moved\n') ? '' : markdown.render(source, page)),
       },
     },
   },

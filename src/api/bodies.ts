@@ -78,6 +78,7 @@ function writeFields(limits: Limits): Json {
     },
     ttl: { type: "string", description: "As the query parameter of a key: a duration, or none for no expiry." },
     stamp: { type: "integer", minimum: 1, description: "As the query parameter of a key." },
+    above: { type: "integer", format: "int64", minimum: 1, description: "As the query parameter of a key." },
     readAt: {
       type: "integer",
       format: "int64",
@@ -111,6 +112,7 @@ export function batchSchema(limits: Limits): Json {
       hedge: { type: "string" },
       readRepair: { ...NEVER_SCHEMA, description: "Do not repair replicas that are behind." },
       merge: NEVER_SCHEMA,
+      actor: { type: "string", description: "As the query parameter of a key, for all puts and deletes of registers." },
       repeated: {
         ...DURATION_SCHEMA,
         description:

@@ -22,7 +22,7 @@ export interface Counts {
 }
 
 /** What a problem is about, so that no program has to read its detail. */
-export type ProblemSubject = Pick<ProblemResponse, "parameter" | "missing" | "existing">;
+export type ProblemSubject = Pick<ProblemResponse, "parameter" | "missing" | "existing" | "above">;
 
 export class Problem {
   constructor(

@@ -8,6 +8,7 @@
 
 import { z } from "zod";
 import type { Level } from "../core/config/limits.js";
+import { formerField } from "../core/previous-release.js";
 import { LEVEL_SCHEMA } from "./json-schemas.js";
 import { PROBLEMS, type ProblemCode } from "./problem.js";
 import { count, flag, report, type TypeOf, text, texts, withJsonSchema } from "./reports/fields.js";
@@ -33,6 +34,9 @@ const FENCE = INTEGER.meta({
   format: "int64",
   description: "The fencing token of a value in an agreed bucket. The context is then its version.",
 }).optional();
+const AGREED = flag(
+  "True if a key of an agreed bucket has no value. A write that builds on this read needs ifAbsent.",
+).optional();
 const MAP_OP = text("With details, of a map: the operation that makes an equal map, as JSON.").optional();
 const WRAPPED_TYPE = z
   .enum(["counter", "set", "map"])
@@ -75,6 +79,7 @@ const FAILURE = z.object({
     "Replicas that this node can reach; with code unavailable, those of them that count for the consistency level.",
   ).optional(),
   mayHaveApplied: flag("False only if it is certain that the write was not made."),
+  above: INTEGER.describe("With code superseded: the parameter `above` of the write's second round.").optional(),
 });
 
 export type ProblemResponse = TypeOf<typeof PROBLEM>;
@@ -133,7 +138,7 @@ export const ENVELOPE = z.object({
   // Each field is always there, but generated clients have known them as optional.
   replicas: z.array(ASKED_REPLICA.partial() as z.ZodType<TypeOf<typeof ASKED_REPLICA>>),
   repaired: texts("Replicas that were behind and were sent this value."),
-  mended: texts("The same as repaired.").meta({ deprecated: true }).optional(),
+  ...formerField("repaired", texts("The same as repaired.").meta({ deprecated: true }).optional()),
 });
 
 export type ItemResponse = TypeOf<typeof ITEM>;
@@ -150,6 +155,7 @@ const ITEM = report("BatchResult", {
   merged: z.boolean().optional(),
   context: text("The causal context. For a write with status 412, it is that of the present version.").optional(),
   fence: FENCE,
+  agreed: AGREED,
   code: text("With every status but 200, 204 and 300. The fields below are those of a Problem.").optional(),
   ...FAILURE.partial().shape,
   type: WRAPPED_TYPE,
@@ -160,9 +166,7 @@ export type BatchResponse = TypeOf<typeof BATCH>;
 export const BATCH = report("BatchAnswer", {
   results: RESULTS,
   missing: z.array(INTEGER).describe("Indexes of the results with status 504."),
-  readAt: INTEGER.describe(
-    "With details: when the reads began, in milliseconds since 1970. Left out until all members take it in a put.",
-  ).optional(),
+  readAt: INTEGER.describe("With details: when the reads began, in milliseconds since 1970.").optional(),
 });
 
 export type TransactionResponse = TypeOf<typeof TRANSACTION>;
@@ -271,6 +275,7 @@ const CHANGE = report("Change", {
   merged: flag("True if the bucket's merge function has made the value from siblings.").optional(),
   context: text("As from a read of the key.").optional(),
   fence: count("The fencing token of a value in an agreed bucket.").optional(),
+  agreed: AGREED,
   from: text("The first sort key that was cleared. Left out if that is the first cell.").optional(),
   to: text("The sort key before which the cleared range ends. Left out if it has no end.").optional(),
 });

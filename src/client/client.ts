@@ -27,7 +27,7 @@ import { runBatch } from "./buckets/batch.js";
 import { ClientBucket } from "./buckets/bucket.js";
 import { checkOwnLevels, withBucketNames } from "./buckets/bucket-objects.js";
 import { Contexts } from "./buckets/contexts.js";
-import { checkedUrls, droppedPathsOf } from "./checks/addresses.js";
+import { checkedUrls } from "./checks/addresses.js";
 import { checkBucket, levelsOf, NO_LEVELS } from "./checks/arguments.js";
 import { checkedBatch } from "./checks/batch-checks.js";
 import {
@@ -306,7 +306,6 @@ export class MurmurClient {
     const callWindow = new CallWindow({ world, limits, knownNodes });
     this.shared = {
       knownNodes,
-      droppedPaths: droppedPathsOf(options.nodes),
       clock,
       limits,
       world,
@@ -325,6 +324,7 @@ export class MurmurClient {
       onYielded: options.onYielded,
       isForCli: headersFor !== undefined,
       levels: levelsOf(options, NO_LEVELS),
+      useBigInt: options.useBigInt === true,
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
       drain: new Drain(),
@@ -339,11 +339,6 @@ export class MurmurClient {
     };
     this.begun = { ...this.shared, isBegun: true };
     this.subscriptions = new Subscriptions(this.shared);
-    knownNodes.ownCluster.onSwitch = () => {
-      this.shared.learner.forget();
-      this.shared.contexts.clear();
-      this.subscriptions.reopen();
-    };
   }
 
   /**
@@ -387,7 +382,7 @@ export class MurmurClient {
   }
 
   /**
-   * Begins a session, or resumes the sessions of the given tokens. Its calls read their own writes, mostly at the cost
+   * Begins a session, or resumes the sessions of the given tokens. Its reads include its own writes, mostly at the cost
    * of `ONE`. With `remember: 'writes'` it is a `WritesSession`. Throws a BadRequestError for a corrupt token.
    *
    *     const session = db.session(tokens, { remember: 'writes' })

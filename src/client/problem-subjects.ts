@@ -4,9 +4,17 @@
 
 import type { ProblemSubject } from "../api/problem.js";
 import { type ErrorFacts, errorOf, MurmurError } from "./errors.js";
-import { problemSubjectOf } from "./requests/earlier-releases.js";
 
 const SUBJECTS = new WeakMap<MurmurError, ProblemSubject>();
+
+/** Many refusals of a parameter, a header or a field name it only as the first word of their detail. */
+const LEADING_NAME = /^((?:reads\[\d+\]\.)?[\w-]+)(?::| (?:takes|is|has|addresses) )/;
+
+export function problemSubjectOf(problem: ProblemSubject & { readonly detail?: string | undefined }): ProblemSubject {
+  const { parameter, missing, existing, detail } = problem;
+  if ((parameter ?? missing ?? existing) !== undefined) return { parameter, missing, existing };
+  return { parameter: LEADING_NAME.exec(String(detail))?.[1] };
+}
 
 /** Makes the error of a failed attempt. */
 export function errorOfAttempt(failure: ErrorFacts & { readonly subject?: ProblemSubject }): MurmurError {
@@ -17,5 +25,5 @@ export function errorOfAttempt(failure: ErrorFacts & { readonly subject?: Proble
 
 /** What a node has said that it does not have, if that has caused this error. */
 export function missingIn(error: unknown): ProblemSubject["missing"] {
-  return error instanceof MurmurError ? (SUBJECTS.get(error) ?? problemSubjectOf(error)).missing : undefined;
+  return error instanceof MurmurError ? SUBJECTS.get(error)?.missing : undefined;
 }

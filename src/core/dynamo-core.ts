@@ -9,7 +9,7 @@ import type { AskAllDeps } from "./coordinator/ask-all.js";
 import type { CoordinatorDeps } from "./coordinator/deps.js";
 import type { AnyLattice } from "./crdt/registry.js";
 import type { JobRunner } from "./jobs/runner.js";
-import type { MemberAbilities } from "./membership/member-abilities.js";
+import type { ClusterVersion } from "./membership/cluster-version.js";
 import type { Peers } from "./membership/peers.js";
 import type { NodeId, World } from "./ports.js";
 import type { AntiEntropy } from "./repair/anti-entropy.js";
@@ -21,7 +21,6 @@ import type { EntryAges } from "./replica/entry-age.js";
 import type { Incarnation } from "./replica/incarnation.js";
 import type { KeyDirectory } from "./replica/listing/directory.js";
 import type { Replica } from "./replica/replica.js";
-import type { RequiredAbilities } from "./replica/required-abilities.js";
 import type { Ring } from "./ring/ring.js";
 import type { Rpc } from "./rpc/rpc.js";
 import type { Turn } from "./turn.js";
@@ -40,8 +39,7 @@ export interface NodeBasics {
   /** The other members. The list changes with them: see `Peers.setOthers`. */
   readonly others: NodeId[];
   readonly isAlive: (node: NodeId) => boolean;
-  readonly memberAbilities: MemberAbilities;
-  readonly requiredAbilities: RequiredAbilities;
+  readonly clusterVersion: ClusterVersion;
 }
 
 export interface DynamoCore extends NodeBasics {

@@ -117,8 +117,8 @@ const SPELLED_KEY = ownKey("names-as-spelled");
 /**
  * The cluster file with the bucket names that this store uses.
  *
- * Releases up to 0.1.0 read the bucket `007` as `7`, and stored its records under that name. Peers may still run such a
- * release. So an old store continues with `7` until the file has the name in quotes.
+ * Releases up to 0.1.0 read the bucket `007` as `7`, and stored its records under that name.
+ * So an old store continues with `7` until the file has the name in quotes.
  */
 export function asStored(storage: Pick<Storage, "durable">, config: ClusterConfig): ClusterConfig {
   const { formerBuckets, buckets } = config;

@@ -48,11 +48,12 @@ export function noteRedisKeys(storage: Storage, { redis }: ClusterConfig): void 
   storage.release();
 }
 
-function wasExact(storage: Readable): boolean {
+/** Whether the node of this store last ran with exact keys. */
+export function wasExact(storage: Readable): boolean {
   return readOwnRecord(storage, EXACT_KEY) !== undefined;
 }
 
-function holdsValues(storage: Readable, bucket: string): boolean {
+export function holdsValues(storage: Readable, bucket: string): boolean {
   const stored = presentBuckets(storage).find((each) => each.bucket === bucket);
   const lattice: AnyLattice | undefined = stored && latticeNamed(stored.type);
   if (lattice === undefined) return false;

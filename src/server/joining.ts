@@ -51,7 +51,7 @@ export function askForState(deps: JoiningDeps, onDone: (hasAsked: boolean) => vo
 }
 
 function connectedPeersWithState({ world, peerSettings }: JoiningDeps): NodeId[] {
-  return peerSettings.peersWithState().filter((node) => world.transport.can?.(node, "log"));
+  return peerSettings.peersWithState().filter((node) => world.transport.isConnected(node));
 }
 
 /**

@@ -17,16 +17,13 @@ import {
   type NodeConfig,
   tlsFilesOf,
 } from "../core/config/cluster.js";
-import { aliasConflicts, type GivenLimits, LIMIT_ALIASES, withReleasedNames } from "../core/config/limit-aliases.js";
-import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
+import { DEFAULT_LIMITS, type Limits, unknownLimitText } from "../core/config/limits.js";
 import { PeerSettings } from "../core/membership/peer-settings.js";
-import type { CommonAbilities } from "../core/membership/redis-peers.js";
 import { LiveConfig, peersOf, wishOf } from "../core/node/live-config.js";
 import { Node } from "../core/node/node.js";
 import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
 import { storedBuckets } from "../core/replica/buckets/stored-buckets.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
-import { requiredAbilitiesIn } from "../core/replica/required-abilities.js";
 import { startDelayMs } from "../core/replica/start-delay.js";
 import { holdsRecords } from "../core/replica/storage-keys.js";
 import type { Layout } from "../core/ring/layout.js";
@@ -34,7 +31,6 @@ import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { NodeArchive } from "./archive/node-archive.js";
 import { lastFileBeforeStop } from "./archive/stop-note.js";
 import { fileSettingsOf } from "./cluster-file/file-settings.js";
-import { openCommonAbilities } from "./common-abilities.js";
 import { asStored, noteCluster, noteRedisRules, noteSpelling, openLayout, startRefusals } from "./data-directory.js";
 import { noteRedisKeys } from "./hidden-redis-keys.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
@@ -56,13 +52,14 @@ import { PromMeter } from "./system/meter.js";
 import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
 import type { Facts } from "./transport/facts.js";
+import { MemberVersions } from "./transport/member-versions.js";
 import { PeerSecurity } from "./transport/peer-security.js";
 import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js";
 import { TcpTransport } from "./transport/transport.js";
 
 export interface StartOptions {
   /** The cluster's settings. A limit may also be given by its alias, as in cluster.yaml. */
-  readonly config: ClusterConfig & { readonly limits: GivenLimits };
+  readonly config: ClusterConfig;
   /** The id of this node in the cluster file. */
   readonly id: string;
   /** The data directory of this node alone. */
@@ -110,17 +107,10 @@ export const VERSION: string = JSON.parse(
 ).version;
 
 /** Starts one node. `onOutcome` comes once; the message of a failure is a sentence with a remedy. */
-export function startNode(given: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
-  const { limits } = given.config;
-  // A configuration has every released name, so one that has its default value does not count as given.
-  const [conflict] = aliasConflicts(limits).filter(({ alias }) => {
-    const released = LIMIT_ALIASES[alias];
-    return limits[released] !== DEFAULT_LIMITS[released];
-  });
-  if (conflict !== undefined)
-    return onOutcome({ ok: false, message: `limits.${conflict.alias}: ${conflict.sentence}` });
+export function startNode(options: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
+  const unknown = Object.keys(options.config.limits).find((name) => !(name in DEFAULT_LIMITS));
+  if (unknown !== undefined) return onOutcome({ ok: false, message: `limits: ${unknownLimitText(unknown)}` });
 
-  const options = { ...given, config: { ...given.config, limits: withReleasedNames(limits) as Limits } };
   startRejoining((rejoining, onEnd) => new Starting(options, rejoining, onEnd).begin(), onOutcome);
 }
 
@@ -292,10 +282,9 @@ class Starting {
     const live = new LiveConfig(config, layout, node.id, undefined);
     live.follow(record?.state, storedBuckets(storage));
     const peerSettings = new PeerSettings(node.id, live.sharedSettings(node), log, () => this.onOtherLayout());
-    for (const ability of requiredAbilitiesIn(storage)) peerSettings.requiredAbilities.add(ability);
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);
-    const common = openCommonAbilities(storage, peerSettings);
+    const versions = new MemberVersions(storage, storage.format);
     const peers = peersOf(config, record?.state);
     const options = {
       self: node.id,
@@ -306,10 +295,10 @@ class Starting {
     };
     const shared = { secret: config.security.secret, security, limits, clock, random, log, meter };
     const onVerdict = (refusal: Refusal) => this.onVerdict(refusal);
-    const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
+    const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, versions, onVerdict }, (error) => {
       if (error !== undefined) this.fail(error.message);
-      else if (isAsking) this.ask(node, layout, peerSettings, common);
-      else this.awaitPeers(clock.nowMs() + limits.startSettleMs, () => this.join(node, layout, peerSettings, common));
+      else if (isAsking) this.ask(node, layout, peerSettings, versions);
+      else this.awaitPeers(clock.nowMs() + limits.startSettleMs, () => this.join(node, layout, peerSettings, versions));
     });
     this.transport = transport;
   }
@@ -326,13 +315,13 @@ class Starting {
     to.departures = record?.state.departures ?? {};
   }
 
-  private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, common: CommonAbilities): void {
+  private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, versions: MemberVersions): void {
     const transport = this.transport as TcpTransport;
     const deps = { ...this.rejoining, world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
     askForState({ ...deps, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
       if (this.isOver) return;
       this.announce(peerSettings, node, undefined);
-      if (!hasAsked) return this.awaitPeers(0, () => this.join(node, layout, peerSettings, common));
+      if (!hasAsked) return this.awaitPeers(0, () => this.join(node, layout, peerSettings, versions));
       // The connections were made without comparing the layouts, so all are made again.
       this.transport = undefined;
       transport.close(() => {
@@ -358,7 +347,7 @@ class Starting {
     return { clock, random, transport, meter, log: this.options.log, storage, bootId: this.options.bootId ?? bootId() };
   }
 
-  private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, common: CommonAbilities): void {
+  private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, versions: MemberVersions): void {
     const { log, newCluster, wrapTransport } = this.options;
     const { clock, random, meter, limits } = this;
     const tcp = this.transport as TcpTransport;
@@ -375,7 +364,10 @@ class Starting {
       self: node.id,
       newCluster,
       peerSettings,
-      common,
+      peerVersions: {
+        isUpgraded: (peer) => versions.isUpgraded(peer),
+        refusePreviousRelease: () => tcp.refusePreviousRelease(),
+      },
       hasLog: true,
       onState,
       onRedefined: () => tcp.announce(),
@@ -383,6 +375,7 @@ class Starting {
       storeFacts: () => reports.storeFacts(),
       respondToSurvey: (question) => http.respondToSurvey(question),
     });
+    if (localNode.ring.members.length === 1) versions.save();
     const { config } = localNode;
     const host = this.host(localNode, peerSettings, () => http.connections);
     const reports: NodeReports = reportsOf(localNode, config, host);
@@ -572,19 +565,10 @@ function runOnce(task: (onDone: () => void) => void): (onDone: () => void) => vo
 
 /** The settings on which all members must agree, the most helpful one for an error message first. */
 export function factsOf(config: ClusterConfig, layout: Layout): Facts {
-  const textOf = ({ type, cells, replication }: BucketConfig) =>
-    `${cells === undefined ? type : `${type} of ${cells}`}/${replicationText(replication)}`;
-  const defaults = textOf(config.defaults);
-  // A bucket with the default settings may be in one file and not in the other.
-  const named = [...config.buckets]
-    .map(([name, bucket]) => [name, textOf(bucket)])
-    .filter(([, text]) => text !== defaults);
-  const schema = named.map((each) => each.join("=")).sort();
   return [
     ["cluster", config.cluster],
     ["partitions", String(config.partitions)],
     ["replication", replicationText(config.defaults.replication)],
-    ["buckets", [...schema, `*=${defaults}`].join(" ")],
     ["layout", layout.digest],
   ];
 }

@@ -91,6 +91,15 @@ export class ClockHistory implements RunTime {
     return this.offMs(begunMs - REFRESH_MS) > Math.min(CLOCKS_DIFFER_MS, gapMs) + PRECISION_MS;
   }
 
+  /** Whether a node's clock has been stepped far from the true time, while all other clocks have always been right. */
+  isSteppedAlone(node: NodeId): boolean {
+    const { clockSkewMsMax } = this.cluster.config.limits;
+    const isRight = ({ offsetMs }: Span) => Math.abs(offsetMs) <= clockSkewMsMax / 2;
+    // A peer may have confirmed the clock while it was off by less.
+    if (Math.abs(this.offsetMs(node)) <= 3 * clockSkewMsMax) return false;
+    return [...this.spans].every(([other, spans]) => (other === node ? spans.slice(0, 1) : spans).every(isRight));
+  }
+
   wasSetBack(node: NodeId, sinceMs: number): boolean {
     return this.setbacks.some((each) => each.node === node && each.atMs >= sinceMs);
   }

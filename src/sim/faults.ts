@@ -337,7 +337,7 @@ export class Faults {
   }
 
   private get collectsSoon(): boolean {
-    return this.cluster.config.limits.carrierAgeMaxMs < DEFAULT_LIMITS.carrierAgeMaxMs;
+    return this.cluster.config.limits.writeAgeMsMax < DEFAULT_LIMITS.writeAgeMsMax;
   }
 
   /**

@@ -191,7 +191,7 @@ function wrongTree(cluster: SimCluster): string | undefined {
 export function mayDropHints({ config: { limits }, clock }: SimCluster, clocksOffMs: number): boolean {
   const isBounded =
     limits.hintRowsMax < DEFAULT_LIMITS.hintRowsMax || limits.hintBytesMax < DEFAULT_LIMITS.hintBytesMax;
-  const isOld = clock.nowMs() + 2 * clocksOffMs > Math.min(limits.hintAgeMsMax, limits.carrierAgeMaxMs);
+  const isOld = clock.nowMs() + 2 * clocksOffMs > Math.min(limits.hintAgeMsMax, limits.writeAgeMsMax);
   return isBounded || isOld || clocksOffMs >= limits.clockSkewMsMax;
 }
 
@@ -243,5 +243,5 @@ export function convergeMsMax({
  */
 export function forgetTimesMax({ distanceMs, limits }: Pick<Shape, "distanceMs" | "limits">): number {
   if (distanceMs > 0) return FORGET_TIMES_AFAR;
-  return (limits.carrierAgeMaxMs ?? 0) > CONVERGE_MS ? FORGET_TIMES_SLOWLY : 1;
+  return (limits.writeAgeMsMax ?? 0) > CONVERGE_MS ? FORGET_TIMES_SLOWLY : 1;
 }

@@ -8,6 +8,7 @@
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import { RECORDS_BEFORE_FEED } from "../core/feed/journals.js";
+import { PREVIOUS_VERSION } from "../core/membership/cluster-version.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
@@ -41,6 +42,7 @@ import { LeaderAmbush } from "./leader-ambush.js";
 import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
+import { REDIS_BUCKETS, RedisClients } from "./redis-clients.js";
 import { ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
@@ -116,6 +118,7 @@ class Simulation {
   private dropClients: DropClients | undefined;
   private conversionClients: ConversionClients | undefined;
   private sessionClients: SessionClients | undefined;
+  private redisClients: RedisClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
   private areClientsStopped = false;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
@@ -133,8 +136,8 @@ class Simulation {
       onState: (node, state) => this.logChecker.onState(node, state, this.cluster.member(node).clusterLog?.leader),
       onFatal: (node, message) => this.onFatal(node, message),
     });
-    for (const node of this.cluster.ids.slice(0, shape.nodesWithoutDigests ?? 0))
-      this.cluster.network.lacking.set(node, ["same-state", "same-page", "fast-forward"]);
+    for (const node of this.cluster.ids.slice(0, shape.nodesOfPreviousRelease ?? 0))
+      this.cluster.network.versions.set(node, PREVIOUS_VERSION);
     this.faults = new Faults(
       this.cluster,
       script.seed,
@@ -157,7 +160,7 @@ class Simulation {
       clocksOffMs: (sinceMs: number) => clocks.offMs(sinceMs),
       latestStampMs: (atMs: number) => clocks.latestStampMs(atMs),
     };
-    const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.carrierAgeMaxMs;
+    const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.writeAgeMsMax;
     this.checker = new Checker(this.ownership, forgets, clocks);
     const { ownership, noted } = this;
     const { violations, checks } = this.checker;
@@ -173,6 +176,7 @@ class Simulation {
       models,
       readsElements: shape.cacheBounds !== undefined,
       judgeAt: (node) => this.judgeAt(node),
+      isSteppedAlone: (node) => clocks.isSteppedAlone(node) && this.cluster.member(node).ring.members.length > 1,
       totalPausedMs: (node) => this.faults.totalPausedMs(node),
     });
   }
@@ -250,6 +254,11 @@ class Simulation {
       const host = this.hostFor("sessions");
       this.sessionClients = new SessionClients(host);
       keepBeginning(host, shape.sessionGapMs, (node) => this.sessionClients?.act(node));
+    }
+    if (shape.redisGapMs !== undefined) {
+      const host = this.hostFor("redis");
+      this.redisClients = new RedisClients(host);
+      keepBeginning(host, shape.redisGapMs, (node) => this.redisClients?.act(node));
     }
   }
 
@@ -364,6 +373,7 @@ class Simulation {
             this.modelledKeys.size +
             (this.indexClients?.keys.length ?? 0) +
             (this.sessionClients?.keys.length ?? 0) +
+            (this.redisClients?.keys.length ?? 0) +
             (this.agreedClients?.keys.length ?? 0),
         )
       : 0;
@@ -465,6 +475,7 @@ class Simulation {
     }
     this.indexClients?.readAll();
     failure = this.sessionClients?.readAll() ?? failure;
+    failure = this.redisClients?.readAll() ?? failure;
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_TIMEOUT_MS);
     this.conversionClients?.readAll("ALL");
@@ -519,6 +530,7 @@ function clusterOf(
       // The mirrors of feeds know only the types of the cluster file.
       ...(shape.conversionGapMs !== undefined && { [CONVERTED_BUCKET]: { feed: false } }),
       ...(shape.sessionGapMs !== undefined && SESSION_BUCKETS),
+      ...(shape.redisGapMs !== undefined && REDIS_BUCKETS),
     },
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),

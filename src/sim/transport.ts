@@ -13,7 +13,8 @@
  */
 
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
-import type { Ability, Lane, NodeId, Transport } from "../core/ports.js";
+import { VERSION } from "../core/membership/cluster-version.js";
+import type { Lane, NodeId, Transport } from "../core/ports.js";
 import { LaneQueue, laneBytes } from "../core/rpc/lanes.js";
 import { assert } from "../util/assert.js";
 import { copyOf } from "../util/bytes.js";
@@ -64,10 +65,10 @@ export class SimNetwork {
   msPerFrame = 0;
   /** How many bytes a node may send to one peer in one turn, by lane. */
   laneBytes: Readonly<Record<Lane, number>> = laneBytes(DEFAULT_LIMITS);
-  /** Nodes that run the first release, which has no abilities. */
-  readonly old = new Set<NodeId>();
-  /** The abilities that nodes of later releases lack. */
-  readonly lacking = new Map<NodeId, readonly Ability[]>();
+  /** The versions that nodes tell, if not that of this release. They run the same code all the same. */
+  readonly versions = new Map<NodeId, number>();
+  /** Nodes that count as not connected with any peer, as just before or after a connection. Their frames still travel. */
+  readonly unconnected = new Set<NodeId>();
   readonly statistics: NetworkStatistics = { sent: 0, delivered: 0, duplicated: 0, lost: 0 };
   private readonly ports = new Map<NodeId, SimPort>();
   private readonly cuts = new Map<NodeId, Set<NodeId>>();
@@ -120,8 +121,8 @@ export class SimNetwork {
     }
   }
 
-  has(node: NodeId, ability: Ability): boolean {
-    return !this.old.has(node) && this.lacking.get(node)?.includes(ability) !== true;
+  versionOf(node: NodeId): number {
+    return this.versions.get(node) ?? VERSION;
   }
 
   /** Ends all cuts. */
@@ -301,8 +302,13 @@ class SimPort implements Transport {
     this.queued = [];
   }
 
-  can(to: NodeId, ability: Ability): boolean {
-    return this.network.has(to, ability) && this.network.has(this.node, ability);
+  isConnected(to: NodeId): boolean {
+    const { unconnected } = this.network;
+    return !unconnected.has(to) && !unconnected.has(this.node);
+  }
+
+  versionOf(to: NodeId): number | undefined {
+    return this.isConnected(to) ? this.network.versionOf(to) : undefined;
   }
 
   private open(to: NodeId): LaneQueue {

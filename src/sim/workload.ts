@@ -43,6 +43,8 @@ interface WorkloadHost extends ClientHost {
   readonly readsElements: boolean;
   /** The process that decides what has expired at a node; undefined if its clock has just gone far back. */
   judgeAt(node: NodeId): string | undefined;
+  /** Whether a node has peers, and its clock alone is far from the true time since a jump. */
+  isSteppedAlone(node: NodeId): boolean;
   /** How long a node has been paused so far. */
   totalPausedMs(node: NodeId): number;
 }
@@ -193,9 +195,11 @@ export class Workload {
 
     const done = this.expect(operation, opStart.name, node, tryNumber);
     const member = cluster.member(node);
+    const hasWrongExpiry = expiryOf(op) !== undefined && this.host.isSteppedAlone(node);
     (batch ?? member).write(
       request,
       (outcome) => {
+        if (hasWrongExpiry) this.checkRefused(opStart.name, node, outcome.ok);
         this.clocks.onResponse(operation.client, member.clockForClient(attempt, !outcome.ok));
         if (outcome.ok) {
           if (op.kind === "put") this.host.clears.onPut(opStart, node, attempt, lastStampOf(outcome.context) as Stamp);
@@ -211,6 +215,15 @@ export class Workload {
       },
       backgroundOf(operation),
     );
+  }
+
+  /** A real node computes the expiry of a put by its own clock, so it must refuse that put while its clock is wrong. */
+  private checkRefused(name: string, node: NodeId, isAcknowledged: boolean): void {
+    const { checks, violations } = this.host.checker;
+    // The put may have waited in a queue until the clock was set right.
+    const isExcused = !this.host.isSteppedAlone(node);
+    if (checks.count("steppedClock", isExcused) && isAcknowledged)
+      violations.push(`${name}: acknowledged with an expiry from a stepped clock`);
   }
 
   /**

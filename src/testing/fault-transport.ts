@@ -8,7 +8,7 @@
  * Invariant: delayed frames take at most `heldBytesMax`. More are dropped, which the port `Transport` permits.
  */
 
-import type { Ability, Clock, Lane, NodeId, Transport } from "../core/ports.js";
+import type { Clock, Lane, NodeId, Transport } from "../core/ports.js";
 import { fraction, type Random } from "../util/seeded-random.js";
 
 /** How slow a node is: this share of the messages that it sends to other nodes leaves late. */
@@ -81,8 +81,12 @@ export class FaultTransport implements Transport {
     this.inner.onReconnected(listener);
   }
 
-  can(to: NodeId, ability: Ability): boolean {
-    return this.inner.can?.(to, ability) === true;
+  isConnected(to: NodeId): boolean {
+    return this.inner.isConnected(to);
+  }
+
+  versionOf(to: NodeId): number | undefined {
+    return this.inner.versionOf(to);
   }
 
   release(): void {

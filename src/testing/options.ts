@@ -16,7 +16,6 @@ import type {
   RedisSettings,
 } from "../core/config/bucket-settings.js";
 import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
-import type { GivenLimits } from "../core/config/limit-aliases.js";
 import type { Limits } from "../core/config/limits.js";
 import { loadClusterFile } from "../server/cluster-file/cluster-file.js";
 import { foreignSetting } from "../util/foreign-settings.js";
@@ -168,7 +167,7 @@ export interface ClusterSettings {
   /**
    * Limits of the nodes, such as `{ valueBytesMax: 1000 }`. Default: up to nine nodes notice failures faster than in production.
    */
-  readonly limits?: GivenLimits | undefined;
+  readonly limits?: { readonly [Name in keyof Limits]?: number | undefined } | undefined;
 }
 
 /** Failures are noticed faster than in production, where a false alarm costs more than waiting a second. */

@@ -1,6 +1,7 @@
 /**
  * Conversion of stored values: from bytes and a content type to JavaScript values, and from these to JSON. Pure.
  */
+import { parseWithBigInts, stringifyWithBigInts } from "./big-integers.js";
 import { asBuffer } from "./bytes.js";
 
 export const JSON_TYPE = "application/json";
@@ -18,10 +19,13 @@ export function decodeValue(bytes: Uint8Array, contentType: string): unknown {
   return essence.startsWith("text/") ? asBuffer(bytes).toString("utf8") : ownBytes(bytes);
 }
 
-/** `JSON.stringify`, but throws for a Set, a Map, a buffer or a promise, of which JSON would keep only `{}`. */
+/**
+ * The JSON of a value with its BigInts. Throws where JSON would keep only `{}`, as of a Set or a promise, or only `null`,
+ * as of Infinity.
+ */
 export function jsonOfValue(value: unknown): string | undefined {
-  const json = JSON.stringify(value) as string | undefined;
-  if (json?.includes("{}")) JSON.stringify(value, refuseEmptied);
+  const json = stringifyWithBigInts(value);
+  if (json?.includes("{}") || json?.includes("null")) stringifyWithBigInts(value, refuseEmptied);
   return json;
 }
 
@@ -31,20 +35,20 @@ export function essenceOf(contentType: string): string {
   return (end < 0 ? contentType : contentType.slice(0, end)).trim().toLowerCase();
 }
 
-function refuseEmptied(_name: string, value: unknown): unknown {
-  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
-  if (typeof value === "object" && kind !== "Object" && JSON.stringify(value) === "{}") {
-    throw new TypeError(`of this ${kind} only {} would be left`);
-  }
-  return value;
+function refuseEmptied(_holder: object, _name: string, value: unknown): undefined {
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`of ${value} only null would be left`);
+  if (!isObject(value) || isPlain(value) || stringifyWithBigInts(value) !== "{}") return undefined;
+  throw new TypeError(`of this ${value.constructor?.name} only {} would be left`);
+}
+
+/** Whether an object has no class. Those of another realm have another prototype, which is also the last one. */
+export function isPlain(object: object): boolean {
+  return Object.getPrototypeOf(Object.getPrototypeOf(object) ?? object) === null;
 }
 
 function jsonOrBytes(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(asBuffer(bytes).toString("utf8"));
-  } catch {
-    return ownBytes(bytes);
-  }
+  const value = parseWithBigInts(asBuffer(bytes).toString("utf8"), false);
+  return value === undefined ? ownBytes(bytes) : value;
 }
 
 /** A plain Uint8Array, as the types promise: a Buffer differs in `slice` and in how it is printed. */

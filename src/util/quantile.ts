@@ -100,7 +100,8 @@ export class Quantiles {
   }
 
   private add(to: Float64Array, durationMs: number, nowMs: number): void {
-    this.known.length = 0;
+    // To set the length of an array is slow, even if it stays the same.
+    if (this.known.length > 0) this.known.length = 0;
     this.landmarkMs ??= nowMs;
     const byTime = 2 ** ((nowMs - this.landmarkMs) / this.halfLifeMs);
     this.haste = Math.max(this.haste, this.total / this.samplesMax / byTime);

@@ -10,7 +10,7 @@ export const TOOK_HEADER = "Murmur-Took";
 export class WalkDistance {
   private leastMs = Number.POSITIVE_INFINITY;
 
-  /** `took` is the value of `TOOK_HEADER`. Responses to normal requests, and those of earlier releases, have none. */
+  /** `took` is the value of `TOOK_HEADER`. Responses to normal requests have none. */
   onPage(elapsedMs: number, took: string | undefined): void {
     const roundTripMs = elapsedMs - Number.parseFloat(took ?? "");
     if (roundTripMs < this.leastMs) this.leastMs = Math.max(0, roundTripMs);

@@ -167,10 +167,10 @@ test("a chore's p99 is compared with the control of its own round and build, and
   const sampleOf = (row: string, build: string, p99Ms: number): Sample => {
     const tally = new Tally(1);
     for (const ms of [...Array(98).fill(1), p99Ms, 5000]) {
-      tally.record(0, ms, undefined);
-      tally.record(undefined, 2 * ms, undefined);
+      tally.record(0, false, ms, undefined);
+      tally.record(0, true, 2 * ms, undefined);
     }
-    if (p99Ms > 100) tally.record(0, 1, "overloaded");
+    if (p99Ms > 100) tally.record(0, false, 1, "overloaded");
     return { row, build, seconds: 9, application: tally.report(0, { sent: 0, withoutBudget: 0, withoutSpare: 0 }, 0) };
   };
   const samples = [

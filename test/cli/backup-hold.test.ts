@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { RequiredAbilities } from "../../src/core/replica/required-abilities.js";
+import { noteOf } from "../../src/core/replica/store-notes.js";
 import { connect, lockDirectory } from "../../src/server/storage/open.js";
 import { Machine } from "./backup-machine.js";
 
@@ -19,8 +19,7 @@ const held = (id: string, more: object = {}): FakeResponse => [
 
 /** A machine whose store has seen transactions, and whose node gives these responses one after another. */
 async function machineWith(context: TestContext, responses: FakeResponse[]): Promise<Machine> {
-  // The command names its cluster in the header Expect.
-  const server = createServer().on("checkExpectation", (_request, response) => {
+  const server = createServer((_request, response) => {
     const [status, body] = responses.shift() ?? [500, {}];
     response.writeHead(status, { connection: "close" }).end(JSON.stringify(body));
   });
@@ -31,17 +30,15 @@ async function machineWith(context: TestContext, responses: FakeResponse[]): Pro
   writeFileSync(join(machine.folder, "cluster.yaml"), `cluster: shop\nreplication: 1\nnodes: [${node}]\n`);
   machine.store("n1", []);
   const store = connect(machine.storeOf("n1"));
-  const notes = new RequiredAbilities({ durable: () => undefined }, () => {}).writesFor("transactions");
-  for (const { key, value } of notes) store.prepare("INSERT INTO rows VALUES (?, ?)").run(key, value);
+  const { key, value } = noteOf("transactions");
+  store.prepare("INSERT INTO rows VALUES (?, ?)").run(key, value);
   store.close();
   return machine;
 }
 
 const NO_TOKEN: FakeResponse = [401, { code: "unauthorized" }];
-const NO_ROUTE: FakeResponse = [404, { code: "not-found" }];
 const WITHOUT_HOLD: readonly [what: string, responses: FakeResponse[], reason: RegExp][] = [
   ["without a token", [NO_TOKEN, NO_TOKEN], /needs a token: .*--token-file/],
-  ["at an earlier release", [NO_ROUTE, NO_ROUTE], /runs an earlier release/],
   ["whose hold was broken", [held("a"), held("b")], /the hold ran out/],
   ["that loses a member", [held("a"), held("b", { failures: ["n2 is late"] })], /n2 is late/],
 ];
@@ -51,7 +48,7 @@ for (const [what, responses, reason] of WITHOUT_HOLD) {
     const machine = await machineWith(context, responses);
     const { stdout, stderr } = await machine.run("backup", "--json");
     const { ok, format, hold } = JSON.parse(stdout);
-    assert.deepEqual([ok, format, hold.id], [true, 5, null]);
+    assert.deepEqual([ok, format, hold.id], [true, 8, null]);
     assert.match(hold.reason, reason);
     assert.match(stderr, /warning: a restore may have half a transaction/);
   });

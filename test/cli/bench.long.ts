@@ -219,7 +219,7 @@ test("wrong options are refused before anything is sent", async (context) => {
   };
   assert.match(
     await refused("--mix", "constructor"),
-    /--mix: expected one of A, B, C, D, E, F, reads, found constructor/,
+    /--mix: expected one of A, B, C, D, E, F, reads, writes, found constructor/,
   );
   assert.match(await refused("--rate", "0"), /--rate: expected a number from 1 to 100000, found "0"/);
   assert.match(await refused("--keys", "1e9"), /--keys: expected a number from 1 to 1000000/);
@@ -302,5 +302,6 @@ test("--datacenter sends the load only there, and --fault takes an agreed bucket
     assert.equal(code, 0, stdout + stderr);
     assert.match(stdout, /through MurmurClient in the datacenter west/);
   }
+  assert.match((await run("--consistency LOCAL_ONE")).stderr, /LOCAL_ONE needs --datacenter/);
   assert.match((await run("--datacenter north")).stderr, /--datacenter: .* north; name one of east, west/);
 });

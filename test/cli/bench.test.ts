@@ -44,6 +44,7 @@ function rounds(count: number, slowMs: number, slow = 50): Counts[] {
 function side(readRounds: readonly Counts[], changed: Partial<LoadReport> = {}): LoadReport {
   return {
     readRounds,
+    writeRounds: [],
     writes: [],
     waits: [],
     errors: [],

@@ -1,8 +1,6 @@
 /** Parts of sets and maps, and changes that do not return the whole: over HTTP, in the client and in the command. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { readField, readHas, readSize } from "../../src/client/buckets/collection-parts.js";
-import { MurmurError } from "../../src/client/errors.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { murmur } from "./harness.js";
 
@@ -46,19 +44,6 @@ test("reads of a part and of the whole, at the same time, each get their own res
   const tags = node.db.bucket("tags");
   const both = () => [tags.size("large"), tags.elements("large").then(({ value }) => value.length)];
   assert.deepEqual(await Promise.all([...both(), ...both(), ...both()]), new Array(6).fill(1002));
-});
-
-test("the client reads the whole value from a node that does not know parts", async () => {
-  const earlierNode = (bucket: string, key: string) => async (parameters: string) => {
-    const detail = `unknown parameter "${parameters.split("=")[0]}": a read takes r, timeout`;
-    if (parameters !== "") throw new MurmurError({ code: "bad-request", detail, status: 400 });
-    return node.db.bucket(bucket).get(key);
-  };
-  assert.deepEqual(await readHas(earlierNode("tags", "small"), ["red", "blue"]), [true, false]);
-  assert.equal(await readSize(earlierNode("tags", "large")), 1002);
-  assert.equal(await readSize(earlierNode("profiles", "ada")), 4);
-  assert.equal(await readField(earlierNode("profiles", "ada"), "name"), "Ada");
-  assert.equal(await readField(earlierNode("profiles", "ada"), "constructor"), undefined);
 });
 
 test("a minimal change has a context and no value", async () => {

@@ -60,7 +60,10 @@ describe("keys", () => {
     const operations = { get: "read", put: "put", delete: "delete", add: "post" } as const;
     for (const [name, operation] of Object.entries(operations)) {
       const { options } = commands.find((command) => command.name() === name) ?? assert.fail(name);
-      const sent = options.filter((option) => PARAMETERS[operation].has(option.attributeName()));
+      // `--return` is sent as the header Prefer.
+      const sent = options.filter(
+        (option) => option.long !== "--return" && PARAMETERS[operation].has(option.attributeName()),
+      );
       const flags = sent.map((option) => (option.isBoolean() ? `${option.long}` : `${option.long}=30s`));
       await murmur([name, "users", "ada", ...flags, "--node", node.url]);
       const expected = sent.map((option) => [option.attributeName(), option.isBoolean() ? "true" : "30s"]);
@@ -302,17 +305,6 @@ describe("help and config", () => {
     const all = JSON.parse((await murmur(["config", "limits", "--json", "--config", file])).stdout);
     assert.equal(all.length, Object.keys(LIMITS).length);
     assert.equal((await murmur(["config", "limits", "xyzzy", "--config", file])).code, 3);
-  });
-
-  test("config limits finds a limit by either of its names, and keeps the released one in its JSON", async () => {
-    const file = clusterFile(temporaryFolder(), [8101], PRODUCTION);
-    appendFileSync(file, "limits: { backgroundLagMs: 15 }\n");
-    const { stdout } = await murmur(["config", "limits", "upkeepLagMs", "--config", file]);
-    assert.match(stdout, /^backgroundLagMs: 15 \(default 10; .*its older name upkeepLagMs works too\n$/s);
-    const [found] = JSON.parse(
-      (await murmur(["config", "limits", "backgroundLagMs", "--json", "--config", file])).stdout,
-    );
-    assert.deepEqual([found.name, found.alias, found.value], ["upkeepLagMs", "backgroundLagMs", 15]);
   });
 
   test("config check prints a summary of the file, or every mistake", async () => {

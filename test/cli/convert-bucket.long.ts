@@ -5,7 +5,6 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
-import Sqlite from "better-sqlite3";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
@@ -58,15 +57,6 @@ async function exported(line: string): Promise<Record<string, unknown>> {
   return Object.fromEntries(records.map(({ key, value }) => [key, value]));
 }
 
-function formatAt(id: string): unknown {
-  const store = new Sqlite(join(cluster.node(id).folder, "store.db"), { readonly: true });
-  try {
-    return store.pragma("user_version", { simple: true });
-  } finally {
-    store.close();
-  }
-}
-
 test("a bucket that cannot be converted is refused with the reason, and so is a wrong call", async () => {
   await refused("bucket set rows --writes agreed --yes", /has rows.*#move-data-into-an-agreed-bucket/);
   await refused("bucket set stamped --writes agreed --yes", /has clientStamps/);
@@ -99,7 +89,6 @@ test("a bucket is converted while it is written, and keeps its values, settings,
   let cursor: string | undefined;
   for await (const change of users.changes({ follow: false })) cursor = change.cursor;
   await run(`backup ${join(folder, "before")}`);
-  assert.notEqual(formatAt("n1"), 8);
 
   // No write may fail, since the client retries those that the pause refuses.
   let isOver = false;
@@ -142,7 +131,6 @@ test("a bucket is converted while it is written, and keeps its values, settings,
       { changed: false },
     );
   assert.deepEqual(await db.alterBucket("users", { writes: "agreed" }), { changed: false });
-  assert.equal(formatAt("n1"), 8);
 });
 
 /** Sends the head of a request. The result sends its body, and resolves to the status and the body of the response. */
@@ -211,7 +199,6 @@ test("the archive, backups and rewinds from before and after the switch are whol
 
   await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
   await run(`restore ${join(folder, "after")} --replace`);
-  assert.equal(formatAt("n3"), 8);
   await cluster.start();
   const isTaken = () =>
     db

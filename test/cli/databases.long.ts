@@ -143,7 +143,7 @@ async function expectJsonRows(file: string, from: string, rows: readonly Row[], 
   await run("import", file, "--bucket", bucket, "--key", "id", "--from", from);
   await expectRows(
     bucket,
-    rows.map((row) => ({ ...row, ...more, large: Number(row.large) })),
+    rows.map((row) => ({ ...row, ...more, large: BigInt(row.large) })),
   );
   const digits = await run("export", bucket, "--to", "mysql", "--columns", "large");
   assert.deepEqual(digits.trim().split("\n").sort(), rows.map(({ large }) => large).sort());

@@ -1,8 +1,6 @@
 /** No command works at a weaker consistency level than its bucket has, unless a flag says so. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import type { ClusterStatus } from "../../src/api/reports/reports.js";
-import { frozenFindings } from "../../src/cli/monitoring/frozen-levels.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import type { BucketConfig, ClusterConfig } from "../../src/core/config/cluster.js";
 import { LiveConfig } from "../../src/core/node/live-config.js";
@@ -10,7 +8,6 @@ import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
-import { fileSettingsOf } from "../../src/server/cluster-file/file-settings.js";
 import { FakeNode, murmur, problem, reply } from "./harness.js";
 
 /** A node whose bucket `b` has these settings. Each letter of `datacenters` is a member that owns a replica. */
@@ -105,15 +102,4 @@ test("an inherited level that needs more replicas than a created bucket has coun
   const buckets = new Map(live.fileBuckets).set("made", { settings, placement: single.placement });
   live.follow(firstState(firstTopology(layout), buckets, new Map(), { by: "n1", atMs: 0 }, "n1"));
   assert.deepEqual(live.config.buckets.get("made")?.consistency, { read: "ONE", write: "ALL" });
-});
-
-test("status names a node of an earlier release that keeps the former level of a created bucket", () => {
-  const reportOf = (self: string, read: string) =>
-    ({ self, defaults: {}, buckets: [{ bucket: "made", consistency: { read } }] }) as unknown as ClusterStatus;
-  const started = [{ node: "n1", file: fileSettingsOf(FILE, "n1", undefined), frozen: [] }];
-  const findings = frozenFindings([reportOf("n1", "ALL"), reportOf("n2", "ONE"), reportOf("n3", "ALL")], started);
-  assert.deepEqual(
-    findings.map(({ nodes }) => nodes),
-    [["n2"]],
-  );
 });

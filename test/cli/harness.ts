@@ -122,16 +122,9 @@ export class FakeNode extends FakeServer {
   buckets: readonly { readonly bucket: string; readonly type: string }[] | undefined;
   /** The name of its cluster. Undefined: it accepts every name. */
   cluster: string | undefined;
-  /** Behaves like release 0.1.0: it refuses every `Expect` header. */
-  isOld = false;
 
   private constructor() {
     super();
-    this.server.on("checkExpectation", (request, response) => {
-      const isMet = this.cluster === undefined || request.headers.expect === `cluster=${this.cluster}`;
-      if (isMet && !this.isOld) this.take(request, response);
-      else reply(response, 417, {});
-    });
   }
 
   static async start(port = 0): Promise<FakeNode> {
@@ -142,6 +135,8 @@ export class FakeNode extends FakeServer {
 
   protected onAsked(asked: Asked, response: ServerResponse): unknown {
     const { path, headers } = asked;
+    const named = String(headers["murmur-cluster"] ?? this.cluster);
+    if (this.cluster !== undefined && named !== this.cluster) return problem(response, 417, "expectation-failed");
     if (path.startsWith("/health/")) return reply(response, this.health.status, this.health.body);
     if (path === "/v1/cluster" && this.buckets !== undefined) {
       return reply(response, 200, { buckets: this.buckets, defaults: { type: "register" } });
@@ -204,7 +199,7 @@ function envelope(bucket: string, key: string, kept: Kept | undefined): object {
       { node: "n2", ms: 1.2, askedMs: 0.1, role: "first", state: "behind" },
       { node: "n3", ms: null, askedMs: 0.1, role: "late", state: "pending" },
     ],
-    mended: ["n2"],
+    repaired: ["n2"],
   };
 }
 

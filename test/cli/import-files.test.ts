@@ -79,7 +79,8 @@ const FILES: readonly (readonly [name: string, text: string | Buffer, stored: ob
   ],
   ["utf16.csv", utf16("id,name\r\n1,Zoë\r\n"), ZOE],
   ["utf16be.ndjson", utf16('{"id":"1","name":"Zoë"}\r\n', "utf-16be"), ZOE],
-  ["unmarked.csv", Buffer.from("id,name\r\n1,Zoë\r\n", "utf16le"), ZOE],
+  ["zero.csv", "id,name\n1,a\0b\n", { "1": { id: "1", name: "a\0b" } }],
+  ["marked.csv", "\ufeffid,name\n1,Zoë\n", ZOE],
   ["packed.csv.gz", gzipSync("id,name\n1,Ada\n2,Bob\n"), BOTH],
   ["array.json", '[{"id":"1","name":"Ada"},\n {"id":"2","name":"Bob"}]\n', BOTH],
   ["pretty.json", '{\n  "id": "1",\n  "name": "Ada"\n}\n{\n  "id": "2",\n  "name": "Bob"\n}\n', BOTH],
@@ -120,6 +121,20 @@ test("a file that is not clear is refused with the option that makes it clear", 
   await assert.rejects(read("late.csv", "a,b\nid,name\n1,Ada\n"), /add --header-line 2/);
   assert.deepEqual((await read("late.csv", "a,b\nid,name\n1,Ada\n", { headerLine: 2 })).stored, ADA);
   await assert.rejects(read("sheet.csv", Buffer.from("PK\u0003\u0004...")), /Excel workbook/);
+});
+
+test("UTF-32 and unmarked UTF-16 are refused until their encoding is named", async () => {
+  const text = "id,name\r\n1,Ada\r\n";
+  for (const [written, addBOM, named] of [
+    ["utf-16le", false, "utf-16"],
+    ["utf-16be", false, "utf-16"],
+    ["utf-32le", true, "utf-32"],
+    ["utf-32be", true, "utf-32"],
+  ] as const) {
+    const bytes = iconv.encode(text, written, { addBOM });
+    await assert.rejects(read("wide.csv", bytes), /has zero bytes: .* --encoding utf-16, utf-32/);
+    assert.deepEqual(await read("wide.csv", bytes, {}, named), { stored: ADA, troubles: [] }, written);
+  }
 });
 
 // iconv-lite 1 decodes as browsers do: it reads all three as windows-1252, and finds a character for every byte.

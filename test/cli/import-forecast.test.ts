@@ -27,7 +27,7 @@ async function forecastOf(content: string | Buffer, read: number, resumed = 0): 
 
 test("a quarter of the records is a quarter of the import", async () => {
   const array = JSON.stringify(IDS.map((id) => ({ id })));
-  for (const content of [UNEVEN, gzipSync(UNEVEN), Buffer.from(UNEVEN, "utf16le"), array]) {
+  for (const content of [UNEVEN, gzipSync(UNEVEN), Buffer.from(`\ufeff${UNEVEN}`, "utf16le"), array]) {
     for (const read of [300, 900, Infinity]) {
       const { share = 0 } = (await forecastOf(content, read)).stateAt({ records: 240, failed: 10 }, 1000);
       assert.equal(Math.round(share * 100), 25);

@@ -1,4 +1,4 @@
-/** `murmur jobs`, beside nodes of a release that does not report them. */
+/** `murmur jobs`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { JobsReport } from "../../src/api/reports/job-reports.js";
@@ -13,10 +13,9 @@ const REPORT: JobsReport = {
   ],
 };
 
-test("murmur jobs prints a line for each job, and names the nodes that are too old", async (context) => {
-  const three = await startThree((index, { path }, response) => {
+test("murmur jobs prints a line for each job, and names the nodes that refuse", async (context) => {
+  const three = await startThree((index, _asked, response) => {
     if (index === 0) return reply(response, 200, REPORT);
-    if (path === "/v1/cluster") return reply(response, 200, { version: "0.3.0" });
     return index === 1 ? problem(response, 404, "not-found") : problem(response, 403, "forbidden");
   });
   context.after(() => three.stop());
@@ -32,7 +31,7 @@ test("murmur jobs prints a line for each job, and names the nodes that are too o
       ["n1: index-walk users/byAge waits until the disk has room"],
     ],
   );
-  assert.match(stderr, /^n2: version 0.3.0 does not report its jobs.*\nn3: version 0.3.0 /);
+  assert.match(stderr, /^n2: not-found.*\nn3: forbidden/);
   assert.equal(code, 1);
   const brief = await murmur(["jobs", "--config", three.file]);
   assert.match(brief.stdout, /scrub.*\n.*index-walk.*\n1 job is idle; --all /);

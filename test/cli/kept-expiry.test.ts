@@ -1,11 +1,10 @@
 /** Commands that write a stored value anew keep its expiry, or its lack of one, in buckets that have a ttl. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { RawClient } from "../server/redis/harness.js";
-import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
+import { murmur, temporaryFolder } from "./harness.js";
 
 const TYPES = {
   users: "register",
@@ -90,30 +89,4 @@ test("a picked sibling keeps its expiry, and another value lasts as long as the 
     await run(`resolve carts ${key} ${pick === undefined ? "--value x" : `--pick ${values.indexOf(pick) + 1}`}`);
     assert.deepEqual([(await carts.get(key)).values, await hoursLeft("carts", key)], [[pick ?? "x"], hours], key);
   }
-});
-
-test("an import that needs none writes nothing through a node of 0.4.0, and other imports go on", async (context) => {
-  const old = await FakeNode.start();
-  context.after(() => old.stop());
-  const buckets = [{ bucket: "daily", type: "register", ttlMs: 86_400_000 }];
-  const status = { self: "n1", version: "0.4.0", buckets, defaults: { type: "register" } };
-  old.instead = ({ path }, response) => path === "/v1/cluster" && reply(response, 200, status);
-  const line = (key: string, expiresAt?: string) =>
-    `${JSON.stringify({ bucket: "plans", key, contentType: "text/plain", expiresAt, value: "1" })}\n`;
-  // These fill more than one batch.
-  const expiring = Array.from({ length: 300 }, (_, index) => line(`k${index}`, "2999-01-01T00:00:00Z")).join("");
-  const file = join(folder, "plans.ndjson");
-  const load = (name: string, text: string, ...words: string[]) => {
-    writeFileSync(file, text);
-    return murmur(["import", name, "--node", old.url, "--bucket", ...words], text);
-  };
-  for (const name of [file, "-"]) {
-    const { code, stderr } = await load(name, expiring + line("gold"), "daily");
-    assert.match(stderr, /would get the ttl of the bucket daily: upgrade n1 to release 0\.5\.0/);
-    assert.deepEqual([code, old.keys.size], [1, 0]);
-  }
-  assert.equal((await load(file, expiring, "daily")).code, 0);
-  assert.equal((await load("-", '{"id":"a"}\n', "daily", "--key", "id")).code, 0);
-  assert.equal((await load(file, line("gold"), "plans")).code, 0);
-  assert.ok(old.asked.every(({ body }) => !body.includes('"none"')));
 });

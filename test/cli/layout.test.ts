@@ -1,13 +1,14 @@
 /** `murmur layout`, `log` and `bucket` against the real routes, on a log whose entries are applied at once. */
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { MurmurClient } from "../../src/client/client.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import type { ClusterLogApi } from "../../src/core/cluster-log/log-api.js";
-import type { ProgressReport } from "../../src/core/cluster-log/next-command.js";
+import type { Holding, ProgressReport } from "../../src/core/cluster-log/next-command.js";
 import { apply, type ClusterState, type Command, positionOf } from "../../src/core/cluster-log/state.js";
+import { definitionOf } from "../../src/core/node/bucket-definitions.js";
 import { changeLayout, computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import type { StoreFacts } from "../../src/server/layout/cluster-view.js";
@@ -19,13 +20,18 @@ const MIB = 1024 * 1024;
 const IDS = ["n1", "n2", "n3", "n4", "n5"];
 const REFUSING: StoreFacts = { failingDisk: { state: "refusing", detail: "SQLITE_IOERR_WRITE" } };
 
+/** A node whose facts have `buckets: undefined` cannot tell what it holds. */
+function holdingOf(name: string, facts: StoreFacts): Holding {
+  const { buckets } = { buckets: [] as readonly string[], ...facts };
+  const inFile = definitionOf({ settings: configOf({}).defaults, placement: 0 });
+  return { stored: buckets?.includes(name) ? inFile : undefined, isCertain: buckets !== undefined, inFile };
+}
+
 class InstantLog implements ClusterLogApi {
   state: ClusterState;
   readonly whyNoState = "";
   whyOutdated: string | undefined;
   readonly clusterId = undefined;
-  readonly alterRefusal = undefined;
-  releaseRefusal: ClusterLogApi["releaseRefusal"] = () => undefined;
   readonly leader = "n1";
   readonly voters = ["n1/a", "n2/a", "n3/a"] as const;
   hasMajority = true;
@@ -64,7 +70,7 @@ class InstantLog implements ClusterLogApi {
     done({ kind: this.enter(command, after, by) ? "done" : "stale" });
   };
 
-  collectReports: ClusterLogApi["collectReports"] = (done) => {
+  collectReports: ClusterLogApi["collectReports"] = (done, asked = []) => {
     const { step } = this.state.topology;
     const progress = { step, unreadyOld: 0, unreadyNew: 19, undropped: 1, highestBallotUs: 0, copiedBytes: MIB };
     const reportOf = (id: string, facts: StoreFacts): ProgressReport => ({
@@ -74,6 +80,7 @@ class InstantLog implements ClusterLogApi {
       position: positionOf(this.state),
       voters: this.voters,
       facts: JSON.stringify({ buckets: [], flapping: [], ...facts }),
+      holdings: new Map(asked.map((name) => [name, holdingOf(name, facts)])),
     });
     done(new Map([...this.stores].map(([id, facts]) => [id, reportOf(id, facts)])));
   };
@@ -222,15 +229,6 @@ test("a plan names a disk that takes no writes, and a link that keeps breaking",
   assert.match(await run("layout commit"), /^1 .*the disk of n3 refuses .*stop n3 .*removes it as dead/s);
 });
 
-test("a plan names the disk of an earlier release, which tells it only in its vitals", async (context) => {
-  const { log, run, edge } = await start(context);
-  log.stores.set("n3", { flapping: undefined });
-  edge.store.peers.ask = (node, _question, _timeoutMs, done) =>
-    done({ json: JSON.stringify(node === "n3" ? REFUSING : {}) });
-  await run("layout replace n3 n4");
-  assert.match(await run("layout plan"), /^1 .*cannot be committed: the disk of n3 refuses/s);
-});
-
 test("a node whose disk refuses writes leaves a change to the others, unless they are no better", async (context) => {
   const { log, run } = await start(context);
   log.stores.set("n1", REFUSING);
@@ -312,15 +310,13 @@ function addUnusedPlacement(log: InstantLog, replication: number): void {
   for (const id of IDS) log.stores.set(id, { unusedPlacements: [1] });
 }
 
-test("a dead node's placement is given up only if no node knows a bucket there, and all nodes can", async (context) => {
+test("a dead node's placement is given up only if no node knows a bucket there", async (context) => {
   const { log, run } = await start(context);
   addUnusedPlacement(log, 1);
   log.stores.delete("n4");
   await run("layout remove n4");
   log.stores.set("n2", { unusedPlacements: [] });
   assert.match(await run("layout commit"), /^1 .*16 partitions have too few replicas left .* without n4: start them/);
-  log.stores.set("n2", {});
-  assert.match(await run("layout commit"), /^1 .*only dropped buckets .* an earlier release runs on n2: upgrade it/);
   log.stores.set("n2", { unusedPlacements: [1] });
   assert.match(await run("layout commit"), /^0 /);
   assert.deepEqual(log.state.topology.new?.unused, [1]);
@@ -373,8 +369,8 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
   assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`: `murmur bucket set/);
   assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
-  log.stores.set("n3", { buckets: undefined });
-  assert.match(await run("bucket create other --type counter"), /^4 .*n3 may have keys of other/);
+  for (const id of IDS) log.stores.set(id, { buckets: undefined });
+  assert.match(await run("bucket create other --type counter"), /^4 .* may have keys of other/);
 });
 
 test("a cluster file that is refused leaves the staged plan as it was", async (context) => {
@@ -398,13 +394,4 @@ test("a cluster file that is refused leaves the staged plan as it was", async (c
       ["n1", "n2", "n3", ...added],
     );
   }
-});
-
-test("no bucket is created if the releases of the nodes do not allow its index", async (context) => {
-  const { log, port } = await start(context);
-  log.releaseRefusal = ({ kind }) => (kind === "alter" ? "an earlier release runs on n3" : undefined);
-  const db = new MurmurClient({ nodes: [`http://127.0.0.1:${port}`], onlyGivenNodes: true });
-  context.after(() => db.close());
-  await assert.rejects(db.createBucket("posts", { indexes: { byTag: ["tags[]"] } }), /an earlier release runs on n3/);
-  assert.deepEqual([...log.state.buckets.keys()], [""]);
 });

@@ -89,20 +89,17 @@ test("the options of a test cluster point to ours", async () => {
   await assert.rejects(startCluster({ vnodes: 8 } as object), /did you mean partitions\?/);
 });
 
-test("a bucket's ttl that looks like seconds gets a warning, and stays milliseconds", async (context) => {
+test("a bucket's ttl that looks like seconds is refused", async () => {
   assert.deepEqual(
     [60, 3600, 86_400, 604_800, 2_592_000, 31_536_000].filter((ttl) => !looksLikeSeconds(ttl)),
     [],
   );
   assert.deepEqual([5000, 30_000, 60_000, 3_600_000, 86_400_000, 0, Infinity].filter(looksLikeSeconds), []);
   const { db } = node;
-  assert.match(
-    await warningsOf(context, () => db.createBucket("day", { ttl: 86_400 })),
-    /after 86.4 s; write '86400s'/,
-  );
+  await assert.rejects(db.createBucket("day", { ttl: 86_400 }), /after 86.4 s; write '86400s'/);
+  await db.createBucket("day", { ttl: "86400ms" });
+  await assert.rejects(db.alterBucket("day", { ttl: 3600 }), /alterBucket .*ttl counts/);
   assert.equal((await db.describeBucket("day")).ttlMs, 86_400);
-  assert.match(await warningsOf(context, () => db.alterBucket("day", { ttl: 3600 })), /^alterBucket: ttl counts/);
-  assert.equal(await warningsOf(context, () => db.alterBucket("day", { ttl: "3600ms" })), "");
 });
 
 test("a Date or a number in the place of a sort key is called what it is", async () => {

@@ -97,7 +97,7 @@ test("info and drain find a node by its id, and say why they cannot", async () =
   for (const [words, expected, sentence] of [
     [["info", "n22"], 2, /has no node "n22"; did you mean n2\?/],
     [["drain", "n1"], 1, /forbidden/],
-    [["drain", "n2"], 1, /n2 runs a version without this command: send SIGTERM/],
+    [["drain", "n2"], 1, /not-found/],
     [["drain", "n3"], 5, /n3 does not answer at \S+: it is not running/],
   ] as const) {
     const refused = await run(...words);

@@ -22,7 +22,6 @@ describe("a command and another cluster", () => {
     node.asked.length = 0;
     node.instead = () => false;
     node.buckets = undefined;
-    node.isOld = false;
   });
 
   const COMMANDS = [
@@ -43,34 +42,23 @@ describe("a command and another cluster", () => {
     ["get", "users", "ada", "--replicas"],
   ];
 
-  for (const isOld of [false, true]) {
-    test(`another cluster${isOld ? " of an earlier release" : ""} gets no request except for its name`, async () => {
-      Object.assign(node, { cluster: "shop", isOld });
-      for (const words of COMMANDS) {
-        const { code, stderr } = await murmur([...words, "--config", file]);
-        assert.deepEqual([code, /belongs to the cluster shop/.test(stderr)], [1, true], words.join(" "));
-      }
-      assert.equal(node.asked.length, 0);
-      const { stdout, stderr } = await murmur(["put", "users", "ada", "x", "--json", "--config", file]);
-      assert.deepEqual(JSON.parse(stdout), { code: "other-cluster", mayHaveApplied: false });
-      const remedy = `stop shop, or give demo other ports in ${file}; if you mean shop, name its file with --config`;
-      assert.equal(stderr, `murmur: ${node.url} belongs to the cluster shop, not to demo: ${remedy}\n`);
-    });
-  }
+  test("another cluster gets no request except for its name", async () => {
+    node.cluster = "shop";
+    for (const words of COMMANDS) {
+      const { code, stderr } = await murmur([...words, "--config", file]);
+      assert.deepEqual([code, /belongs to the cluster shop/.test(stderr)], [1, true], words.join(" "));
+    }
+    assert.equal(node.asked.length, 0);
+    const { stdout, stderr } = await murmur(["put", "users", "ada", "x", "--json", "--config", file]);
+    assert.deepEqual(JSON.parse(stdout), { code: "other-cluster", mayHaveApplied: false });
+    const remedy = `stop shop, or give demo other ports in ${file}; if you mean shop, name its file with --config`;
+    assert.equal(stderr, `murmur: ${node.url} belongs to the cluster shop, not to demo: ${remedy}\n`);
+  });
 
   test("--node works with a node of any cluster", async () => {
     Object.assign(node, { cluster: "shop", buckets: [] });
     assert.equal((await murmur(["put", "users", "ada", "x", "--node", node.url])).code, 0);
     assert.equal(node.asked.length, 1);
-  });
-
-  test("a node of an earlier release in the right cluster works as before", async () => {
-    Object.assign(node, { cluster: "demo", isOld: true, buckets: [] });
-    assert.equal((await murmur(["put", "users", "ada", "x", "--config", file])).code, 0);
-    assert.equal(String(node.last.body), "x");
-    const imported = await murmur(["import", records, "--bucket", "users", "--key", "id", "--config", file]);
-    assert.deepEqual([imported.code, String(node.keys.get("users/ada")?.value)], [0, '{"id":"ada"}']);
-    assert.equal(node.asked.length, 2);
   });
 
   test("when another cluster uses the address of one node, the other nodes are used", async () => {

@@ -32,7 +32,7 @@ after(() => cluster.stop());
 const run = (line: string, input?: string) => murmur([...line.split(" "), "--config", cluster.file], input);
 const ID = "1726275868403174266";
 
-test("numbers keep their digits from the file to the export, or their record is refused", async () => {
+test("numbers keep their digits from the file to the export, also in the fields of a map", async () => {
   const indented = `[\n {\n  "name": "a",\n  "author": ${ID},\n  "price": 1.10\n }\n]`;
   for (const [options, input, value] of [
     ["--key name", indented, `{"name":"a","author":${ID},"price":1.10}`],
@@ -45,7 +45,8 @@ test("numbers keep their digits from the file to the export, or their record is 
   }
   const records = `{"id":"a","in":{"price":1.10}}\n{"id":"b","in":{"author":${ID}}}\n`;
   const maps = await run("import - --bucket profiles --key id --value in", records);
-  assert.deepEqual([maps.code, maps.stdout.startsWith("1 record, 1 failed")], [1, true]);
+  assert.equal(maps.code, 0, maps.stderr);
+  assert.match((await run("get profiles b")).stdout, new RegExp(`"author": ?${ID}`));
   assert.match(
     (await run("map set profiles a tax=0.20 --json")).stdout,
     /^\{"ok":true,"value":\{"price":1\.10,"tax":0\.20\},"context"/,

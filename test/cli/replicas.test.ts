@@ -5,7 +5,7 @@ import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import type { ReplicaCopy } from "../../src/core/node/replicas.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../src/util/bytes.js";
-import { FakeNode, murmur, problem, reply } from "./harness.js";
+import { FakeNode, murmur, reply } from "./harness.js";
 
 test("each owner's copy is shown with its writer, and stays as it is", () => {
   const cluster = new SimCluster({
@@ -72,8 +72,6 @@ test("the table has a line for each owner and each sibling, and a sentence says 
   const json = await get("--json");
   assert.deepEqual([json.code, JSON.parse(json.stdout)], [0, { replicas }]);
   for (const words of [["bob"], ["--consistency", "ONE"], ["--trace"]]) assert.equal((await get(...words)).code, 2);
-  node.instead = (_asked, response) => problem(response, 404, "not-found");
-  assert.match((await get()).stderr, /cannot show replicas: name a node of release 0\.2\.0 or later/);
 });
 
 test("siblings have their dots, and each replica has the vector clock of what it has seen", () => {
@@ -113,7 +111,7 @@ test("siblings have their dots, and each replica has the vector clock of what it
   assert.deepEqual(lines, ["n1: book by n1, pen by n2", "n2: book by n1, pen by n2", "n3: book by n1"]);
 });
 
-test("replicas with the same siblings share a table of dots, which an earlier release cannot give", async (context) => {
+test("replicas with the same siblings share a table of dots", async (context) => {
   const node = await FakeNode.start();
   context.after(() => node.stop());
   const book = { time: "2026-12-25T10:00:00.000001Z", actor: "00000000000000ab", node: "n2" };
@@ -135,7 +133,7 @@ test("replicas with the same siblings share a table of dots, which an earlier re
   const get = () => murmur(["get", "carts", "ada", "--replicas", "--node", node.url]);
   node.instead = (_asked, response) => reply(response, 200, { type: "siblings", replicas });
   const { stdout, stderr } = await get();
-  const [ofReplicas, ...ofClocks] = stdout.split("\n\n");
+  const [, ...ofClocks] = stdout.split("\n\n");
   assert.deepEqual(ofClocks.join("\n").split("\n"), [
     "on n1 and n3:",
     "  sibling with dot  n2@2026-12-25T10:00:00.000001Z                book",
@@ -148,10 +146,4 @@ test("replicas with the same siblings share a table of dots, which an earlier re
     "",
   ]);
   assert.match(stderr, /^the siblings are concurrent: .*\ncarts\/ada: n2, n4 are behind/);
-
-  const former = replicas.map((replica) => ({ ...replica, vectorClock: undefined }));
-  node.instead = (_asked, response) => reply(response, 200, { type: "siblings", replicas: former });
-  const earlier = await get();
-  assert.equal(earlier.stdout, `${ofReplicas}\n`);
-  assert.match(earlier.stderr, /cannot show dots and vector clocks: name a node of release 0\.10\.0 or later/);
 });

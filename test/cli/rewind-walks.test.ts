@@ -2,23 +2,18 @@
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
-import type { ClusterStatus } from "../../src/api/reports/reports.js";
-import { Cluster } from "../../src/cli/connection/cluster.js";
 import type { Write } from "../../src/cli/export/exported.js";
 import { backupSource } from "../../src/cli/export/from-backup.js";
-import { BucketReader } from "../../src/cli/export/from-cluster.js";
 import type { RewindOptions } from "../../src/cli/rewind/options.js";
 import { Past } from "../../src/cli/rewind/past.js";
-import { addressText, differing, liveWalk, type PastRecord, walkOf } from "../../src/cli/rewind/walk.js";
+import { addressText, differing, type PastRecord, walkOf } from "../../src/cli/rewind/walk.js";
 import { PointInTime } from "../../src/cli/stores/point-in-time.js";
 import { encodeHint, hintKey } from "../../src/core/replica/hint-index.js";
 import { encodeStorageKey, orderedToken } from "../../src/core/replica/storage-keys.js";
 import { changedTokens } from "../../src/server/archive/changed-tokens.js";
 import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
-import { pageToken } from "../../src/util/page-token.js";
 import { ArchivedCluster, readiness, timeAt } from "../server/archive/archived-cluster.js";
-import { FakeNode, reply } from "./harness.js";
 
 const tokenOfKey = (key: string) => orderedToken(tokenOf(utf8(key)));
 const [A, B, C] = ["a", "b", "c"].sort((a, b) => Number(tokenOfKey(a) - tokenOfKey(b))) as [string, string, string];
@@ -106,7 +101,7 @@ test("the archive cannot name the changed keys across a drop, a new layout or tr
     changedTokens(start, { bucket: { ...bucket, ...changes }, coverage, folded }, async () => {});
 
   assert.equal(await obstacleWith({ storedName: "another generation" }), "other-bucket");
-  for (const { part } of coverage.members) Object.assign(part, { abilities: ["transactions"] });
+  for (const { part } of coverage.members) Object.assign(part, { hasHadTransactions: true });
   assert.equal(await obstacleWith({ kind: { type: "register", isAgreed: true } }), "transactions");
   Object.assign(coverage.layout, { version: coverage.layout.version + 1 });
   assert.equal(await obstacleWith({}), "other-layout");
@@ -157,22 +152,4 @@ test("a key that comes out of order or twice ends the comparison, in either walk
     await assert.rejects(compare([[A, B, C]], wrong), /comes out of order/);
     await assert.rejects(compare(wrong, [[A, B, C]]), /comes out of order/);
   }
-});
-
-test("the live walk goes on within a row at a node that lists only keys", async (context) => {
-  const node = await FakeNode.start();
-  context.after(() => node.stop());
-  const next = pageToken("users", { token: tokenOfKey(A), key: utf8(A), sort: utf8("1\0") });
-  node.instead = ({ path, query }, response) => {
-    const cells = ["1", "2"].filter((sort) => sort >= (query.get("from") ?? "")).map((sort) => ({ sort }));
-    if (!path.endsWith("/keys")) return reply(response, 200, { cells, next: null });
-    if (query.has("after")) return reply(response, 200, { keys: [A, B], next: null });
-    const entries = [{ key: A, sort: "1", value: "", contentType: "text/plain" }];
-    return reply(response, 200, { keys: [], entries, next });
-  };
-
-  const settings = { type: "row", cells: "register" } as ClusterStatus["defaults"];
-  const live = liveWalk(new BucketReader(new Cluster([node.url], 60_000), "users", settings, undefined), "users");
-  const toRead = differing(walkOf(pagesOf([`${A} 1`, `${A} 2`]), "users"), live, () => {});
-  assert.deepEqual(await namesOf(toRead), [`${A} 2`, `${B} 1`, `${B} 2`].sort());
 });

@@ -1,10 +1,8 @@
-/** `--session-file`, at a real node and at fake ones that are behind or of an earlier release. */
+/** `--session-file`, at a real node and at fake ones that are behind. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster } from "../../src/cli/connection/cluster.js";
-import { askAboutKey } from "../../src/cli/keys/session-file.js";
 import { ALL_REPLICAS_TEXT } from "../../src/core/crdt/seen.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
@@ -79,25 +77,17 @@ test("a file that cannot be used, and what a session does not cover, are refused
   assert.equal(await node.db.bucket("plain").exists("never"), false);
 });
 
-test("a node that is behind or too old ends the command with 4, and the session stays as it is", async (context) => {
+test("a node that is behind ends the command with 4, and the session stays as it is", async (context) => {
   const fake = await FakeNode.start();
   context.after(() => fake.stop());
   const file = newFile();
   await run("put plain kept v", file);
   const token = readFileSync(file, "utf8");
-  for (const [status, code, detail, said] of [
-    [503, "behind", "missing: n2", /behind: missing: n2/],
-    [400, "bad-request", 'unknown parameter "seen"', /does not know sessions: it needs release 0\.5\.0/],
-  ] as const) {
-    fake.instead = (_, response) => reply(response, status, { code, detail });
-    const ran = await run("get plain kept", file, fake.url);
-    assert.deepEqual([ran.code, readFileSync(file, "utf8")], [4, token]);
-    assert.match(ran.stderr, said);
-    assert.match(fake.last.query.get("seen") ?? "", /^[\w-]{10,}$/);
-  }
-  const request = { method: "GET", path: "/v1/buckets/plain/keys/kept" } as const;
-  const mixed = new Cluster([fake.url, node.url], 30_000);
-  assert.equal(String((await askAboutKey(mixed, "plain", "kept", { sessionFile: file }, request)).body), "v");
+  fake.instead = (_, response) => reply(response, 503, { code: "behind", detail: "missing: n2" });
+  const ran = await run("get plain kept", file, fake.url);
+  assert.deepEqual([ran.code, readFileSync(file, "utf8")], [4, token]);
+  assert.match(ran.stderr, /behind: missing: n2/);
+  assert.match(fake.last.query.get("seen") ?? "", /^[\w-]{10,}$/);
 });
 
 test("behind a proxy that removes Murmur-Seen, the next read asks all replicas", async (context) => {

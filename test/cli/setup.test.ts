@@ -43,7 +43,7 @@ const changesOf = ({ nodes }: IssuedFiles) => nodes.map(({ change }) => change);
 
 test("init --hosts makes a folder for each host with which its node can start, and shows the token once", async () => {
   const folder = temporaryFolder();
-  const words = ["init", "--hosts", "db1,10.0.0.2,fd00::3", "--cluster", "shop", "--redis", "exact"];
+  const words = ["init", "--hosts", "db1,10.0.0.2,fd00::3", "--cluster", "shop"];
   const { code, stdout, stderr } = await murmurIn(folder, words);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /scp -rp hosts\/fd00--3 '\[fd00::3\]:murmur'/);

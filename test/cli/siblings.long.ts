@@ -100,7 +100,7 @@ test("resolve --pick replaces all siblings with one of them, with its type and t
   assert.match(picked.stderr, /\ncontext: bmV3\n$/);
   assert.deepEqual(siblings, [{ contentType: "application/json", value: base64('["pen",\n"ink"]') }]);
   const [read, write] = node.asked;
-  assert.deepEqual([String(read?.query), String(write?.query)], ["merge=never", "w=ALL"]);
+  assert.deepEqual([String(read?.query), String(write?.query)], ["merge=never", "w=ALL&ttl=none"]);
   const again = await carts(["resolve", "carts", "ada", "--pick", "1"]);
   assert.deepEqual([again.code, node.last.method], [7, "GET"]);
 });

@@ -1,9 +1,8 @@
 /** Where a write or a part of it can get lost without an error, the user is told. */
 import assert from "node:assert/strict";
-import { after, before, type TestContext, test } from "node:test";
+import { after, before, test } from "node:test";
 import { runInNewContext } from "node:vm";
 import type { ConflictsReport } from "../../src/api/reports/reports.js";
-import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { murmur } from "./harness.js";
 
@@ -14,14 +13,6 @@ before(async () => {
 after(() => node.stop());
 
 const run = (line: string) => murmur([...line.split(" "), "--node", node.url]);
-
-async function warningsOf(context: TestContext, call: () => Promise<unknown>): Promise<string> {
-  forgetWarnings();
-  const { mock } = context.mock.method(process, "emitWarning", () => {});
-  await call();
-  mock.restore();
-  return mock.calls.map(({ arguments: [text] }) => text).join("\n");
-}
 
 test("plain overwrites push no lost update out of a list", async () => {
   const stock = node.db.bucket("stock");
@@ -37,26 +28,26 @@ test("plain overwrites push no lost update out of a list", async () => {
   }
 });
 
-test("a stamp in milliseconds gets a warning, and is still taken", async (context) => {
+test("a stamp in milliseconds is refused", async () => {
   const orders = node.db.bucket("orders");
   const nowMs = Date.now();
-  for (const [stamp, expected] of [
-    [nowMs, /stamp counts microseconds/],
-    [nowMs * 1000, /^$/],
-    [17, /^$/],
-  ] as const) {
+  const refusal = /stamp counts microseconds/;
+  for (const stamp of [nowMs, nowMs * 1000, 17]) {
     const key = `at-${stamp}`;
+    const isRefused = stamp === nowMs;
     for (const write of [
       () => orders.put(key, 1, { stamp }),
       () => orders.delete("gone", { stamp }),
       () => node.db.batch({ writes: [{ bucket: "orders", key, value: 1, stamp }] }),
     ]) {
-      assert.match(await warningsOf(context, write), expected);
+      await (isRefused ? assert.rejects(write(), refusal) : write());
     }
-    assert.equal((await orders.get(key)).value, 1);
+    const put = await fetch(`${node.url}/v1/buckets/orders/keys/http?stamp=${stamp}`, { method: "PUT", body: "1" });
+    assert.equal(put.status, isRefused ? 400 : 204);
+    assert.equal((await orders.get(key)).found, !isRefused);
     const { code, stderr } = await run(`put orders cli 1 --json --stamp ${stamp}`);
-    assert.equal(code, 0);
-    assert.match(stderr, expected);
+    assert.equal(code, isRefused ? 2 : 0);
+    assert.match(stderr, isRefused ? refusal : /^$/);
   }
 });
 
@@ -65,15 +56,16 @@ test("an export says that it drops the timestamps of clients", async () => {
   assert.doesNotMatch((await run("export stock")).stderr, /timestamps/);
 });
 
-test("an instance with only private fields gets a warning", async (context) => {
+test("an instance with only private fields is refused", async () => {
   class Money {
     readonly #cents = 450;
     get cents(): number {
       return this.#cents;
     }
   }
-  const put = (value: unknown) => warningsOf(context, () => node.db.bucket("stock").put("price", value));
-  assert.match(await put({ price: new Money() }), /class Money .* stored as {}.* toJSON/);
+  const put = (value: unknown) => node.db.bucket("stock").put("price", value);
+  await assert.rejects(put({ price: new Money() }), /class Money .* store as {}.* toJSON/);
   const withToJson = Object.assign(new Money(), { toJSON: () => 450 });
-  assert.equal(await put([{}, Object.create(null), runInNewContext("({})"), withToJson]), "");
+  await put([{}, Object.create(null), runInNewContext("({})"), withToJson]);
+  assert.deepEqual((await node.db.bucket("stock").get("price")).value, [{}, {}, {}, 450]);
 });

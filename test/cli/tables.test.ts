@@ -61,6 +61,10 @@ test("dotted columns stay flat with a notice, and an index finds them with --nes
   assert.match((await load("people", both, "--nest")).stderr, /address cannot be both .* --skip address/);
   await load("people", both, "--nest", "--skip", "address", "--skip", "id");
   assert.equal(await stored("people", "B"), '{"address":{"city":"Oslo"}}');
+  const deep = (levels: number) => load("people", `id,${Array(levels).fill("a").join(".")}\nC,x\n`, "--nest");
+  assert.match((await deep(10_000)).stderr, /the column .?a\.a\.a….? has 10000 levels, and may have 50; rename it/);
+  await deep(50);
+  assert.equal(await stored("people", "C"), `{"id":"C",${'"a":{'.repeat(49)}"a":"x"${"}".repeat(50)}`);
 });
 
 test("int takes whole numbers alone", async () => {

@@ -241,3 +241,24 @@ test("a node whose links keep breaking is cut off, whether it is up or silent at
     }
   }
 });
+
+test("a bucket whose own level fails is named, beside a node that is down or cut off", () => {
+  const withLevel = (read: string | number) => ({
+    buckets: [
+      { bucket: "usual", consistency: { read: "QUORUM", write: "QUORUM" } },
+      { bucket: "strict", consistency: { read, write: "ONE" } },
+    ] as NodeReport["buckets"],
+  });
+  for (const level of ["ALL", "THREE", 3]) {
+    const found = verdict({ n1: withLevel(level) }, ["n2"]);
+    assert.ok(
+      found.sentence.startsWith(`n2 is down, so some keys fail at the consistency level of strict (${level}):`),
+    );
+    assert.equal(found.level, "error");
+  }
+  for (const level of ["TWO", "LOCAL_QUORUM", "ONE"])
+    assert.match(verdict({ n1: withLevel(level) }, ["n2"]).sentence, /every key still answers/);
+  const misses = ["n2"];
+  const cut = verdict({ n1: { ...withLevel("ALL"), misses }, n3: { misses }, n4: { misses } });
+  assert.match(cut.sentence, /^n2 runs, but is cut off from n1, n3 and n4, so some keys .* strict \(ALL\)/);
+});

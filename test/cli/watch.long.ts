@@ -16,7 +16,7 @@ function statsOf(node: string, changes: Partial<StatsEvent> = {}): StatsEvent {
     at: 1,
     intervalMs: 1000,
     node,
-    perSecond: { reads: {}, writes: {}, hedges: {}, readRepairs: 0, mends: 0 },
+    perSecond: { reads: {}, writes: {}, hedges: {}, readRepairs: 0 },
     requests: { pending: 0, answered: 0 },
     rows: 10,
     hintsPending: 0,
@@ -93,7 +93,6 @@ describe("murmur watch with fake nodes", () => {
       writes: { ok: 100.4 },
       hedges: { sent: 2.5 },
       readRepairs: 0.3,
-      mends: 0.3,
     };
     one.send("stats", statsOf("n1", { perSecond, requests: { pending: 1, answered: 900, p50Ms: 1.5, p99Ms: 12.25 } }));
     const more = { perSecond: { ...perSecond, reads: { "not-found": 300 } }, rebuilding: 4 };

@@ -158,6 +158,7 @@ test("a terminal gets no control characters but tabs and line breaks", () => {
 
 test("the width of a text counts what a reader sees, and cutting keeps within it", () => {
   assert.deepEqual(["ada", "größe", "日本", "👨‍👩‍👧", "\u001b[31mred\u001b[39m"].map(width), [3, 5, 4, 2, 3]);
+  assert.deepEqual(["❤️", "𠮷", "a\u200bb"].map(width), [2, 2, 2]);
   for (const text of ["x".repeat(50), "日本".repeat(20), "👨‍👩‍👧".repeat(9)]) assert.ok(width(cut(text, 11)) <= 11);
   assert.deepEqual(blocksOf([4, 30, 30], 0), [[0, 1, 2]], "a pipe gets all columns side by side");
   assert.deepEqual(blocksOf([4, 30, 30, 30], 0, 80), [

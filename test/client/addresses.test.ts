@@ -1,30 +1,12 @@
 /** The address of a node that has a path, as behind a gateway. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { checkedUrls } from "../../src/client/checks/addresses.js";
 import { MurmurClient } from "../../src/client/client.js";
 
-test("a path gets one warning, and the errors of a gateway name it", async (context) => {
-  const gateway = createServer((_request, response) => response.writeHead(404).end("<h1>Not Found</h1>"));
-  await once(gateway.listen(0, "127.0.0.1"), "listening");
-  const origin = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}`;
-  const warn = context.mock.method(process, "emitWarning", () => {});
-  const clients = ["/", "/db", "/db"].map((path) => new MurmurClient({ nodes: [origin + path], timeoutMs: 30_000 }));
-  context.after(async () => {
-    await Promise.all(clients.map((client) => client.close()));
-    gateway.close();
-  });
-  assert.equal(warn.mock.callCount(), 1);
-  assert.match(String(warn.mock.calls[0]?.arguments[0]), /ignores the path \/db of /);
-  const [plain, db] = clients as [MurmurClient, MurmurClient];
-  const calls = [
-    () => db.bucket("users").get("ada"),
-    () => db.listBuckets(),
-    () => db.transaction((tx) => tx.get("users", "ada")),
-  ];
-  for (const call of calls)
-    await assert.rejects(call, { detail: /answered 404: the client ignores the path \/db of / });
-  await assert.rejects(plain.bucket("users").get("ada"), { detail: /answered 404, but is not a MurmurDB node/ });
+test("a path is refused, since its origin may lead to another cluster", () => {
+  const origin = "http://127.0.0.1:8101";
+  assert.deepEqual(checkedUrls(["", "/", "/v1", "/v1/"].map((path) => origin + path)), [origin]);
+  const refusal = { name: "BadRequestError", message: /has a path.*leave the path out/ };
+  for (const path of ["/staging", "/staging/v1"]) assert.throws(() => new MurmurClient(origin + path), refusal);
 });

@@ -207,7 +207,7 @@ test("in an agreed bucket an undefined version means no value, also in a client'
     await assert.rejects(call, unmet);
   }
   await fresh();
-  await db.bucket("users").put("plan", 3, { version: undefined });
+  await db.bucket("users").put("plan", 3);
   await db.bucket("jobs").put("plan", 4);
   assert.deepEqual([version, value], [3, "4"]);
   cluster.isKnown = false;
@@ -215,11 +215,12 @@ test("in an agreed bucket an undefined version means no value, also in a client'
   await assert.rejects(db.bucket("jobs").put("plan", 5, { version: undefined }), unmet, "no condition is dropped");
 });
 
-test("a first batch has versions in its reads, and conditions for undefined ones, in agreed buckets alone", async () => {
+test("a first batch has versions in its reads, and conditions for undefined ones", async () => {
   cluster.buckets = AGREED;
   const found = { status: 200, value: "MQ==", contentType: "application/json", context: "v1" };
-  // As nodes before release 0.2.0, which name no fence. The cluster is known only after the response.
-  cluster.node("n1").instead = (_asked, response) => reply(response, 200, { results: [found, found, found] });
+  const agreed = { ...found, fence: 1 };
+  // The cluster is known only after the response.
+  cluster.node("n1").instead = (_asked, response) => reply(response, 200, { results: [agreed, found, agreed] });
   const { answer } = cluster;
   cluster.answer = () => {
     cluster.answer = answer;
@@ -246,7 +247,7 @@ test("a first batch has versions in its reads, and conditions for undefined ones
   const { writes } = JSON.parse(String(cluster.asked.at(-1)?.body));
   assert.deepEqual(
     writes.map(({ ifAbsent }: { ifAbsent?: true }) => ifAbsent),
-    [true, undefined, true],
+    [true, true, true],
   );
   assert.deepEqual([atob(writes[0].value), writes[0].contentType], ['{"step":1}', "application/json"]);
 });
@@ -345,12 +346,4 @@ test("update and a refused compareAndSet read from a majority, whatever level th
     const levels = cluster.asked.slice(before).flatMap(({ query }) => query.get("r") ?? []);
     assert.deepEqual(levels, Array(3).fill(r === "ALL" ? r : "QUORUM"));
   }
-});
-
-test("cells have their version in a client's first range, also from a node that sends no fencing tokens", async () => {
-  cluster.buckets = [{ bucket: "jobs", type: "row", cells: "register", writes: "agreed", replication: 3 }];
-  const cells = [{ sort: "1", value: "MQ==", contentType: "text/plain", context: "v1" }];
-  cluster.node("n1").instead = (_, response) => reply(response, 200, { cells, next: null });
-  assert.equal((await db.bucket("jobs").range("queue")).cells[0]?.version, "v1");
-  assert.equal((await db.bucket("plain").range("queue")).cells[0]?.version, undefined);
 });

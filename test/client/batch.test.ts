@@ -122,7 +122,7 @@ test("items of a batch may be cells, and their contexts are kept apart from thos
     readRepair: "never",
   });
   const body = JSON.parse(String(cluster.asked[0]?.body));
-  assert.equal(body.mend, "never");
+  assert.equal(body.readRepair, "never");
   const sorts = [...body.reads, ...body.writes].map(({ sort }) => sort);
   assert.deepEqual(sorts, ["1", "2", "3", "ä b", undefined]);
   allRespondWith(() => false);
@@ -283,12 +283,12 @@ test("requests that are not valid are refused before they are sent, and response
     await assert.rejects(db.bucket("rows").deleteCells("k", half), says);
     await assert.rejects(db.bucket("rows").range("k", half), says);
   }
-  const bigs = [1, 1n].map((by) => ({ bucket: "b", key: `${by}`, op: { add: by as number } }));
-  const says = { name: "BadRequestError", message: /: writes\[1\]\.op\.add is a BigInt/ };
-  await assert.rejects(db.batch({ writes: bigs }), says);
-  await assert.rejects(db.batch({ mend: 1n as never }), {
+  const sums = [1, Number.NaN].map((by) => ({ bucket: "b", key: `${by}`, op: { add: by } }));
+  const says = { name: "BadRequestError", message: /: writes\[1\]\.op\.add is NaN/ };
+  await assert.rejects(db.batch({ writes: sums }), says);
+  await assert.rejects(db.batch({ readRepair: new Map() as never }), {
     name: "BadRequestError",
-    message: /: mend is a BigInt/,
+    message: /: readRepair is a Map/,
   });
   await assert.rejects(db.bucket("b").keys({ limit: 0 }), { name: "BadRequestError", message: /limit/ });
   assert.equal(cluster.asked.length, 0);

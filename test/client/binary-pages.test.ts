@@ -101,6 +101,7 @@ test("siblings, counters, agreed cells and counts stay JSON", async () => {
 test("a page that is cut within a cell is no page", async () => {
   await node.db.bucket("chat").put("cut", "value", { sort: "a" });
   const bytes = new Uint8Array(await (await getBinary("chat/partitions/cut")).arrayBuffer());
-  assert.equal(binaryCells(bytes)?.cells[0]?.value, "value");
-  for (let length = 2; length < bytes.length; length++) assert.equal(binaryCells(bytes.subarray(0, length)), undefined);
+  assert.equal(binaryCells(bytes, false)?.cells[0]?.value, "value");
+  for (let length = 2; length < bytes.length; length++)
+    assert.equal(binaryCells(bytes.subarray(0, length), false), undefined);
 });

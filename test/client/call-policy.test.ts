@@ -138,7 +138,10 @@ const ROWS: readonly Row[] = [
   },
   {
     begins: "`put` and `delete` of a register",
-    cells: ["no", "with a `stamp`, or once the client knows the bucket's type and the cluster's clock"],
+    cells: [
+      "up to 64 KiB, unless it has a `stamp`",
+      "with a `stamp`, or once the client knows the bucket's type and the cluster's clock",
+    ],
     cases: [
       {
         isHedged: false,
@@ -149,14 +152,15 @@ const ROWS: readonly Row[] = [
         },
       },
       {
-        isHedged: false,
-        resend: "if-dated",
+        isHedged: true,
+        resend: "if-stamped",
         calls: {
           put: () => b("users").put("k", 1),
           "put of a cell": () => b("rows").put("k", 1, { sort: "a" }),
           delete: () => b("users").delete("k"),
         },
       },
+      { isHedged: false, resend: "if-stamped", calls: { put: () => b("users").put("k", 1, { hedge: "never" }) } },
     ],
   },
   {
@@ -197,13 +201,20 @@ const ROWS: readonly Row[] = [
   },
   {
     begins: "any of these writes",
-    calls: {
-      put: () => b("drafts").put("k", 1, ONCE),
-      delete: () => b("users").delete("k", ONCE),
-      add: () => b("hits").add("k", 1, ONCE),
-      addMany: () => b("hits").addMany([["k", 1]], ONCE),
-      removeFrom: () => b("tags").removeFrom("k", "a", ONCE),
-    },
+    cells: ["as without it", "yes"],
+    cases: [
+      { isHedged: true, resend: "always", calls: { delete: () => b("users").delete("k", ONCE) } },
+      {
+        isHedged: false,
+        resend: "always",
+        calls: {
+          put: () => b("drafts").put("k", 1, ONCE),
+          add: () => b("hits").add("k", 1, ONCE),
+          addMany: () => b("hits").addMany([["k", 1]], ONCE),
+          removeFrom: () => b("tags").removeFrom("k", "a", ONCE),
+        },
+      },
+    ],
   },
   {
     begins: "`deleteCells`",
@@ -223,7 +234,11 @@ const ROWS: readonly Row[] = [
         calls: { batch: () => db.batch({ reads: [{ bucket: "users", key: "k" }] }) },
       },
       { isHedged: false, resend: "always", calls: { batch: () => db.batch({ writes: [{ ...ADD, ...ONCE }] }) } },
-      { isHedged: false, resend: "if-dated", calls: { batch: () => db.batch({ writes: [PUT, { ...ADD, ...ONCE }] }) } },
+      {
+        isHedged: false,
+        resend: "if-stamped",
+        calls: { batch: () => db.batch({ writes: [PUT, { ...ADD, ...ONCE }] }) },
+      },
       { isHedged: false, resend: "never", calls: { batch: () => db.batch({ writes: [PUT, ADD] }) } },
     ],
   },
@@ -277,7 +292,7 @@ const NORMAL = { priority: "normal", mayHedge: true } as const;
 test("only brief requests of normal priority count toward the lag of a node", () => {
   for (const [traits, work] of [
     [{ kind: "key", isWrite: false }, "read"],
-    [{ kind: "key", isWrite: true, safeguard: "dated" }, "write"],
+    [{ kind: "key", isWrite: true, safeguard: "stamped" }, "write"],
     [{ kind: "key", isWrite: true }, "unsafe-write"],
     [{ kind: "bulk", isWrite: false, isBrief: true }, "read"],
     [{ kind: "bulk", isWrite: true, isBrief: true, safeguard: "idempotent" }, "write"],

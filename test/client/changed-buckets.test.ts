@@ -2,14 +2,17 @@
 
 import assert from "node:assert/strict";
 import { after, type TestContext, test } from "node:test";
-import { MurmurClient } from "../../src/client/client.js";
+import { type Bucket, MurmurClient } from "../../src/client/client.js";
 import type { BatchPut } from "../../src/client/types/batch-types.js";
 import { eventually } from "../eventually.js";
 import { startOneNode } from "../one-node.js";
 import { CONTEXT, FakeCluster, type FakeNode, LONG_MS } from "./fake-cluster.js";
 import { SimWorld } from "./sim-world.js";
 
-const real = await startOneNode("replication: 1");
+const real = await startOneNode(`replication: 1
+buckets:
+  passed-agreed: { writes: agreed, feed: true }
+  passed-plain: { feed: true }`);
 after(() => real.stop());
 
 type Put = (db: MurmurClient, bucket: string, value: string, options?: { version: undefined }) => Promise<unknown>;
@@ -46,18 +49,75 @@ for (const [name, put] of Object.entries(PUTS)) {
     assert.deepEqual((await db.bucket(bucket).get("ada")).values.toSorted(), ["book", "pen", "tea"]);
   });
 
-  test(`${name}: an undefined version is a condition right after that response, in agreed buckets only`, async (context) => {
+  test(`${name}: an undefined version is a condition in a new agreed bucket, and is refused in any other`, async (context) => {
     const [db, other] = [await runningClient(context), await runningClient(context)];
     const bucket = `seats-${name}`;
     await real.db.createBucket(bucket, { writes: "agreed" });
-    await db.bucket(bucket).get("ada");
     await put(db, bucket, "first", { version: undefined });
-    await other.bucket(bucket).get("eve");
-    const [second, undeclared] = [bucket, "notes"].map((each) => put(other, each, "second", { version: undefined }));
-    await Promise.all([assert.rejects(second as Promise<unknown>, { code: "precondition-failed" }), undeclared]);
+    await assert.rejects(put(other, bucket, "second", { version: undefined }), { code: "precondition-failed" });
     assert.equal((await db.bucket(bucket).get("ada")).value, "first");
+
+    const refusal = { code: "type-mismatch", message: /db\.alterBucket\('notes', \{ writes: 'agreed' \}\)/ };
+    await assert.rejects(put(db, "notes", "lost", { version: undefined }), refusal);
+    await put(db, "notes", "kept");
+    assert.equal("version" in (await db.bucket("notes").get("ada")), false);
   });
 }
+
+type Read = (bucket: Bucket, key: string) => Promise<object | undefined>;
+
+const READS: Record<string, Read> = {
+  get: (bucket, key) => bucket.get(key),
+  getMany: async (bucket, key) => (await bucket.getMany([key]))[0],
+  "a long getMany": async (bucket, key) => (await bucket.getMany(Array(100).fill(key)))[0],
+  batch: async ({ name }, key) => (await real.db.batch({ reads: [{ bucket: name, key }] })).reads[0],
+  watch: async (bucket, key) => {
+    for await (const change of bucket.watch(key)) return change;
+    return undefined;
+  },
+};
+
+for (const [name, read] of Object.entries(READS)) {
+  test(`the result of ${name} is a condition in an agreed bucket, even for a missing key, and in no other`, async (context) => {
+    context.mock.method(process, "emitWarning", () => {});
+    const [agreed, plain] = [real.db.bucket("passed-agreed"), real.db.bucket("passed-plain")];
+    for (const value of ["for a missing key", "for a present key"]) {
+      const [ofAgreed, ofPlain] = await Promise.all([read(agreed, name), read(plain, name)]);
+      await agreed.put(name, value, ofAgreed);
+      await assert.rejects(agreed.put(name, value, ofAgreed), { code: "precondition-failed" });
+      for (const _ of [1, 2]) await plain.put(name, value, ofPlain);
+    }
+  });
+}
+
+test("a delete in a feed has an undefined version in an agreed bucket, and in no other", async () => {
+  for (const name of ["passed-agreed", "passed-plain"]) {
+    const bucket = real.db.bucket(name);
+    await bucket.put("gone", "here");
+    for await (const change of bucket.changes({ key: "gone" })) {
+      if (change.kind === "put") await bucket.delete("gone");
+      if (change.kind !== "delete") continue;
+      assert.deepEqual(["version" in change, change.version], [name === "passed-agreed", undefined]);
+      break;
+    }
+  }
+});
+
+test("no other kind of write drops an undefined version", async () => {
+  await real.db.createBucket("hits", { type: "counter" });
+  const options: object = { version: undefined };
+  const hits = real.db.bucket("hits");
+  for (const call of [
+    () => real.db.bucket("notes").delete("k", options),
+    () => real.db.batch({ writes: [{ bucket: "notes", key: "k", delete: true, ...options }] }),
+    () => real.db.batch({ writes: [{ bucket: "hits", key: "k", op: { add: 1 }, ...options }] }),
+    () => hits.add("k", 1, options),
+    () => hits.addMany([["k", 1]], options),
+  ]) {
+    await assert.rejects(call(), { mayHaveApplied: false, message: /agreed|version|ifAbsent/ }, String(call));
+  }
+  assert.equal((await hits.count("k")).value, 0);
+});
 
 test("puts that wait for the new bucket keep the options that they had at their calls", async (context) => {
   const db = await runningClient(context);
@@ -205,20 +265,20 @@ for (const [situation, step] of Object.entries({ "has caught up": 2, "has gone b
 test("a node that sets the client back leaves the types unknown, before any response names the later version", async (context) => {
   const { db, users, node, world, named, release } = await outdatedClient(context);
   release(2);
-  await users.put("ada", 1, { version: undefined });
-  assert.equal(node.last.headers["if-none-match"], undefined);
+  for (const value of [0, 1]) await users.put("ada", value);
+  assert.equal(node.last.headers["murmur-context"], CONTEXT);
 
-  // The bucket may be agreed in version 2, of which this node knows nothing.
+  // The bucket may have siblings in version 2, of which this node knows nothing.
   named.step = 1;
   release(1);
   await db.describeBucket("users");
-  await users.put("ada", 2, { version: undefined });
-  assert.equal(node.last.headers["if-none-match"], "*");
+  await users.put("ada", 2);
+  assert.equal(node.last.headers["murmur-context"], undefined);
 
   // No node names version 2 again, as after a restore.
   await eventually(async () => {
     world.pass(2000);
-    await users.put("ada", 3, { version: undefined });
-    return node.last.headers["if-none-match"] === undefined;
+    await users.put("ada", 3);
+    return node.last.headers["murmur-context"] === CONTEXT;
   });
 });

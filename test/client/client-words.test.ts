@@ -1,11 +1,10 @@
 /** The client rewords only what a node has said, and never its caller's text. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { failureOf } from "../../src/cli/connection/cluster.js";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";
 import { WORDINGS } from "../../src/client/explanations/client-words.js";
+import { writeTokens } from "../../src/testing/tokens.js";
 import { temporaryFolder } from "../cli/harness.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 
@@ -13,6 +12,7 @@ type Call = (db: MurmurClient) => Promise<unknown>;
 
 let node: OneNode;
 let guarded: OneNode;
+let writeOnlyToken: string | undefined;
 before(async () => {
   node = await startOneNode(`limits: { siblingsMax: 2 }
 buckets:
@@ -22,9 +22,9 @@ buckets:
   visits: { type: counter }
   tags: { type: set }
   tallies: { type: row, cells: counter }`);
-  const tokensFile = join(temporaryFolder(), "tokens");
-  writeFileSync(tokensFile, "", { mode: 0o600 });
-  guarded = await startOneNode(`security: ${JSON.stringify({ tokensFile })}`);
+  const { file: tokensFile, tokens } = writeTokens(temporaryFolder(), { writer: ["write"] });
+  writeOnlyToken = tokens.writer;
+  guarded = await startOneNode(`security: ${JSON.stringify({ tokensFile })}\nbuckets: { visits: { type: counter } }`);
 });
 after(() => Promise.all([node.stop(), guarded.stop()]));
 
@@ -90,18 +90,27 @@ const REFUSED: readonly (readonly [Call, ofClient: RegExp])[] = [
   [readFormerFeed, /after: 'start'/],
 ];
 
+const SHOWING_NEW_VALUES: readonly Call[] = [
+  (db) => db.bucket("visits").add("k", 1),
+  (db) => db.batch({ writes: [{ bucket: "visits", key: "k", op: { add: 1 } }] }),
+];
+
 test("each wording translates a sentence of a real node, which the CLI gets as it is", async () => {
   const ofNodes: string[] = [];
   const unexpected: string[] = [];
-  const check = async ({ db, url }: OneNode, call: Call, ofClient: RegExp) => {
+  const check = async ({ url }: OneNode, call: Call, ofClient: RegExp, token?: string) => {
+    const options = { nodes: [url], timeoutMs: 30_000, token };
+    const db = new MurmurClient(options);
     const detail = await detailOf(call(db));
     if (!ofClient.test(detail)) unexpected.push(`${ofClient}: ${detail}`);
-    const forCli = new MurmurClient({ nodes: [url], timeoutMs: 30_000, headersFor: () => ({}) });
+    const forCli = new MurmurClient({ ...options, headersFor: () => ({}) });
     ofNodes.push(await detailOf(call(forCli)));
-    await forCli.close();
+    await Promise.all([db.close(), forCli.close()]);
   };
   for (const [call, ofClient] of REFUSED) await check(node, call, ofClient);
   await check(guarded, (db) => db.bucket("b").get("k"), /the option `token`; `murmur token create` makes a token/);
+  for (const call of SHOWING_NEW_VALUES)
+    await check(guarded, call, /ask for none with { return: 'minimal' }$/, writeOnlyToken);
 
   const unused = WORDINGS.filter(([pattern]) => !ofNodes.some((detail) => pattern.test(detail)));
   assert.deepEqual({ unexpected, unused }, { unexpected: [], unused: [] });

@@ -105,13 +105,22 @@ test("put, get and delete send and return values, content types, contexts and re
 test("options become parameters of the request, and the node gets a shorter timeout than the call has", async () => {
   const users = db.bucket("users");
   await users.put("k", "text", { consistency: "ALL", ttl: "60s", timeoutMs: 1000, contentType: "text/x" });
-  await users.get("a b/..", { consistency: 2, hedge: "max(p95,5ms)", mend: "never", merge: "never", timeoutMs: 100 });
+  await users.get("a b/..", {
+    consistency: 2,
+    hedge: "max(p95,5ms)",
+    readRepair: "never",
+    merge: "never",
+    timeoutMs: 100,
+  });
   const [put, get] = cluster.asked.toSorted((a, b) => b.method.localeCompare(a.method)) as [Asked, Asked];
   assert.deepEqual([put.path, put.query.get("w"), put.query.get("ttl")], ["/v1/buckets/users/keys/k", "ALL", "60s"]);
   assert.deepEqual([put.headers["content-type"], String(put.body)], ["text/x", "text"]);
   assert.equal(put.query.get("timeout"), "980ms");
   assert.equal(get.path, `/v1/buckets/users/keys64/${Buffer.from("a b/..").toString("base64url")}`);
-  assert.deepEqual([get.query.get("r"), get.query.get("hedge"), get.query.get("mend")], ["2", "max(p95,5ms)", "never"]);
+  assert.deepEqual(
+    [get.query.get("r"), get.query.get("hedge"), get.query.get("readRepair")],
+    ["2", "max(p95,5ms)", "never"],
+  );
   assert.equal(get.query.get("merge"), "never");
   assert.equal(get.query.get("timeout"), "90ms");
 });

@@ -362,16 +362,18 @@ for (const [index, { kind, isAfter }] of ROUNDS.entries()) {
   });
 }
 
-test("a subscription keeps its process alive while the addresses move to another cluster", () =>
+test("a subscription keeps its process alive while its address leads to another cluster, and back", () =>
   withClient(async (scene, db) => {
     const moved = new Promise<void>((onGap) => {
+      const { target } = scene;
+      const onError = ({ code }: MurmurError) => void (code === "other-cluster" && Object.assign(scene, { target }));
       const move = () => {
         Object.assign(scene, { target: twin.url, checkMs: 100 });
         for (const stream of scene.streams) stream.destroy();
         scene.streams.clear();
       };
-      void db.ready().then(() => db.subscribe("news", () => {}, { onGap }).then(move));
+      void db.ready().then(() => db.subscribe("news", () => {}, { onGap, onError }).then(move));
     });
     await scene.run(moved);
-    assert.equal((await twin.db.publish("news", "hello")).receivers, 1);
+    assert.equal((await twin.db.publish("news", "hello")).receivers, 0);
   }));

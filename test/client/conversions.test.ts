@@ -15,7 +15,7 @@ import { tokenOf } from "../../src/util/hash.js";
 test("values are the same after encoding and decoding", () => {
   const decoded = (value: unknown) => {
     const { bytes, contentType } = encodeValue(value);
-    return decodeValue(bytes, contentType);
+    return decodeValue(bytes, contentType, false);
   };
   fc.assert(
     fc.property(fc.jsonValue(), (value) => assert.deepEqual(decoded(value), JSON.parse(JSON.stringify(value)))),
@@ -27,9 +27,9 @@ test("values are the same after encoding and decoding", () => {
 test("a value is decoded by its content type, or returned as bytes if it does not fit", () => {
   assert.deepEqual(encodeValue("{}", "application/json").bytes, Buffer.from("{}"));
   assert.equal(encodeValue({ a: 1 }, "application/vnd.a+json").contentType, "application/vnd.a+json");
-  assert.equal(decodeValue(Buffer.from("é"), "TEXT/HTML; charset=utf-8"), "é");
-  assert.deepEqual(decodeValue(Buffer.from("[1]"), "application/json; charset=utf-8"), [1]);
-  const broken = decodeValue(Buffer.from("{"), "application/json") as Uint8Array;
+  assert.equal(decodeValue(Buffer.from("é"), "TEXT/HTML; charset=utf-8", false), "é");
+  assert.deepEqual(decodeValue(Buffer.from("[1]"), "application/json; charset=utf-8", false), [1]);
+  const broken = decodeValue(Buffer.from("{"), "application/json", false) as Uint8Array;
   assert.deepEqual([broken.constructor, [...broken]], [Uint8Array, [0x7b]]);
 });
 
@@ -122,11 +122,11 @@ test("an error has the fields of the node's response, and Retry-After in millise
   );
 });
 
-test("the ring finds the owners of a key by the replication of its bucket", () => {
+test("the ring finds the owners of a key by the placement of its bucket", () => {
   const layout = { digest: "d" };
   const nodes = ["n1", "n2", "n3"].map((node) => ({ node, host: "h", http: 1 }));
-  const buckets = [{ bucket: "wide", type: "siblings", replication: { dc2: 1, dc1: 2 } }];
-  const cluster = { layout, nodes, buckets, defaults: { type: "register", replication: 1 } };
+  const buckets = [{ bucket: "wide", type: "siblings", placement: 1 }];
+  const cluster = { layout, nodes, buckets, defaults: { type: "register", placement: 0 } };
   const placements = [
     { replication: 1, owners: [["n1"], ["n2"]] },
     {

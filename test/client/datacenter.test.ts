@@ -62,10 +62,10 @@ test("if the responses about cluster and ring do not fit together, the client ke
     layout: { digest: "d" },
     nodes: [{ node: "n1", host: "h", http, datacenter }],
     buckets: [],
-    defaults: { type: "register", replication: 1 },
+    defaults: { type: "register", placement: 0 },
   });
-  const ring = (replication: number) => {
-    return { partitions: 1, layout: { digest: "d" }, placements: [{ replication, owners: [["n1"]] }] };
+  const ring = (partitions: number) => {
+    return { partitions, layout: { digest: "d" }, placements: [{ owners: [["n1"]] }] };
   };
   knownNodes.learn(facts("dc1", 2), ring(1));
   const before = [

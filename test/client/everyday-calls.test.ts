@@ -8,7 +8,7 @@ import { type Bucket, MurmurClient, type Schema } from "../../src/client/client.
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
-import { CONTEXT, FakeCluster, LONG_MS, problem, reply } from "./fake-cluster.js";
+import { CONTEXT, FakeCluster, LONG_MS, reply } from "./fake-cluster.js";
 
 const SETTINGS = `limits: { batchItemsMax: 8 }
 buckets:
@@ -100,7 +100,7 @@ test("what cannot be a schema, or cannot be validated, is refused", async () => 
 
 test("a bucket in the wrong place is refused with a remedy", async () => {
   await assert.rejects(db.describeBucket(shop as never), /bucket\.name/);
-  await assert.rejects(shop.keys({ prefix: 1n as never }), /prefix is a string, not this BigInt/);
+  await assert.rejects(shop.keys({ prefix: 1n as never }), /prefix is a string, not 1n/);
   assert.throws(() => shop.index(shop.index("byPrice") as never), /name of an index/);
   await using other = new MurmurClient({ nodes: [node.url] });
   await assert.rejects(
@@ -162,29 +162,6 @@ test("after leaves out the sort key that it names, also when a URL has dropped t
   assert.deepEqual(await range({ after: "b", reverse: true }), ["a"]);
 });
 
-test("no cell is skipped where a node of an earlier release ends its page at a damaged one", async (context) => {
-  const cluster = await FakeCluster.start(1);
-  const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS });
-  context.after(() => client.close().then(() => cluster.stop()));
-  let onlyTombstones = false;
-  cluster.node("n1").instead = (_asked, response) => {
-    const from = new URL(`http://localhost${response.req.url}`).searchParams.get("from") ?? "";
-    const [sort, next = null] = ["a", "b", "c"].filter((each) => each >= from);
-    if (onlyTombstones) return from ? problem(response, 504, "timeout") : reply(response, 200, { cells: [], next });
-    return reply(response, 200, { cells: [{ sort, value: "", contentType: "text/plain", context: CONTEXT }], next });
-  };
-  const rows = client.bucket("rows");
-
-  const onePerPage = await paged((after) =>
-    rows.range("k", { after, limit: 1 }).then(({ cells, next }) => [cells, next]),
-  );
-  for (const cells of [onePerPage, (await rows.range("k")).cells, await all(rows.eachCell("k"))])
-    assert.equal(cells.map(({ sort }) => sort).join(""), "abc");
-
-  onlyTombstones = true;
-  await assert.rejects(rows.range("k"), { code: "timeout", detail: /the cell "b" was not read/ });
-});
-
 test("an empty after asks for the first page of keys, entries and queries, but resumes no export", async () => {
   await shop.put("first-page", { price: 4711 });
   const byPrice = shop.index("byPrice");
@@ -220,18 +197,16 @@ test("entries with single yields all that comes before a key with siblings", asy
   await assert.rejects(entries.next(), { code: "siblings" });
 });
 
-test("update warns of a function that changes its argument and returns nothing", async (context) => {
-  const { mock } = context.mock.method(process, "emitWarning", () => {});
+test("update rejects if its function changes its argument and returns nothing", async () => {
   const daily = db.bucket<{ n: number }>("daily");
   await daily.put("in-place", { n: 1 });
   await daily.update("in-place", () => undefined);
   await daily.update("in-place", (value) => value && Object.assign(value, { n: 2 }));
-  assert.equal(mock.callCount(), 0);
 
-  await daily.update("in-place", (value) => {
+  const forgetting = daily.update("in-place", (value) => {
     if (value) value.n++;
   });
-  assert.match(String(mock.calls[0]?.arguments[0]), /^update in the bucket daily: .* return the value/);
+  await assert.rejects(forgetting, { code: "bad-request", mayHaveApplied: false, message: /return the value/ });
   assert.deepEqual((await daily.get("in-place")).value, { n: 2 });
 });
 
@@ -327,7 +302,7 @@ test("each way of reading has expiresAt, and each way of keeping it keeps it exa
     reads.map(({ expiresAt }) => expiresAt),
     Array(4).fill(first.expiresAt),
   );
-  await shop.update("code", () => value);
+  await shop.update("code", () => value, { ttl: "none" });
   await shop.update("code", () => value, { ttl });
   assert.equal("expiresAt" in (await shop.get("code")), false);
 });
@@ -400,60 +375,6 @@ async function onFakes(context: TestContext): Promise<[FakeCluster, Bucket]> {
   context.after(() => client.close().then(() => cluster.stop()));
   return [cluster, client.bucket("shop")];
 }
-
-test("a node that does not know keep is passed over", async (context) => {
-  const [cluster, bucket] = await onFakes(context);
-  let refusals = 1;
-  const detail = 'ttl takes a duration such as 60s or 12h, not "keep"';
-  for (const fake of cluster.nodes)
-    fake.instead = (_, response) => refusals-- > 0 && problem(response, 400, "bad-request", { detail });
-  const put = () => bucket.put("a", 1, { version: CONTEXT, ttl: "keep" });
-  await put();
-  refusals = Number.POSITIVE_INFINITY;
-  await assert.rejects(put(), { code: "unavailable", mayHaveApplied: false, message: /needs release 0\.4\.0/ });
-});
-
-test("a node that cannot tell when a value was written is passed over", async (context) => {
-  const [cluster, bucket] = await onFakes(context);
-  let refusals = 1;
-  const fields = { detail: 'unknown parameter "written": a read takes r', missing: "parameter", parameter: "written" };
-  for (const fake of cluster.nodes)
-    fake.instead = (_, response) => refusals-- > 0 && problem(response, 400, "bad-request", fields);
-  await bucket.get("a", { written: true });
-  refusals = Number.POSITIVE_INFINITY;
-  await assert.rejects(bucket.get("a", { written: true }), { code: "unavailable", message: /needs release 0\.9\.0/ });
-});
-
-test("no kind of write gets the ttl of its bucket at nodes that do not know none", async (context) => {
-  const cluster = await FakeCluster.start(2);
-  const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS });
-  context.after(() => client.close().then(() => cluster.stop()));
-  const detail = 'writes[0].ttl takes a duration such as 60s or 12h, not "none"';
-  for (const fake of cluster.nodes) fake.instead = (_, response) => problem(response, 400, "bad-request", { detail });
-  const writes = [{ bucket: "shop", key: "a", value: 1, ttl: "none" }];
-  const refusal = { code: "unavailable", mayHaveApplied: false, message: /ttl: 'none': it needs release 0\.5\.0/ };
-  await assert.rejects(client.bucket("shop").put("a", 1, { ttl: "none" }), refusal);
-  await assert.rejects(client.batch({ writes }), refusal);
-});
-
-test("through an earlier node, entries retries a failed read, and leaves out a key that has gone", async (context) => {
-  const [cluster, bucket] = await onFakes(context);
-  const gone = { status: 404, context: CONTEXT };
-  const answers = [
-    { keys: ["a", "b"] },
-    { results: [gone, { status: 503, code: "unavailable" }] },
-    { results: [gone, { status: 200, value: "Yg==", contentType: "text/plain", context: CONTEXT }] },
-  ];
-  const refusals = [{ code: "bad-request", status: 400, detail: 'unknown parameter "entries": a list takes limit' }];
-  for (const fake of cluster.nodes) {
-    fake.instead = (_, response) =>
-      reply(response, refusals[0]?.status ?? 200, refusals.shift() ?? answers.shift() ?? {});
-  }
-  assert.deepEqual(
-    (await all(bucket.entries())).map(({ key, value }) => [key, value]),
-    [["b", "b"]],
-  );
-});
 
 test("getMany asks again for the values that a response had no room for, unless one alone is too large", async (context) => {
   const [cluster, bucket] = await onFakes(context);

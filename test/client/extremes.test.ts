@@ -61,9 +61,7 @@ async function setUp(seed: string) {
   const wrong: unknown[] = [];
   let count = 0;
   for (const node of cluster.nodes) {
-    node.instead = ({ method, path, query, body }, response) => {
-      // Nodes before release 0.2.0 end at such a hedge.
-      if (/600h|9{15}ms/.test(`${query.get("hedge")} ${path === "/v1/batch" && body}`)) wrong.push("a long hedge");
+    node.instead = ({ method, path }, response) => {
       if (++count % 3 === 0) return problem(response, 503, "overloaded");
       // The lock is always free.
       if (path.endsWith("/lock")) return reply(response, method === "GET" ? 404 : 200, {}, AGREED);

@@ -18,6 +18,8 @@ export interface Asked extends AskedOfAny {
 export class FakeNode extends FakeServer<Asked> {
   /** Called with each new connection after its TLS handshake. */
   onSecure: (socket: TLSSocket) => void = () => {};
+  /** False: `instead` sees the health checks. */
+  answersHealth = true;
 
   constructor(
     readonly id: string,
@@ -31,7 +33,8 @@ export class FakeNode extends FakeServer<Asked> {
 
   protected onAsked(request: AskedOfAny, response: ServerResponse): unknown {
     const { path } = request;
-    if (["/v1/cluster", "/v1/ring", "/health/ready"].includes(path)) return this.cluster.answer(path, response);
+    const isOwn = path.startsWith("/health/") ? this.answersHealth : ["/v1/cluster", "/v1/ring"].includes(path);
+    if (isOwn) return this.cluster.answer(path, response);
     if (path === "/v1/frames") return reply(response, 404, {});
     const asked = { node: this.id, ...request };
     return this.isAnsweredInstead(asked, response) || respondForKey(this.cluster.keys, asked, response);
@@ -50,7 +53,7 @@ export class FakeCluster {
   isKnown = true;
   /** How often the cluster or its ring was fetched. Votes and checks, which have connections of their own, do not count. */
   lookedAt = 0;
-  /** What the nodes say of their clock. Nodes of release 0.1.0 say nothing. */
+  /** What the nodes say of their clock. */
   clockMs: number | undefined;
   /** Further fields of `/v1/cluster`. */
   facts: object = {};
@@ -84,11 +87,11 @@ export class FakeCluster {
   }
 
   answer(path: string, response: ServerResponse): void {
-    if (path === "/health/ready") return void reply(response, 200, { ready: true });
+    if (path.startsWith("/health/")) return void reply(response, 200, { ready: true, serving: true });
     if (!this.isKnown) return void reply(response, 404, {});
     if (response.req.headers.connection !== "close") this.lookedAt++;
     const layout = { version: 1, digest: this.digest };
-    const defaults = { type: "register", replication: 3 };
+    const defaults = { type: "register", placement: 0 };
     if (path === "/v1/cluster") {
       const nodes = this.nodes.map(({ id, port }) => ({
         node: id,
@@ -96,7 +99,16 @@ export class FakeCluster {
         http: port,
         datacenter: this.datacenterOf(id),
       }));
-      reply(response, 200, { layout, nodes, buckets: this.buckets, defaults, clockMs: this.clockMs, ...this.facts });
+      const buckets = this.buckets.map((bucket) => ({ ...bucket, placement: 0 }));
+      reply(response, 200, {
+        layout,
+        nodes,
+        buckets,
+        defaults,
+        clockMs: this.clockMs,
+        clusterVersion: 12,
+        ...this.facts,
+      });
     } else {
       const owners = Array.from({ length: 4 }, () => this.preference);
       reply(response, 200, { partitions: 4, layout, placements: [{ replication: 3, owners }] });

@@ -39,7 +39,7 @@ test("return() ends each iterator while it waits for a node", async (context) =>
 test("the request for now keeps the process alive only for a loop, and no later one hides its failure", async (context) => {
   const { node, world, bucket } = await setUp(context);
   node.instead = () => true;
-  const [closed, failed] = [0, 1].map(() => bucket.changes({ after: "now", timeoutMs: 1000 }));
+  const [closed, failed] = [0, 1].map(() => bucket.changes({ after: "now", timeoutMs: 1000, reset: false }));
   await eventually(() => node.asked.length === 2);
   assert.deepEqual(world.timers, []);
 
@@ -50,6 +50,21 @@ test("the request for now keeps the process alive only for a loop, and no later 
 
   world.pass(1000);
   await assert.rejects(async () => failed?.next(), { code: "timeout" });
+});
+
+test("a loop whose request for now has met an outage begins with a reset", async (context) => {
+  const { node, world, bucket } = await setUp(context);
+  node.instead = () => true;
+  const reported: string[] = [];
+  const feed = bucket.changes({ after: "now", timeoutMs: 1000, onError: ({ code }) => void reported.push(code) });
+  await eventually(() => node.asked.length === 1);
+  world.pass(1000);
+
+  node.instead = (_asked, response) => reply(response, 200, { changes: [{ kind: "reset" }], next: "c", lagMs: 0 });
+  assert.equal((await feed.next()).value?.kind, "reset");
+  assert.equal(node.asked.at(-1)?.query.get("after"), "start");
+  assert.deepEqual(reported, ["timeout"]);
+  await feed.return();
 });
 
 test("a stream of the changes from now waits through an outage", async (context) => {

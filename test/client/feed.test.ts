@@ -150,6 +150,53 @@ test("a feed begins in a bucket that has data, selects by prefix, and tells when
   await assert.rejects(allChanges(bucket, { since: "now" } as object), /did you mean after\?/);
 });
 
+test("a cursor serves a narrower selection, and expires for a wider one", async () => {
+  const bucket = await withFeed("shops");
+  const cursorFor = async (options: ChangesOptions) => (await allChanges(bucket, options)).at(-1)?.cursor;
+  const table: [taken: ChangesOptions, used: ChangesOptions, expires: boolean][] = [
+    [{ prefix: "eu:" }, {}, true],
+    [{ prefix: "eu:" }, { prefix: "eu" }, true],
+    [{ prefix: "eu:" }, { prefix: "us:" }, true],
+    [{ prefix: "eu:" }, { key: "us:1" }, true],
+    [{ key: "eu:1" }, { prefix: "eu:1" }, true],
+    [{ key: "eu:1" }, { key: "eu:10" }, true],
+    [{ key: "eu:1" }, { key: "eu:1" }, false],
+    [{ prefix: "eu:" }, { prefix: "eu:1" }, false],
+    [{ prefix: "eu:" }, { key: "eu:1" }, false],
+    [{}, { prefix: "eu:" }, false],
+  ];
+  for (const [taken, used, expires] of table) {
+    const read = allChanges(bucket, { ...used, after: await cursorFor(taken), reset: false });
+    await (expires ? assert.rejects(read, { code: "cursor-expired", message: /another prefix or key/ }) : read);
+  }
+
+  for (const key of ["eu:1", "us:1"]) await bucket.put(key, 1);
+  const [inListing] = await allChanges(bucket);
+  const narrowed = await cursorFor({ after: inListing?.cursor, prefix: "eu:" });
+  assert.deepEqual(briefly(await allChanges(bucket, { after: narrowed })).sort(), [
+    "put eu:1 1",
+    "put us:1 1",
+    "reset",
+  ]);
+});
+
+test("a further watch widens the shared reader, and does not start the others over", async () => {
+  const bucket = node.db.bucket("wide");
+  const first = bucket.watch("watched-a");
+  assert.equal((await first.next()).value?.kind, "reset");
+  const second = bucket.watch("watched-b");
+  assert.equal((await second.next()).value?.kind, "reset");
+  for (const [key, watch] of [
+    ["watched-b", second],
+    ["watched-a", first],
+  ] as const) {
+    await bucket.put(key, 1, { sort: "s" });
+    assert.equal((await watch.next()).value?.kind, "put");
+  }
+  await Promise.all([first.return(), second.return()]);
+  for (const key of ["watched-a", "watched-b"]) await bucket.delete(key, { sort: "s" });
+});
+
 test("a feed from now has the writes between its call and its loop, and its errors wait for the loop", async (context) => {
   const bucket = node.db.bucket("registers");
   const { mock } = context.mock.method(Pool.prototype, "sendBulk");

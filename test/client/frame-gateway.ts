@@ -5,8 +5,17 @@
 import { Agent, type IncomingMessage, request, type Server } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import { withPath } from "../../src/server/http/server/direct-requests.js";
 import { FrameParser, packFrames } from "../../src/util/frames.js";
-import { CANCEL, decodeRequest, encodeResponse, type RequestMessage } from "../../src/util/request-frames.js";
+import {
+  CANCEL,
+  decodeKeyedRequest,
+  decodeRequest,
+  encodeResponse,
+  isKeyedRequest,
+  type KeyedRequest,
+  type RequestMessage,
+} from "../../src/util/request-frames.js";
 
 const BYTES_MAX = 1e6;
 /** Without it, each response would say that the node closes the connection. */
@@ -23,14 +32,14 @@ export function takeFrames(server: Server): void {
     const shared = authorization === undefined ? {} : { authorization };
     const parser = new FrameParser(BYTES_MAX);
     const underWay = new Map<number, () => void>();
-    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: murmur/1\r\n\r\n");
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: murmur/2\r\n\r\n");
     socket.on("error", () => {}).on("end", () => socket.end());
     socket.on("close", () => {
       for (const cancel of underWay.values()) cancel();
     });
     socket.on("data", (chunk: Buffer) => {
       for (const payload of parser.push(chunk).payloads) {
-        const decoded = decodeRequest(payload) as RequestMessage;
+        const decoded = messageIn(payload);
         const message = { ...decoded, headers: { ...shared, ...decoded.headers } };
         if (message.method === CANCEL) underWay.get(message.id)?.();
         else
@@ -41,6 +50,11 @@ export function takeFrames(server: Server): void {
       }
     });
   });
+}
+
+function messageIn(payload: Uint8Array): RequestMessage {
+  if (!isKeyedRequest(payload)) return decodeRequest(payload) as RequestMessage;
+  return withPath(decodeKeyedRequest(payload, { bucket: "", queryText: "" }) as KeyedRequest);
 }
 
 function pass(server: Server, message: RequestMessage, socket: Socket, onOver: () => void): () => void {

@@ -14,8 +14,6 @@ export class Gateway {
   readonly upgrades: string[] = [];
   /** Changes the responses of `/v1/cluster`. */
   edit = (facts: ClusterFacts): object => facts;
-  removedHeader = "expect";
-  refusedProtocol = "";
 
   private constructor(public target: string) {}
 
@@ -31,7 +29,7 @@ export class Gateway {
 
   private pass(asked: IncomingMessage, response: ServerResponse): void {
     const { method, url: path = "" } = asked;
-    const { [this.removedHeader]: _, ...headers } = asked.headers;
+    const { expect: _, ...headers } = asked.headers;
     this.paths.push(path);
     const passed = request(this.target + path, { method, headers, agent: false }, (answer) => {
       const { statusCode: status = 0 } = answer;
@@ -52,7 +50,7 @@ export class Gateway {
     passed.end().on("upgrade", ({ headers: { upgrade = "" } }, node) => {
       node.on("error", () => {});
       socket.on("close", () => node.destroy());
-      if (upgrade !== headers.upgrade || upgrade === this.refusedProtocol) {
+      if (upgrade !== headers.upgrade) {
         return void socket.resume().end("HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
       }
       this.upgrades.push(upgrade);

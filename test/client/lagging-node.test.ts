@@ -17,7 +17,9 @@ const LATE = ({ node }: Asked) => (node === "n3" ? LATE_MS : 0);
 const HUNG_DISK = ({ node, isWrite }: Asked) => (node === "n3" && isWrite ? 60_000 : 0);
 
 const get: Call = (db, key) => db.bucket("users").get(key);
-const put: Call = (db, key) => db.bucket("users").put(key, 1);
+/** Without hedges, the calls that meet a late node show as slow. */
+const put: Call = (db, key) => db.bucket("users").put(key, 1, { hedge: "never" });
+const hedgedPut: Call = (db, key) => db.bucket("users").put(key, 1);
 const add: Call = (db, key) => db.bucket("hits").add(key, 1);
 const range: Call = (db, key) => db.bucket("rows").range(key);
 const transaction: Call = (db, key) =>
@@ -101,6 +103,25 @@ test("after a slow start of all nodes, the pages of one late node do not pass fo
   scene.delayOf = LATE;
   const { slow } = await scene.run(range, 120);
   assert.ok(slow <= 2, `${slow} calls were slow`);
+});
+
+test("hedged puts pass a late node and a hung disk, and then avoid that node", async (context) => {
+  for (const delayOf of [LATE, HUNG_DISK]) {
+    const scene = await new Scene(context).warmUp(hedgedPut);
+    scene.delayOf = delayOf;
+    assert.deepEqual(await scene.run(hedgedPut, 120), { slow: 0, failedAtMs: [] });
+    assert.ok(scene.db.stats().hedgesSent <= 6, `${scene.db.stats().hedgesSent} hedges`);
+  }
+});
+
+test("puts that take their usual time are seldom hedged, although most calls are far quicker gets", async (context) => {
+  const random = new SeededRandom(SEED);
+  const mixed: Call = (db, key) => (Number(key.slice(1)) % 20 === 0 ? hedgedPut : get)(db, key);
+  const scene = new Scene(context);
+  scene.delayOf = ({ isWrite }) => (isWrite ? 20 + Math.round(10 * fraction(random)) : 0);
+  await scene.warmUp(mixed);
+  await scene.run(mixed, 2000, 1);
+  assert.ok(scene.db.stats().hedgesSent <= 5, `${scene.db.stats().hedgesSent} hedges`);
 });
 
 test("writes avoid a node that reads have found late", async (context) => {
@@ -224,6 +245,9 @@ const UNHEDGED: Record<string, [Call, Partial<MurmurClientOptions>?]> = {
   "a large getMany": [(db) => db.bucket("users").getMany(keysOf(101))],
   "the read of a transaction": [transaction],
   "a batch with a write": [batch],
+  "a put with hedge: never": [put],
+  "a put of a client with hedge: never": [hedgedPut, { hedge: "never" }],
+  "a large put": [(db, key) => db.bucket("users").put(key, LARGE)],
   "a range in the background": [range, { priority: "background" }],
   "a range of a client with hedge: never": [range, { hedge: "never" }],
 };
@@ -244,7 +268,7 @@ test("without a budget of hedges, a page is still repeated before its deadline",
   assert.equal(scene.db.stats().retries, 1);
 });
 
-for (const [name, call] of Object.entries({ get, put, range })) {
+for (const [name, call] of Object.entries({ get, put, hedgedPut, range })) {
   test(`${name}: a burst leaves a node that hangs, although it is larger than the budgets`, async (context) => {
     const scene = await new Scene(context).warmUp(call);
     scene.delayOf = ({ node }) => (node === "n3" ? 60_000 : 0);

@@ -1,7 +1,6 @@
-/** A client without `datacenter` warns once of a local level in a cluster of several datacenters. */
+/** A client without `datacenter` refuses a local level in a cluster of several datacenters. */
 import assert from "node:assert/strict";
-import { after, before, mock, test } from "node:test";
-import { forgetWarnings } from "../../src/client/checks/option-checks.js";
+import { after, before, test } from "node:test";
 import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
 import { FakeCluster, reply } from "./fake-cluster.js";
 
@@ -15,6 +14,7 @@ const CALLS: readonly (readonly [use: "read" | "write", Call])[] = [
   ["read", (db, options) => db.bucket("b").range("k", options)],
   ["read", (db, options) => db.bucket("b").index("i").find(options)],
   ["write", (db, options) => db.bucket("b").put("k", 1, options)],
+  ["write", (db, options) => db.session().bucket("b").put("k", 1, options)],
   ["write", (db, options) => db.bucket("b").deleteCells("k", options)],
   ["write", (db, options) => db.batch({ writes: [{ bucket: "b", key: "k", value: 1 }], ...options })],
 ];
@@ -22,7 +22,7 @@ const CALLS: readonly (readonly [use: "read" | "write", Call])[] = [
 let cluster: FakeCluster;
 before(async () => {
   cluster = await FakeCluster.start(2);
-  // The warning depends only on the request.
+  // The refusal depends only on the request.
   for (const node of cluster.nodes) node.instead = (_asked, response) => reply(response, 400, { code: "bad-request" });
 });
 after(() => cluster.stop());
@@ -36,37 +36,33 @@ interface Setting {
   readonly isEarly?: boolean;
 }
 
-async function warningsOf(call: Call, setting: Setting): Promise<string[]> {
+/** The message of the call's error, or `sent` if it has reached a node. */
+async function outcomeOf(call: Call, setting: Setting): Promise<string> {
   const { ofCall = {}, ofBucket, ofClient, isOneDatacenter, isEarly } = setting;
   const consistency = { read: "QUORUM", write: "QUORUM", ...ofBucket };
-  cluster.facts = { defaults: { type: "register", replication: 3, consistency } };
+  cluster.facts = { cluster: "test", clusterId: "1", defaults: { type: "register", placement: 0, consistency } };
   cluster.datacenterOf = (id) => (isOneDatacenter || id === "n1" ? "east" : "west");
-  forgetWarnings();
-  const emitted = mock.method(process, "emitWarning", () => {}).mock;
   const db = new MurmurClient({ timeoutMs: 30_000, ...ofClient, nodes: cluster.urls });
-  try {
-    if (!isEarly) await db.describeBucket("b");
-    await Promise.allSettled([call(db, ofCall), call(db, ofCall)]);
-    await db.describeBucket("b");
-    return emitted.calls.map(({ arguments: [text] }) => String(text));
-  } finally {
-    emitted.restore();
-    await db.close();
-  }
+  const before = cluster.asked.length;
+  if (!isEarly) await db.ready();
+  const error = await call(db, ofCall).catch(String);
+  await db.close();
+  return cluster.asked.length > before ? "sent" : String(error);
 }
 
-test("every call warns once, wherever its level comes from", async () => {
+test("every call is refused, wherever its level comes from, also as the first of its client", async () => {
   for (const [use, call] of CALLS) {
     const local = { consistency: "LOCAL_ONE" };
-    const ofBucket = { [use]: "LOCAL_ONE" };
-    for (const setting of [{ ofCall: local }, { ofClient: local }, { ofBucket }, { ofBucket, isEarly: true }]) {
-      const expected = new RegExp(`^.*\`datacenter\`.* east, west: it ${use}s the bucket b at LOCAL_ONE.*$`);
-      assert.match((await warningsOf(call, setting)).join("\n"), expected, `${call} ${JSON.stringify(setting)}`);
+    for (const level of [{ ofCall: local }, { ofClient: local }, { ofBucket: { [use]: "LOCAL_ONE" } }]) {
+      for (const setting of [level, { ...level, isEarly: true }]) {
+        const expected = new RegExp(`${use}s the bucket b at LOCAL_ONE, .* east, west; .*\`datacenter\``);
+        assert.match(await outcomeOf(call, setting), expected, `${call} ${JSON.stringify(setting)}`);
+      }
     }
   }
 });
 
-test("there is no warning where no local level can mislead", async () => {
+test("nothing is refused where no local level can mislead", async () => {
   const ofBucket = { read: "LOCAL_QUORUM" };
   for (const setting of [
     { ofBucket: { write: "LOCAL_QUORUM" } },
@@ -74,7 +70,22 @@ test("there is no warning where no local level can mislead", async () => {
     { ofBucket, ofClient: { datacenter: "east" } },
     { ofBucket, isOneDatacenter: true, isEarly: true },
   ]) {
-    assert.deepEqual(await warningsOf(get, setting), [], JSON.stringify(setting));
+    assert.equal(await outcomeOf(get, setting), "sent", JSON.stringify(setting));
   }
-  assert.deepEqual(await warningsOf((db) => db.session().bucket("b").get("k"), { ofBucket }), []);
+  for (const isEarly of [false, true])
+    assert.equal(await outcomeOf((db) => db.session().bucket("b").get("k"), { ofBucket, isEarly }), "sent");
+});
+
+test("a client that has begun in a single datacenter keeps that one for local levels", async (context) => {
+  const grown = await FakeCluster.start(2);
+  const db = new MurmurClient({ timeoutMs: 30_000, nodes: grown.urls });
+  context.after(() => db.close().then(() => grown.stop()));
+  const coordinatorAt = async (consistency: string) => {
+    await db.bucket("b").put(consistency, 1, { consistency });
+    return grown.asked.findLast(({ query }) => query.get("w") === consistency)?.node;
+  };
+  await db.ready();
+  Object.assign(grown, { datacenterOf: (id: string) => (id === "n1" ? "dc2" : "dc1"), digest: "2" });
+  await db.ready();
+  assert.deepEqual([await coordinatorAt("QUORUM"), await coordinatorAt("LOCAL_QUORUM")], ["n1", "n2"]);
 });

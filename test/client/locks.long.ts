@@ -147,7 +147,7 @@ test("a first batch reads versions, and writes on them or on none", async (conte
     );
   }
   await assert.rejects(first().bucket("jobs").delete("plan", { version: undefined }), { code: "precondition-failed" });
-  await first().bucket("users").put("ada", 1, { version: undefined });
+  await assert.rejects(first().bucket("users").put("ada", 1, { version: undefined }), { code: "type-mismatch" });
 });
 
 test("a test cluster takes the longest times of its options", async (context) => {

@@ -1,21 +1,18 @@
 /**
- * A write whose connection breaks may still reach its node. The client repeats it only when nodes take that attempt for
- * late, so that it cannot undo what is written after the call.
+ * A write whose connection breaks may still reach its node. All its attempts have one timestamp, so the client repeats it
+ * at once, and begins a second round if a node asks for that.
  */
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
-import { after, afterEach, before, beforeEach, test } from "node:test";
+import { after, afterEach, before, beforeEach, type TestContext, test } from "node:test";
 import type { MurmurClient } from "../../src/client/client.js";
-import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import type { ClientDeps } from "../../src/client/shared.js";
 import { eventually } from "../eventually.js";
-import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { type Asked, CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 import { SimWorld } from "./sim-world.js";
 
 const TIMEOUT_MS = 2000;
-/** A quarter of the timeout that the node is told. */
-const QUARTER_MS = Math.ceil((TIMEOUT_MS - CLIENT_LIMITS.answerMarginMs) / 4);
 
 let cluster: FakeCluster;
 let world: SimWorld;
@@ -62,19 +59,11 @@ const UNKNOWN_OUTCOMES: Record<string, typeof fault> = {
 
 for (const [callName, call] of Object.entries(CALLS)) {
   for (const [outcomeName, outcome] of Object.entries(UNKNOWN_OUTCOMES)) {
-    test(
-      `after ${outcomeName}, a ${callName} is repeated when a quarter of its time has passed`,
-      OVER_HTTP,
-      async () => {
-        fault = outcome;
-        const written = call();
-        // The deadline gets its timer when the first attempt has failed.
-        const isWaiting = () => world.timers.includes(TIMEOUT_MS) && world.timers.includes(QUARTER_MS);
-        await eventually(() => isWaiting() || arrivalsMs.length > 1);
-        await world.passing(QUARTER_MS, written);
-        assert.deepEqual(arrivalsMs, [0, QUARTER_MS]);
-      },
-    );
+    test(`after ${outcomeName}, a ${callName} is repeated at once`, OVER_HTTP, async () => {
+      fault = outcome;
+      await call();
+      assert.deepEqual(arrivalsMs, [0, 0]);
+    });
   }
 
   test(`a ${callName} that a node has refused is sent again at once`, OVER_HTTP, async () => {
@@ -84,18 +73,78 @@ for (const [callName, call] of Object.entries(CALLS)) {
   });
 }
 
-test(
-  "a put with a long timeout waits only for a quarter of the timeout that its node was told",
-  OVER_HTTP,
-  async () => {
-    fault = (_asked, response) => response.destroy() !== undefined;
-    const quarterMs = CLIENT_LIMITS.serverTimeoutMsMax / 4;
-    const written = db.bucket("users").put("ada", 1, { timeoutMs: 120_000 });
-    await eventually(() => world.timers.includes(120_000) && world.timers.includes(quarterMs));
-    await world.passing(quarterMs, written);
-    assert.deepEqual(arrivalsMs, [0, quarterMs]);
-  },
-);
+/** Two nodes that respond to no write by themselves. */
+async function heldWrites(context: TestContext, facts = {}) {
+  const two = await FakeCluster.start(2);
+  two.clockMs = Date.now();
+  Object.assign(two.facts, facts);
+  const client = world.client({ nodes: two.urls, timeoutMs: TIMEOUT_MS });
+  context.after(() => client.close().then(() => two.stop()));
+  const held: { readonly asked: Asked; readonly response: ServerResponse }[] = [];
+  for (const node of two.nodes)
+    node.instead = (asked, response) => asked.method !== "GET" && held.push({ asked, response }) > 0;
+  await client.ready();
+  const write = async (index: number) => {
+    await eventually(() => held.length > index);
+    return held[index] as (typeof held)[number];
+  };
+  return { client, write };
+}
+
+const SUPERSEDED = { mayHaveApplied: true, above: 77 };
+
+test("a second round gives up the attempts of the first", OVER_HTTP, async (context) => {
+  const { client, write } = await heldWrites(context);
+  const refused = assert.rejects(client.bucket("users").put("ada", 1), { code: "forbidden" });
+  const first = await write(0);
+  world.pass(200);
+  problem((await write(1)).response, 409, "superseded", SUPERSEDED);
+  const second = await write(2);
+  assert.deepEqual([second.asked.query.get("above"), second.asked.query.get("repeated")], ["77", null]);
+  first.response.writeHead(204, { "Murmur-Context": CONTEXT }).end();
+  // By the end of this get, the client would have read that response.
+  await client.bucket("users").get("bob");
+  problem(second.response, 403, "forbidden");
+  await refused;
+});
+
+test("a write whose second round is refused may have been applied", OVER_HTTP, async (context) => {
+  const { client, write } = await heldWrites(context);
+  const refused = assert.rejects(client.bucket("users").put("ada", 1), { code: "forbidden", mayHaveApplied: true });
+  problem((await write(0)).response, 409, "superseded", SUPERSEDED);
+  problem((await write(1)).response, 403, "forbidden");
+  await refused;
+});
+
+test("only the superseded writes of a batch have a second round", OVER_HTTP, async (context) => {
+  const { client, write } = await heldWrites(context);
+  const written = client.batch({ writes: ["ada", "bob"].map((key) => ({ bucket: "users", key, value: 1 })) });
+  const results = [
+    { status: 204, context: CONTEXT },
+    { status: 409, code: "superseded", ...SUPERSEDED },
+  ];
+  reply((await write(0)).response, 200, { results });
+  const second = await write(1);
+  const sent: { key: string; above: number }[] = JSON.parse(String(second.asked.body)).writes;
+  assert.deepEqual(
+    sent.map(({ key, above }) => [key, above]),
+    [["bob", 77]],
+  );
+  reply(second.response, 200, { results: [{ status: 503, code: "unavailable", mayHaveApplied: false }] });
+  assert.deepEqual(
+    (await written).writes.map((each) => each.ok || [each.error.code, each.error.mayHaveApplied]),
+    [true, ["unavailable", true]],
+  );
+});
+
+test("beside a member of release 0.11.0, a put has no timestamp and is sent once", OVER_HTTP, async (context) => {
+  const { client, write } = await heldWrites(context, { clusterVersion: 11 });
+  const lost = assert.rejects(client.bucket("users").put("ada", 1), { code: "connection", mayHaveApplied: true });
+  const { asked, response } = await write(0);
+  assert.deepEqual([asked.query.get("actor"), asked.headers["murmur-began"]], [null, undefined]);
+  response.destroy();
+  await lost;
+});
 
 test("a slow batch succeeds although a second node has refused each of its items", OVER_HTTP, async (context) => {
   const busy = await FakeCluster.start(2);

@@ -184,7 +184,7 @@ test("real connections tell how much of a response has come", async (context) =>
   server.on("upgrade", (_request, socket) => {
     const parser = new FrameParser(1000);
     sockets.push(socket.on("error", () => {}));
-    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: murmur/1\r\n\r\n");
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: murmur/2\r\n\r\n");
     socket.once("data", (chunk: Buffer) => {
       const id = decodeRequest(parser.push(chunk).payloads[0] as Uint8Array)?.id as number;
       socket.write(Buffer.concat(packFrames([encodeResponse(id, 200, [], Buffer.alloc(1000))])).subarray(0, -600));

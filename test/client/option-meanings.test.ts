@@ -47,7 +47,6 @@ const OPTIONS = {
     signal: new AbortController().signal,
     hedge: "never",
     readRepair: "never",
-    mend: "never",
     partial: true,
     return: "representation",
     priority: "background",
@@ -55,6 +54,7 @@ const OPTIONS = {
     limits: {},
     allowPlainToken: true,
     onlyGivenNodes: true,
+    useBigInt: true,
     token: "secret",
     onGap: () => {},
     onReset: () => {},
@@ -192,7 +192,7 @@ function answer({ method, path, body }: Asked, response: ServerResponse): true {
   return reply(
     response,
     200,
-    { value: 1, keys: [], cells: [], deleted: 0, cleared: true, count: 0, receivers: 0, next: null },
+    { value: 1, keys: [], entries: [], cells: [], deleted: 0, cleared: true, count: 0, receivers: 0, next: null },
     headers,
   );
 }
@@ -301,7 +301,9 @@ test("watch refuses selections and levels that it does not have", async () => {
 
 test("options without a value, and values that ask for nothing, are not refused", async () => {
   const bucket = db.bucket("b");
-  const unset = Object.fromEntries(eachOption().map(({ name }) => [name, undefined])) as never;
+  // An undefined version is a condition.
+  const names = eachOption().flatMap(({ name }) => (name === "version" ? [] : name));
+  const unset = Object.fromEntries(names.map((name) => [name, undefined])) as never;
   await bucket.put("k", 1, unset);
   await bucket.add("k", 1, unset);
   await bucket.delete("k", unset);

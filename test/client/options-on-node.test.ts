@@ -227,23 +227,6 @@ async function withFakes(count: number, use: (cluster: FakeCluster, client: Murm
   }
 }
 
-test("a node of an earlier release, which refuses a prefix, is passed over", () =>
-  withFakes(2, async (cluster, client) => {
-    const detail = 'unknown parameter "prefix": a range takes from, to';
-    for (const fake of cluster.nodes) fake.instead = (_, response) => problem(response, 400, "bad-request", { detail });
-    await assert.rejects(client.bucket("b").keys({ prefix: "a" }), /"prefix": it needs release 0.3.0 or later/);
-    cluster.node("n2").instead = (_, response) => reply(response, 200, { cells: [], next: null });
-    assert.deepEqual((await client.bucket("b").range("k", { prefix: "a" })).cells, []);
-  }));
-
-test("the first range at a node of an earlier release has plain values too", () =>
-  withFakes(1, async (cluster, client) => {
-    cluster.buckets = [{ bucket: "b", type: "row", cells: "counter", replication: 3 }];
-    const cell = { sort: "a", value: btoa('{"value":5}'), contentType: "application/json", context: "AQ" };
-    cluster.node("n1").instead = (_, response) => reply(response, 200, { cells: [cell], next: null });
-    assert.equal((await client.bucket("b").range("k")).cells[0]?.plain, 5);
-  }));
-
 test("deleteAllCells repeats a page whose counters have changed, and says what is deleted when it fails", () =>
   withFakes(1, async (cluster, client) => {
     const fake = cluster.node("n1");

@@ -72,7 +72,7 @@ test("options that cannot change what a delete removes are allowed, so that one 
 });
 
 const TAKEN_BY_DELETE =
-  "it takes consistency, r, w, timeoutMs, signal, sort, context, idempotencyKey, stamp, version, ifVersion, fence";
+  "it takes consistency, r, w, timeoutMs, signal, sort, context, idempotencyKey, hedge, stamp, version, ifVersion, fence";
 
 test("no unknown option can turn a read into another request", async () => {
   const options = { method: "DELETE", isWrite: true, path: () => "/v1/buckets/b/partitions/k", body: () => "{}" };

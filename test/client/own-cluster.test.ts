@@ -52,12 +52,10 @@ function clientOf(context: TestContext, options: MurmurClientOptions, world = RE
   return { db, write, warnings: () => mock.calls.map((call) => call.arguments[0]).join("\n") };
 }
 
-/** Lets the cluster name this address for its node. A node that `isOld` knows no id, and only the header `Expect`. */
-function naming(gateway: Gateway, url: string, isOld = false): void {
-  if (isOld) gateway.removedHeader = "murmur-cluster";
+/** Lets the cluster name this address for its node. */
+function naming(gateway: Gateway, url: string): void {
   gateway.edit = (facts) => ({
     ...facts,
-    clusterId: isOld ? undefined : facts.clusterId,
     nodes: facts.nodes.map((node) => ({ ...node, http: Number(new URL(url).port) })),
   });
 }
@@ -75,28 +73,39 @@ test("a node serves requests that name its cluster or none, and refuses all othe
   );
 });
 
-for (const isOld of [false, true]) {
-  test(`a learned address gets writes only while it leads to a member, by ${isOld ? "name" : "id"}`, async (context) => {
-    const stranger = isOld ? other : twin;
-    const [given, learned] = [await Gateway.start(context, ours.url), await Gateway.start(context, stranger.url)];
-    for (const gateway of [given, learned]) naming(gateway, learned.url, isOld);
-    const { write, warnings } = clientOf(context, { nodes: [given.url], limits: OVER_HTTP });
-    const writeUntil = (isDone: () => boolean) =>
-      eventually(async () => {
-        assert.equal(await write(), "ours");
-        return isDone();
-      });
+test("a learned address gets writes only while it leads to a member", async (context) => {
+  const [given, learned] = [await Gateway.start(context, ours.url), await Gateway.start(context, twin.url)];
+  for (const gateway of [given, learned]) naming(gateway, learned.url);
+  const { write, warnings } = clientOf(context, { nodes: [given.url], limits: OVER_HTTP });
+  const writeUntil = (isDone: () => boolean) =>
+    eventually(async () => {
+      assert.equal(await write(), "ours");
+      return isDone();
+    });
 
-    await writeUntil(() => learned.paths.length > 1);
-    assert.equal(keyRequestsAt(learned), 0);
-    learned.target = ours.url;
-    await writeUntil(() => keyRequestsAt(learned) > 0);
-    learned.target = stranger.url;
-    learned.paths.length = 0;
-    await writeUntil(() => learned.paths.length > 1);
-    assert.equal(warnings(), "");
-  });
-}
+  await writeUntil(() => learned.paths.length > 1);
+  assert.equal(keyRequestsAt(learned), 0);
+  learned.target = ours.url;
+  await writeUntil(() => keyRequestsAt(learned) > 0);
+  learned.target = twin.url;
+  learned.paths.length = 0;
+  await writeUntil(() => learned.paths.length > 1);
+  assert.equal(warnings(), "");
+});
+
+test("a node from before the previous release gets no calls, until it is upgraded", async (context) => {
+  const gateway = await Gateway.start(context, ours.url);
+  let version = "0.9.0";
+  gateway.edit = (facts) => ({ ...facts, version });
+  const limits = { ...OVER_HTTP, attemptsMax: 1 };
+  const { db, write } = clientOf(context, { nodes: [gateway.url], onlyGivenNodes: true, limits });
+  const message = /runs MurmurDB 0\.9\.0, but this client needs 0\.11\.0 or later: upgrade the nodes before/;
+  await assert.rejects(db.describeBucket("orders"), { code: "unavailable", message });
+  await assert.rejects(db.bucket("orders").put("old", 1), { message, mayHaveApplied: false });
+  assert.equal(keyRequestsAt(gateway), 0);
+  version = "0.11.0";
+  assert.equal(await write(), "ours");
+});
 
 test("a learned address that never responds gets no call", async (context) => {
   let heard = "";
@@ -118,40 +127,50 @@ test("a learned address that never responds gets no call", async (context) => {
   assert.doesNotMatch(heard, /PUT/);
 });
 
-test("the client follows its given address with its subscriptions, although the former cluster lives on", async (context) => {
+const MOVED = {
+  code: "other-cluster",
+  mayHaveApplied: false,
+  message: /belongs to the cluster test\/\w+, not to test\/\w+; .* restart the application/,
+};
+
+test("calls fail while the given address leads to another cluster, although the former one lives on", async (context) => {
   const given = await Gateway.start(context, ours.url);
-  const { db, write, warnings } = clientOf(context, { nodes: [given.url], limits: { refreshMs: 50, framesAfter: 0 } });
-  let gaps = 0;
+  const { db, write } = clientOf(context, { nodes: [given.url], limits: { refreshMs: 50, framesAfter: 0 } });
+  const outcome = () => write().catch(({ code }) => code);
   await db.ready();
-  await db.subscribe("news", () => {}, { onGap: () => gaps++ });
   assert.equal(await write(), "ours");
 
   given.target = twin.url;
-  await eventually(write, (where) => where === "twin");
-  for (let count = 0; count < 10; count++) assert.equal(await write(), "twin");
-  assert.match(warnings(), /belongs to the cluster test\/\w+, not to test\/\w+; .* follows/);
-  await eventually(() => gaps > 0);
-  assert.equal((await twin.db.publish("news", "hello")).receivers, 1);
-});
+  await eventually(async () => {
+    const where = await outcome();
+    assert.match(where, /^(ours|other-cluster)$/);
+    return where !== "ours";
+  });
+  for (const call of [
+    write,
+    () => db.bucket("orders").get("k"),
+    () => db.subscribe("news", () => {}),
+    () => db.ready(),
+  ])
+    await assert.rejects(call(), MOVED);
 
-test("the call that meets a switch follows it, but not with a pinned cluster", async (context) => {
-  const given = await Gateway.start(context, ours.url);
-  const options = { nodes: [given.url], onlyGivenNodes: true, limits: { ...OVER_HTTP, attemptsMax: 1 } };
-  const { db, write } = clientOf(context, options);
-  const pinned = new MurmurClient({ ...options, cluster: "test", timeoutMs: LONG_MS });
-  context.after(() => pinned.close());
-  await Promise.all([db.ready(), pinned.ready()]);
-
-  given.target = twin.url;
-  assert.equal(await write(), "twin");
-  await assert.rejects(pinned.bucket("b").put("k", 1), { code: "other-cluster", mayHaveApplied: false });
-  await assert.rejects(
-    pinned.subscribe("news", () => {}),
-    { code: "other-cluster" },
-  );
   given.target = ours.url;
-  await pinned.bucket("b").put("k", 1);
+  assert.equal(await write(), "ours");
 });
+
+for (const cluster of [undefined, "test"]) {
+  test(`the call that meets another cluster fails, with the option cluster: ${cluster}`, async (context) => {
+    const given = await Gateway.start(context, ours.url);
+    const limits = { ...OVER_HTTP, attemptsMax: 1 };
+    const { db, write } = clientOf(context, { nodes: [given.url], onlyGivenNodes: true, limits, cluster });
+    await db.ready();
+
+    given.target = twin.url;
+    for (const call of [write, () => db.subscribe("news", () => {})]) await assert.rejects(call(), MOVED);
+    given.target = ours.url;
+    assert.equal(await write(), "ours");
+  });
+}
 
 test("a pinned client sends not even its first call to another cluster", async (context) => {
   const given = await Gateway.start(context, twin.url);
@@ -274,15 +293,28 @@ test("when its only member dies, a call waits for a node that is about to learn 
   assert.equal((await db.bucket("orders").get("absent")).found, false);
 });
 
-test("silent addresses do not stop the first write, and their late votes correct the client", async (context) => {
+test("silent addresses do not stop the first write, and their late votes stop the client", async (context) => {
   const silent = [await silentAddress(context, ours), await silentAddress(context, ours)];
   const nodes = [...silent.map(({ url }) => url), twin.url];
-  const { write, warnings } = clientOf(context, { nodes, onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } });
+  const { write } = clientOf(context, { nodes, onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } });
   assert.equal(await write(), "twin");
 
   for (const { open } of silent) open();
-  await eventually(() => /the majority of the given addresses belongs to/.test(warnings()));
-  for (let count = 0; count < 5; count++) assert.equal(await write(), "ours");
+  await eventually(() => write().then((where) => where !== "twin", Boolean));
+  await assert.rejects(write(), MOVED);
+});
+
+test("a short read of a new client waits for silent addresses for only a quarter of its timeout", async (context) => {
+  const silent = [await silentAddress(context, ours), await silentAddress(context, ours)];
+  const world = new SimWorld();
+  const nodes = [...silent.map(({ url }) => url), ours.url];
+  const { db } = clientOf(context, { nodes, onlyGivenNodes: true, limits: { refreshTimeoutMs: LONG_MS } }, world);
+  const { mock } = context.mock.method(ClusterVote.prototype, "cast");
+  const read = db.bucket("b").get("absent", { timeoutMs: 1900 });
+  await eventually(() => mock.callCount() > 0);
+  await world.passing(1900 / 4, read);
+  assert.equal((await read).found, false);
+  for (const { open } of silent) open();
 });
 
 test("with a pinned name, a short call goes by the majority after a quarter of its timeout", async (context) => {
@@ -335,12 +367,13 @@ test("the first write avoids an address at which the vote has found no node", as
   }
 });
 
-test("a subscription that was made before the vote leaves the stranger", async (context) => {
+test("the first read and the first subscription of a new client avoid the stranger", async (context) => {
   const second = await Gateway.start(context, ours.url);
   for (const at of [0, 1, 2]) {
     const { db } = clientOf(context, { nodes: [ours.url, second.url].toSpliced(at, 0, twin.url) });
-    await db.subscribe(`early-${at}`, () => {});
-    await eventually(async () => (await ours.db.publish(`early-${at}`, "hello")).receivers === 1);
+    await ours.db.bucket("b").put("early", 1);
+    const [{ found }] = await Promise.all([db.bucket("b").get("early"), db.subscribe(`early-${at}`, () => {})]);
+    assert.deepEqual([found, (await ours.db.publish(`early-${at}`, "hello")).receivers], [true, 1]);
   }
 });
 

@@ -51,9 +51,6 @@ for (const [status, body] of [
     assert.equal((await sole.get("ada")).value, 1);
   });
 
-  // The command sends `Expect`, and a 417 refuses that header.
-  if (status === 417) continue;
-
   test(`a proxy's ${status} is a broken connection for the command`, async (context) => {
     const [dead, live] = [await FakeNode.start(), await FakeNode.start()];
     context.after(() => Promise.all([dead.stop(), live.stop()]));
@@ -139,21 +136,15 @@ test("a command takes no other server's JSON for a success, but a node's without
   assert.equal(await codeOf("keys b", '{"keys":["k"],"next":null}'), EXIT.ok);
 });
 
-test("frames pass a proxy that compares the whole header, also if it knows only the older protocol", async (context) => {
+test("frames pass a proxy that compares the whole header", async (context) => {
   const node = await startOneNode("");
   context.after(() => node.stop());
-  for (const [refused, expected] of [
-    ["", "murmur/2"],
-    ["murmur/2", "murmur/1"],
-  ] as const) {
-    const gateway = await Gateway.start(context, node.url);
-    gateway.refusedProtocol = refused;
-    const db = new MurmurClient({ nodes: [gateway.url], onlyGivenNodes: true, timeoutMs: LONG_MS });
-    await eventually(async () => {
-      const { length } = gateway.paths;
-      await db.bucket("users").get("ada");
-      return gateway.paths.length === length;
-    }).finally(() => db.close());
-    assert.equal(gateway.upgrades[0], expected);
-  }
+  const gateway = await Gateway.start(context, node.url);
+  const db = new MurmurClient({ nodes: [gateway.url], onlyGivenNodes: true, timeoutMs: LONG_MS });
+  await eventually(async () => {
+    const { length } = gateway.paths;
+    await db.bucket("users").get("ada");
+    return gateway.paths.length === length;
+  }).finally(() => db.close());
+  assert.equal(gateway.upgrades[0], "murmur/2");
 });

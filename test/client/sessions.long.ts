@@ -95,7 +95,7 @@ test("while a node is down", async (context) => {
   }
 
   await context.test("a key that was written at ONE and has overflowed still needs all replicas", async () => {
-    const token = await tokenAfterPuts(near.session(), "drafts");
+    const token = await tokenAfterPuts(near.session(null, { w: "ONE" }), "drafts");
     await assert.rejects(near.session(token, AT_QUORUM).bucket("drafts").get("key-0"), { code: "behind" });
   });
 

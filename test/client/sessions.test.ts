@@ -3,10 +3,13 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
+import type { KeyQuery, Operation } from "../../src/api/parameters.js";
+import { parseQuery } from "../../src/api/query.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { needsQuorum, SeenKeys } from "../../src/client/sessions/seen-keys.js";
 import { CALL_START } from "../../src/client/tracing/channels.js";
 import type { TracedCall } from "../../src/client/tracing/types.js";
+import type { Level } from "../../src/core/config/limits.js";
 import { happens, pick, SeededRandom } from "../../src/util/seeded-random.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
@@ -16,7 +19,7 @@ let node: OneNode;
 before(async () => {
   const types = ["counter", "set", "map", "row", "siblings", "redis"].map((type) => `${type}: { type: ${type} }`);
   node = await startOneNode(
-    `buckets: { ${types.join(", ")}, agreed: { writes: agreed }, declared: { consistency: { write: QUORUM } } }`,
+    `buckets: { ${types.join(", ")}, agreed: { writes: agreed }, declared: { consistency: { read: QUORUM, write: ALL } } }`,
   );
 });
 after(() => node.stop());
@@ -174,6 +177,43 @@ test("a session of writes sends its writes and lists at QUORUM, whatever the lev
   assert.throws(() => db.session(["damaged"]), /the token is not valid/);
 });
 
+test("a session writes at its bucket's level, also in a client's first call", async (context) => {
+  await node.db.createBucket("weak", { consistency: { write: "ONE" } });
+  await node.db.createBucket("hinted", { consistency: { write: "ANY" } });
+  const levels: unknown[] = [];
+  const onStart = (call: unknown) =>
+    (call as TracedCall).keys().includes("level") && levels.push((call as TracedCall).level);
+  CALL_START.subscribe(onStart);
+  context.after(() => CALL_START.unsubscribe(onStart));
+  for (const [bucket, options, level] of [
+    ["b", {}, "QUORUM"],
+    ["b", { w: "ONE" }, "ONE"],
+    ["declared", {}, "ALL"],
+    ["declared", WRITES, "ALL"],
+    ["weak", {}, "ONE"],
+    ["weak", WRITES, "QUORUM"],
+    ["hinted", {}, "ONE"],
+    ["counter", {}, "QUORUM"],
+  ] as const) {
+    const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
+    const keys = db.session(null, options).bucket(bucket);
+    await (bucket === "counter" ? keys.add("level", 1) : keys.put("level", 1));
+    assert.deepEqual([bucket, ...levels.splice(0)], [bucket, level]);
+    await db.close();
+  }
+});
+
+test("over HTTP, too, only a session's reads default to ONE", () => {
+  const levelOf = (operation: Operation, write: Level) => {
+    const bucket = { ...node.config.defaults, consistency: { read: "QUORUM", write } } as const;
+    return (parseQuery(operation, "seen=", bucket, node.config.limits) as KeyQuery).level;
+  };
+  assert.deepEqual(
+    [levelOf("read", "ALL"), levelOf("put", "ALL"), levelOf("delete", "QUORUM"), levelOf("put", "ANY")],
+    ["ONE", "ALL", "QUORUM", "ONE"],
+  );
+});
+
 /** What a request with these cookies knows of a key in the bucket `saves`. */
 function callWith(cookies: Iterable<string>, key: string, nowMs = Date.now()) {
   const token = node.db.session([...cookies], WRITES).token();
@@ -222,8 +262,8 @@ test("a cookie of release 0.6.0 still names its write, and does not hide a later
   assert.ok(needsQuorum(seenWith([old, value])) && needsQuorum(seenWith([value, old])));
 });
 
-test("a session warns once where it lowers a level that the bucket declares, even the default one", async (context) => {
-  await node.db.createBucket("created", { consistency: { write: "QUORUM" } });
+test("a session warns once where it reads below a level that the bucket declares, even the default one", async (context) => {
+  await node.db.createBucket("created", { consistency: { read: "QUORUM" } });
   await node.db.createBucket("inheriting");
   const warned = context.mock.method(process, "emitWarning", () => {});
   const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
@@ -231,12 +271,12 @@ test("a session warns once where it lowers a level that the bucket declares, eve
   const buckets = () =>
     warned.mock.calls.map((call) => /the bucket (\w+) declares/.exec(String(call.arguments[0]))?.[1]);
 
-  await db.session().bucket("declared").put("k", 1);
+  await db.session().bucket("declared").get("k");
   await eventually(() => buckets().length > 0);
-  await db.session(null, WRITES).bucket("created").put("k", 1);
-  await db.session(null, { w: "ONE" }).bucket("created").put("k", 1);
+  await db.session().bucket("created").put("k", 1);
+  await db.session(null, { r: "ONE" }).bucket("created").get("k");
   assert.deepEqual(buckets(), ["declared"]);
-  for (const name of ["declared", "inheriting", "siblings", "created"]) await db.session().bucket(name).put("k", 1);
+  for (const name of ["declared", "inheriting", "siblings", "created"]) await db.session().bucket(name).get("k");
   assert.deepEqual(buckets(), ["declared", "created"]);
 });
 

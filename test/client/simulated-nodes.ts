@@ -21,6 +21,8 @@ const FAR_MS = 80;
 const SLOW_MS = 100;
 const QUIET_GAP_MS = 250;
 const PARTITIONS = 256;
+/** Taken once, because the second scene of a test would find the methods of the first, and leave them to later files. */
+const REAL_POOL = Object.getOwnPropertyDescriptors(Pool.prototype);
 
 export interface Asked {
   readonly node: string;
@@ -56,13 +58,12 @@ export class Scene {
     function send(this: { address: { host: string } }, request: HttpRequest | string, done: Done): Sent {
       return respond(this.address.host, typeof request === "string" ? { path: request } : request, done);
     }
-    const real = Object.getOwnPropertyDescriptors(Pool.prototype);
     Object.assign(Pool.prototype, { send, sendInFrame: send, sendBulk: send, askOnNewConnection: send });
     this.db = this.world.client({ nodes: this.ids.map((id) => `http://${id}:1`), ...options });
     context.after(() => {
       void this.db.close();
       this.world.pass(60_000);
-      Object.defineProperties(Pool.prototype, real);
+      Object.defineProperties(Pool.prototype, REAL_POOL);
     });
   }
 
@@ -133,7 +134,7 @@ export class Scene {
   private factsAt(path: string): object | undefined {
     const { ids } = this;
     const layout = { version: 1, digest: "1" };
-    if (path.startsWith("/health")) return { ready: true };
+    if (path.startsWith("/health")) return { ready: true, serving: true };
     if (path.startsWith("/v1/ring")) {
       const owners = Array.from({ length: PARTITIONS }, (_, at) =>
         [0, 1, 2].map((step) => ids[(at + step) % ids.length]),
@@ -142,7 +143,14 @@ export class Scene {
     }
     if (!path.startsWith("/v1/cluster")) return undefined;
     const nodes = ids.map((node, index) => ({ node, host: node, http: 1, datacenter: this.layout[index] }));
-    const buckets = [{ bucket: "hits", type: "counter", replication: 3 }];
-    return { layout, nodes, buckets, defaults: { type: "register", replication: 3 }, clockMs: this.world.wallMs() };
+    const buckets = [{ bucket: "hits", type: "counter", placement: 0 }];
+    return {
+      layout,
+      nodes,
+      buckets,
+      defaults: { type: "register", placement: 0 },
+      clockMs: this.world.wallMs(),
+      clusterVersion: 12,
+    };
   }
 }

@@ -61,6 +61,7 @@ class Scene {
       world,
       CLIENT_LIMITS,
     );
+    this.nodes.ownCluster.needsVote = false;
     for (const [index, endpoint] of this.nodes.nodes.entries()) {
       const send: Pool["send"] = (_, done) => {
         const node = NODES[index] as string;

@@ -49,6 +49,7 @@ test("a call that waits ends with its time, its signal or its client", async (co
 
 test("ready waits until a node serves, and does not wait out a refusal", async (context) => {
   const { node, db, start } = await stoppedNode(context);
+  node.answersHealth = false;
   node.instead = (_, response) => {
     const serving = node.asked.length === 10;
     return reply(response, serving ? 200 : 503, { serving, waitsFor: "n2" });

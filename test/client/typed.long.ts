@@ -13,10 +13,10 @@ function compile(flags: string, ...programs: string[]): void {
   assert.equal(status, 0, stdout);
 }
 
-test("typed buckets accept right values and refuse wrong ones, and programs for release 0.3.0 compile", () => {
+test("typed buckets accept right values and refuse wrong ones, and programs for the previous release compile", () => {
   compile("--strict --noUncheckedIndexedAccess --exactOptionalPropertyTypes", "typed", "released");
 });
 
-test("programs for release 0.3.0 also compile without strict checks", () => {
+test("programs for the previous release also compile without strict checks", () => {
   compile("--strict false", "released");
 });

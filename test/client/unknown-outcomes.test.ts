@@ -61,7 +61,7 @@ test("if a retry is refused, the first attempt may still have been applied", OVE
   assert.ok(told?.ok === false && told.error.mayHaveApplied);
 });
 
-test("a put or delete of a register is repeated, and each attempt says when the call began", OVER_HTTP, async () => {
+test("a put or delete of a register is repeated, and all attempts have one timestamp", OVER_HTTP, async () => {
   // An hour ahead of this machine: the client dates its writes by the cluster's clock.
   cluster.clockMs = Date.now() + 3_600_000;
   const users = db.bucket("b");
@@ -71,34 +71,24 @@ test("a put or delete of a register is repeated, and each attempt says when the 
   for (const call of [() => users.put("k", 1), () => users.delete("k")]) {
     written = [];
     deeds = [breaks, breaks, () => false];
-    const ended = call();
-    // Each lost attempt must be late before the next one is sent.
-    await whenRepeatable(eventually(() => written.length === 2));
-    await whenRepeatable(ended);
+    await call();
     const [first, ...repeated] = written;
     const began = first?.headers["murmur-began"];
     const aheadMs = Number(began) / 1000 - Date.now();
     assert.ok(aheadMs > 3_500_000 && aheadMs < 3_700_000, `${aheadMs}`);
     assert.equal(first?.query.get("repeated"), null);
+    assert.match(String(first?.query.get("actor")), /^[\da-f]{12}$/);
     assert.equal(repeated.length, 2);
     for (const { query, headers } of repeated) {
       assert.match(String(query.get("repeated")), /^\d+ms$/);
       assert.equal(headers["murmur-began"], began);
-      assert.equal(headers["murmur-attempt"], "final");
+      assert.equal(query.get("actor"), first?.query.get("actor"));
     }
   }
-  // A node of release 0.1.0 refuses the second attempt. The error of the first is what its caller needs.
+  // A node refuses the second attempt. The error of the first is what its caller needs.
   deeds = [breaks, (_asked, response) => problem(response, 400, "bad-request")];
-  await assert.rejects(whenRepeatable(users.put("k", 1)), { name: "ConnectionError", mayHaveApplied: true });
+  await assert.rejects(users.put("k", 1), { name: "ConnectionError", mayHaveApplied: true });
 });
-
-/** Lets the time pass for which a register's write waits after its connection has broken. */
-async function whenRepeatable<Result>(call: Promise<Result>): Promise<Result> {
-  await eventually(() => world.timers.filter((dueMs) => dueMs > 0).length === 2);
-  const waitMs = Math.min(...world.timers);
-  if (cluster.clockMs !== undefined) cluster.clockMs += waitMs;
-  return world.passing(waitMs, call);
-}
 
 test(
   "a put that a slow node and a second one both refuse as bad rejects with that refusal",
@@ -206,7 +196,7 @@ test("a batch of puts and deletes of registers is repeated, and says how long af
   const done: (typeof deeds)[number] = (_asked, response) =>
     reply(response, 200, { results: Array(3).fill({ status: 204, context: CONTEXT }) });
   deeds = [breaks, done];
-  const results = await whenRepeatable(db.batch({ writes }));
+  const results = await db.batch({ writes });
   assert.ok(results.writes.every(({ ok }) => ok));
   const [first, second] = written.map(({ body }) => JSON.parse(String(body)));
   assert.equal(first.repeated, undefined);

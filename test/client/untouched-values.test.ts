@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, beforeEach, mock, test } from "node:test";
 import { z } from "zod";
 import { forgetWarnings } from "../../src/client/checks/option-checks.js";
+import { MurmurClient } from "../../src/client/client.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 
 let node: OneNode;
@@ -11,8 +12,11 @@ const emitWarning = mock.method(process, "emitWarning", (text: string) => warnin
 
 before(async () => {
   node = await startOneNode(`buckets:
-  posts: { writes: agreed }
+  posts: { writes: agreed, feed: true }
   threads: { type: row, writes: agreed }
+  profiles: { type: map }
+  carts: { type: siblings }
+  notes: { type: row, indexes: { byLikes: [likes] } }
   parcels: { clientStamps: true, ttl: 90d }`);
 });
 beforeEach(() => {
@@ -29,7 +33,7 @@ function takeWarnings(): string[] {
 }
 
 interface Post {
-  readonly id: number;
+  readonly id: bigint;
   readonly likes: number;
 }
 
@@ -45,9 +49,9 @@ async function stored(key: string, bucket = "posts", query = ""): Promise<string
 test("update keeps the digits of an id: in a key, in a cell, with a content type, and with a schema", async () => {
   const posts = node.db.bucket<Post>("posts");
   await posts.put("a", postOf(ID, 0) as never, AS_JSON);
-  assert.deepEqual(await posts.update("a", liked), { id: Number(ID), likes: 1 });
+  assert.deepEqual(await posts.update("a", liked), { id: ID, likes: 1 });
   await posts.update("a", liked, AS_JSON);
-  await node.db.bucket("posts", { schema: z.object({ id: z.number(), likes: z.number() }) }).update("a", liked);
+  await node.db.bucket("posts", { schema: z.object({ id: z.bigint(), likes: z.number() }) }).update("a", liked);
   assert.equal(await stored("a"), postOf(ID, 3));
 
   await node.db.bucket("threads").put("t", postOf(ID, 0), { ...AS_JSON, sort: "1" });
@@ -74,7 +78,7 @@ test("a transaction keeps ids with one double apart, also in its own writes and 
 });
 
 test("the copies that a schema makes do not hide which record a function has kept", async () => {
-  const lists = node.db.bucket("posts", { schema: z.array(z.object({ id: z.number(), likes: z.number() })) });
+  const lists = node.db.bucket("posts", { schema: z.array(z.object({ id: z.bigint(), likes: z.number() })) });
   const [first, second, third] = [0n, 1n, 2n].map((more) => postOf(ID + more, 0));
   await node.db.bucket("posts").put("list", `[${first},${second},${third}]`, AS_JSON);
   await lists.update("list", (list) => list?.slice(1));
@@ -83,18 +87,89 @@ test("the copies that a schema makes do not hide which record a function has kep
   assert.deepEqual(takeWarnings(), []);
 });
 
-test("digits that cannot be kept get one warning, from an update and from a plain read", async () => {
-  const posts = node.db.bucket("posts");
-  for (const key of ["d", "e"]) {
-    await posts.put(key, `{"ids":[${ID},${ID + 1n}]}`, AS_JSON);
-    await posts.update<{ ids: number[] }>(key, (old) => old && { ids: old.ids.slice(1) });
-  }
-  assert.match(takeWarnings().join("\n"), /^update in the bucket posts has rounded a number: .*"ids".*$/);
+test("a get and a put keep a long id, and an update removes the one of two neighbours that it means", async () => {
+  const posts = node.db.bucket<Post>("posts");
+  await posts.put("d", postOf(ID, 0) as never, AS_JSON);
+  await posts.put("d", liked((await posts.get("d")).value) as Post);
+  assert.equal(await stored("d"), postOf(ID, 1));
 
-  await posts.put("f", postOf(ID, 0), AS_JSON);
-  for (let round = 0; round < 2; round++) assert.deepEqual((await posts.get("f")).value, { id: Number(ID), likes: 0 });
-  assert.match(takeWarnings().join("\n"), /^a value that was read has a number with more digits .*$/);
+  const lists = node.db.bucket<bigint[]>("posts");
+  await lists.put("e", [ID, ID + 1n]);
+  await lists.update("e", (ids) => ids?.filter((id) => id !== ID));
+  assert.equal(await stored("e"), `[${ID + 1n}]`);
+  assert.deepEqual(takeWarnings(), []);
 });
+
+test("a long fraction keeps its digits, or else the update or the transaction is refused", async () => {
+  const posts = node.db.bucket("posts");
+  const [first, second] = ["0.12345678901234567891", "0.12345678901234567892"];
+  const rest = (list: unknown) => (list as number[]).slice(1);
+  await posts.put("f", `[5,${first}]`, AS_JSON);
+  await posts.update("f", rest);
+  assert.equal(await stored("f"), `[${first}]`);
+
+  await posts.put("f", `[${first},${second}]`, AS_JSON);
+  const refusal = {
+    name: "BadRequestError",
+    message: /in the bucket posts: the digits .* are not certain.*as strings/,
+  };
+  await assert.rejects(posts.update("f", rest), refusal);
+  const transaction = node.db.transaction(async (tx) => tx.put(posts, "f", rest((await tx.get(posts, "f")).value)));
+  await assert.rejects(transaction, refusal);
+  assert.equal(await stored("f"), `[${first},${second}]`);
+});
+
+/** JavaScript writes the double 1e18 with these digits. */
+const ROUND = 10n ** 18n;
+
+for (const useBigInt of [false, true]) {
+  test(`every write takes a BigInt, and every read returns one, with useBigInt: ${useBigInt}`, async (context) => {
+    const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000, useBigInt });
+    context.after(() => db.close());
+    const key = `big-${useBigInt}`;
+    const value = { ids: [ID, ROUND], likes: key };
+    const expected = { ids: [ID, useBigInt ? ROUND : 1e18], likes: key };
+    const [posts, notes, carts, profiles] = [
+      db.bucket("posts"),
+      db.bucket("notes"),
+      db.bucket("carts"),
+      db.bucket("profiles"),
+    ];
+    const first = async <Item>(items: AsyncIterable<Item>): Promise<Item | undefined> => {
+      for await (const item of items) return item;
+      return undefined;
+    };
+
+    await db.transact({ writes: [{ bucket: "posts", key, value }] });
+    await db.batch({
+      writes: [
+        { bucket: "notes", key, sort: "1", value },
+        { bucket: "plain", key, value },
+      ],
+    });
+    for (const likes of [key, "other"]) await carts.put(key, { ...value, likes });
+    const changed = await db.batch({ writes: [{ bucket: "profiles", key, op: { set: value } }] });
+    const reads: Record<string, unknown> = {
+      get: (await posts.get(key)).value,
+      getMany: (await posts.getMany([key]))[0]?.value,
+      batch: Object((await db.batch({ reads: [{ bucket: "posts", key }] })).reads[0]).value,
+      transaction: await db.transaction(async (tx) => (await tx.get(posts, key)).value),
+      update: await posts.update(key, (old) => old),
+      compareAndSet: Object(await posts.compareAndSet(key, 1, { version: undefined })).value,
+      watch: Object(await first(posts.watch(key))).value,
+      entries: (await first(notes.entries({ prefix: key })))?.value,
+      find: (await notes.index("byLikes").find({ equal: [key] })).items[0]?.value,
+      range: (await notes.range(key)).cells[0]?.value,
+      siblings: (await carts.get(key)).values.find((each) => Object(each).likes === key),
+      edit: (await profiles.editMap(key, { set: value })).value,
+      "edit of a batch": Object(changed.writes[0]).value,
+      fields: (await profiles.fields(key)).value,
+    };
+    // Later gets take a shorter way.
+    for (let round = 0; round < 40; round++) reads.direct = (await db.bucket("plain").get(key)).value;
+    for (const [call, read] of Object.entries(reads)) assert.deepEqual(read, expected, call);
+  });
+}
 
 for (const contentType of ["application/ld+json", "application/x-www-form-urlencoded", "text/plain;charset=UTF-8"]) {
   test(`a spread of ${contentType} is refused, and another object replaces it`, async () => {

@@ -1,10 +1,9 @@
 /** Values: what is put comes back as it was, or is refused with its place. */
 import assert from "node:assert/strict";
-import { PassThrough, Readable } from "node:stream";
+import { PassThrough, Readable, Writable } from "node:stream";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
-import { forgetWarnings } from "../../src/client/checks/option-checks.js";
 import { decodeValue, encodeValue } from "../../src/client/values/values.js";
 
 const circle: { self?: unknown } = {};
@@ -12,17 +11,11 @@ circle.self = [circle];
 let deep: unknown = 1;
 for (let level = 0; level < 100_000; level++) deep = [deep];
 
-test("a stream is stored by its fields, with a warning that names the remedy", (context) => {
-  const { mock } = context.mock.method(process, "emitWarning", () => {});
-  forgetWarnings();
-  context.after(forgetWarnings);
-  for (const value of [Readable.from(["tea"]), { file: new PassThrough() }])
-    assert.equal(encodeValue(value, undefined).contentType, "application/json");
-  assert.deepEqual(
-    mock.calls.map(({ arguments: [text] }) => /class (\w+) is a stream.*buffer\(stream\)/.exec(String(text))?.[1]),
-    ["Readable", "PassThrough"],
-  );
-});
+class Account {
+  readonly #balance = 70;
+  readonly note = undefined;
+  readonly show = () => this.#balance;
+}
 
 test("what JSON would change or lose is refused, and the message names its place", () => {
   const table: [value: unknown, says: RegExp][] = [
@@ -34,11 +27,19 @@ test("what JSON would change or lose is refused, and the message names its place
     [{ n: Object(Number.NaN) }, /value\.n is NaN/],
     [{ at: new Date("never") }, /value\.at is an invalid Date/],
     [runInNewContext("({ at: new Date('never') })"), /value\.at is an invalid Date/],
-    [{ id: 1n }, /value\.id is a BigInt/],
+    [{ id: 1n, n: Number.NaN }, /value\.n is NaN/],
+    [Readable.from(["tea"]), /value is a stream.*buffer\(stream\)/],
+    [{ file: new PassThrough() }, /value\.file is a stream/],
+    [[new Writable()], /value\[0\] is a stream/],
+    [new ReadableStream(), /value is a stream/],
+    [{ async *[Symbol.asyncIterator]() {} }, /value is a stream/],
+    [{ of: new Account() }, /value\.of is an instance of the class Account without public fields.*toJSON/],
+    [Object.create({ inherited: 1 }), /without public fields/],
     [[Symbol("a")], /value\[0\] is a symbol/],
     [[1, undefined], /value\[1\] is undefined/],
     [circle, /value\.self\[0\] lies in itself/],
-    [deep, /value cannot be written as JSON: Maximum call stack/],
+    [deep, /value is nested too deeply to be written as JSON; flatten it/],
+    [{ toJSON: () => new Date(Number.NaN).toISOString() }, /value cannot be written as JSON: Invalid time value/],
     [new Set(["book"]), /value is a Set.*\[\.\.\.set\]/],
     [{ lines: [new Map([["a", 1]])] }, /value\.lines\[0\] is a Map/],
     [{ page: Promise.resolve("book") }, /value\.page is a Promise.*await/],
@@ -95,7 +96,7 @@ test("text is decoded by the charset of its type, and what is no such text comes
     [[0x22, 0xe9, 0x22], "application/json", Uint8Array.of(0x22, 0xe9, 0x22)],
   ];
   for (const [bytes, contentType, value] of table) {
-    assert.deepEqual(decodeValue(Buffer.from(bytes), contentType), value, contentType);
+    assert.deepEqual(decodeValue(Buffer.from(bytes), contentType, false), value, contentType);
   }
 });
 
@@ -112,7 +113,7 @@ test("bytes share no memory with others, neither those sent nor those received",
   assert.deepEqual([...bytes], [1, 2]);
   for (const contentType of ["application/octet-stream", "image/png", "application/json", "text/plain"]) {
     const pooled = Buffer.from("wOk=", "base64");
-    const value = decodeValue(pooled, contentType) as Uint8Array;
+    const value = decodeValue(pooled, contentType, false) as Uint8Array;
     assert.deepEqual([value.constructor, value.buffer.byteLength], [Uint8Array, pooled.length]);
   }
   assert.deepEqual(encodeValue(runInNewContext("new Uint8Array([1, 2])")).bytes, Uint8Array.of(1, 2));
@@ -121,7 +122,7 @@ test("bytes share no memory with others, neither those sent nor those received",
 test("every string and every list of bytes is kept or refused", () => {
   const kept = (value: unknown) => {
     const { bytes, contentType } = encodeValue(value);
-    assert.deepEqual(decodeValue(bytes, contentType), value);
+    assert.deepEqual(decodeValue(bytes, contentType, false), value);
   };
   fc.assert(
     fc.property(fc.string({ unit: "binary" }), fc.uint8Array(), (text, bytes) => {

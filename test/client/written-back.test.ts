@@ -1,7 +1,12 @@
 /** Each way of writing stores the same expiry and the same content type, at a real node. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { MurmurClient, type PutOptions, type TransactionPutOptions } from "../../src/client/client.js";
+import {
+  MurmurClient,
+  type PutOptions,
+  type Transaction,
+  type TransactionPutOptions,
+} from "../../src/client/client.js";
 import { withSentTtls } from "../../src/client/values/expiry.js";
 import { expiryAfter, type TtlFrom, ttlFromOf } from "../../src/server/http/expiry.js";
 import { eventually } from "../eventually.js";
@@ -47,9 +52,66 @@ for (const [name, bucket, write] of WAYS) {
   });
 }
 
+const hoursOf = ({ expiresAt }: { expiresAt?: Date }) =>
+  expiresAt && Math.round((Number(expiresAt) - Date.now()) / 3_600_000);
+const UNSAID = { code: "bad-request", mayHaveApplied: false, message: /expires, .* ttl: 'keep' .* ttl: 'none'/ };
+
+type Rewrite = (db: MurmurClient, bucket: string, key: string, options: TransactionPutOptions) => Promise<unknown>;
+const REWRITES: Readonly<Record<string, Rewrite>> = {
+  update: (db, bucket, key, options) => db.bucket(bucket).update(key, () => 1, options),
+  transaction: (db, bucket, key, options) =>
+    db.transaction(async (tx) => {
+      await tx.getMany(bucket, [key]);
+      tx.put(bucket, key, 1, options);
+    }),
+};
+
+for (const [name, rewrite] of Object.entries(REWRITES)) {
+  test(`${name} never changes in silence whether a key expires`, async () => {
+    const table: [string, former: string | undefined, TransactionPutOptions, hours: number | undefined | "refused"][] =
+      [
+        ["agreed", "5h", {}, "refused"],
+        ["agreed", "5h", { ttl: undefined, expiresAt: undefined }, "refused"],
+        ["agreed", "5h", { ttl: "keep" }, 5],
+        ["agreed", "5h", { ttl: "none" }, undefined],
+        ["agreed", "5h", { ttl: "1h" }, 1],
+        ["agreed", "none", {}, undefined],
+        ["brief", "5h", {}, 3],
+        ["brief", "none", {}, undefined],
+        ["brief", "none", { ttl: "1h" }, 1],
+        ["brief", undefined, {}, 3],
+      ];
+    for (const [row, [bucket, former, options, hours]] of table.entries()) {
+      const key = `${name}-${row}`;
+      if (former !== undefined) await node.db.bucket(bucket).put(key, 0, { ttl: former });
+      const db = new MurmurClient({ nodes: [node.url], timeoutMs: LONG_MS });
+      const written = rewrite(db, bucket, key, options);
+      await (hours === "refused" ? assert.rejects(written, UNSAID) : written);
+      const read = await db.bucket(bucket).get(key);
+      assert.deepEqual([row, read.value, hoursOf(read)], hours === "refused" ? [row, 0, 5] : [row, 1, hours]);
+      await db.close();
+    }
+  });
+}
+
+test("a transaction's put follows its own earlier writes of a key that it has read", async () => {
+  const rewritten = (bucket: string, key: string, first: (tx: Transaction) => void) =>
+    node.db.transaction(async (tx) => {
+      first(tx);
+      await tx.get(bucket, key);
+      tx.put(bucket, key, 2);
+    });
+  await assert.rejects(
+    rewritten("agreed", "again", (tx) => tx.put("agreed", "again", 1, { ttl: "5h" })),
+    UNSAID,
+  );
+  await rewritten("brief", "again", (tx) => tx.put("brief", "again", 1, { ttl: "none" }));
+  assert.equal(hoursOf(await node.db.bucket("brief").get("again")), undefined);
+  await rewritten("brief", "again", (tx) => tx.delete("brief", "again"));
+  assert.equal(hoursOf(await node.db.bucket("brief").get("again")), 3);
+});
+
 test("a transaction reads its own write with the expiry that the key would get", async () => {
-  const hoursOf = ({ expiresAt }: { expiresAt?: Date }) =>
-    expiresAt && Math.round((Number(expiresAt) - Date.now()) / 3_600_000);
   const table: [bucket: string, former: string | undefined, TransactionPutOptions, hours: number | undefined][] = [
     ["agreed", undefined, { ttl: "1h" }, 1],
     ["agreed", undefined, { ttl: 86_400_000 }, 24],

@@ -1,12 +1,11 @@
-/** The backups and archives of earlier releases still restore, also with the files that a rolling upgrade adds. */
+/** The backups and archives of earlier releases still restore, also with the files that are added after an upgrade. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
-import type { ClusterStatus } from "../../src/api/reports/reports.js";
-import { MurmurClient } from "../../src/client/client.js";
+import type { MurmurClient } from "../../src/client/client.js";
 import { nextCutMs } from "../../src/core/config/archive.js";
 import type * as clusterFile from "../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../src/testing/test-node.js";
@@ -22,6 +21,7 @@ const ARCHIVING = [
   { version: "0.8.0", commit: "71799e79", hasOwnBackups: true },
   { version: "0.9.0", commit: "0204d292", hasOwnBackups: true },
   { version: "0.10.0", commit: "323300c2", hasOwnBackups: true },
+  { version: "0.11.0", commit: "de1328bc", hasOwnBackups: true },
 ];
 
 // The tests mostly wait for cuts, so they run side by side.
@@ -45,7 +45,9 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
     deadlineMs: COMMAND_MS_MAX,
   });
   context.after(() => cluster.stop());
-  const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+  // The new client refuses nodes before the last release.
+  const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");
+  const db = new OldClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
   context.after(() => db.close());
   const backups = join(dirname(cluster.file), "backups");
   const fromBackup = ["--from-backup", backups];
@@ -61,7 +63,18 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
     const values = lines.map((line) => JSON.parse(line).value);
     assert.deepEqual(values, Array(keys.length).fill(value), source.join(" "));
   };
-  const writeAll = (value: string) => Promise.all(keys.map((key) => db.bucket("orders").put(key, value)));
+  // An old client gives up when a busy node sheds its write.
+  const write = (key: string, value: string) =>
+    eventually(() =>
+      db
+        .bucket("orders")
+        .put(key, value)
+        .then(
+          () => true,
+          () => false,
+        ),
+    );
+  const writeAll = (value: string) => Promise.all(keys.map((key) => write(key, value)));
   /** Waits until the list shows a cut that is still to come, and returns it. */
   const nextTime = async (...folder: string[]): Promise<string> => {
     const cutMs = nextCutMs(Date.now() + 100);
@@ -72,13 +85,11 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
     };
     return eventually(lastTime, (time) => Date.parse(time) >= cutMs);
   };
-  const upgrade = async (node: TestNode) => {
-    await cluster.drain(node.id);
-    node.launch = undefined;
-    await cluster.start(node.id);
+  const upgrade = async (some: readonly TestNode[]) => {
+    await Promise.all(some.map(({ id }) => cluster.drain(id)));
+    for (const node of some) node.launch = undefined;
+    await cluster.start();
   };
-  const archiveOf = async ({ url }: TestNode) =>
-    ((await (await fetch(`${url}/v1/cluster`)).json()) as ClusterStatus).archive;
   const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
   const config = loadClusterFile(cluster.file);
   assert.ok(!Array.isArray(config));
@@ -96,20 +107,15 @@ async function upgradeAndGoBack(context: TestContext, release: Release, hasOwnBa
   await expectValues("backed up", ...fromBackup);
   await expectValues("archived", ...fromBackup, "--as-of", oldTime);
 
-  const [first, second, last] = nodes as [TestNode, TestNode, TestNode];
-  await upgrade(first);
-  await upgrade(second);
+  // Only the last release runs beside this one.
+  const isRolling = release === RELEASES.at(-1);
+  await upgrade(isRolling ? nodes.slice(0, 2) : nodes);
   await writeAll("mixed");
   const mixedTime = await nextTime(backups);
-  if (!hasOwnBackups) {
-    for (const node of [first, second])
-      await eventually(async () => /0\.7\.0.* n3$/.test((await archiveOf(node))?.ownBackups?.problem ?? ""));
-    assert.deepEqual(nodes.filter(hasCopied), []);
-  }
   await run("bucket", "rewind", "orders", ...fromBackup, "--as-of", oldTime, "--yes");
   await expectValues("archived");
 
-  await upgrade(last);
+  if (isRolling) await upgrade(nodes.slice(2));
   await eventually(() => nodes.every(hasCopied));
   await writeAll("upgraded");
   const newTime = await nextTime();

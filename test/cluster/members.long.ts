@@ -11,7 +11,6 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { LayoutReport, PlanReport } from "../../src/api/reports/layout-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
-import { backupsIn } from "../../src/server/storage/backup-folder.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
 import { eventually, thinkTime } from "../eventually.js";
@@ -188,7 +187,6 @@ test("three nodes grow to five, one is replaced, and they shrink to three; a bac
   assert.match(await command(cluster, "log --limit 1000"), /committed: add n4.*n2 is dead.*remove n1; remove n4/s);
   await cluster.stop();
 
-  assert.equal(backupsIn(backups)[0]?.format, 2, "earlier releases refuse it");
   const { cluster: small } = await createCluster(paced({ ...OPTIONS, nodes: 3 }));
   context.after(() => small.stop());
   const refusal = await murmur(["restore", backups, "--config", small.file]);

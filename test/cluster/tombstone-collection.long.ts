@@ -9,7 +9,7 @@ import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
-const LIMITS = { carrierAgeMaxMs: 1000, hintAgeMsMax: 1000, clockSkewMsMax: 300, reapIntervalMs: 50 };
+const LIMITS = { writeAgeMsMax: 1000, hintAgeMsMax: 1000, clockSkewMsMax: 300, tombstoneCollectionIntervalMs: 50 };
 const LIVING = "living";
 
 let cluster: ProcessCluster;

@@ -70,7 +70,7 @@ function rangeOf(cluster: FeedCluster, how: Partial<RangeRequest> = {}, at = "n1
   return { sorts: outcome.cells.map(({ sort }) => textOf(sort)), bytes };
 }
 
-test("a range carries no expired values, unless an owner is of an earlier release, and counts dead cells", () => {
+test("a range carries no expired values, and counts dead cells", () => {
   const cluster = rowCluster();
   cluster.clearCells("a", "b");
   for (let index = 0; index < 30; index++) {
@@ -85,8 +85,6 @@ test("a range carries no expired values, unless an owner is of an earlier releas
     assert.ok(bytes < 2 * 30 * 60, `${bytes} bytes`);
   }
   assert.equal(cluster.meter("n1").sum(PASSED, { read: "range" }), 60);
-  cluster.network.lacking.set("n2", ["stripped-ranges"]);
-  assert.ok(rangeOf(cluster).bytes > 2 * 30 * VALUE.length);
   assert.equal(cluster.counted("murmur_read_repairs_total"), 0);
   cluster.crash("n2");
   cluster.run(5000);

@@ -14,6 +14,8 @@ function traced(): { turn: Turn; trace: string[]; clock: SimClock; receive: () =
   let receive = () => {};
   const transport: Transport = {
     onReconnected() {},
+    isConnected: () => true,
+    versionOf: () => undefined,
     send: (to, bytes) => trace.push(`send ${to} ${bytes[0]}`),
     onReceive: (receiver) => {
       receive = () => receiver("n2", [Uint8Array.of(1), Uint8Array.of(2)]);
@@ -81,4 +83,14 @@ test("later and answer throw outside a turn", () => {
   const { turn } = traced();
   assert.throws(() => turn.later(() => {}), /only a turn has a later/);
   assert.throws(() => turn.afterwards(() => {}), /only a turn has answers/);
+});
+
+test("thousands of responses that each begin a turn are all given, in their order", () => {
+  const { turn } = traced();
+  const given: number[] = [];
+  const numbers = Array.from({ length: 10_000 }, (_, at) => at);
+  turn.run(() => {
+    for (const number of numbers) turn.afterwards(() => turn.run(() => given.push(number)));
+  });
+  assert.deepEqual(given, numbers);
 });

@@ -47,7 +47,7 @@ function join({ answers, isStillDialling, cancelledFromRequest = Number.POSITIVE
   };
   const asked: NodeId[] = [];
   for (const member of MEMBERS) {
-    if (isStillDialling) network.lacking.set(member, ["log"]);
+    if (isStillDialling) network.unconnected.add(member);
     new Rpc(
       member,
       new Turn(worldOf(member)),

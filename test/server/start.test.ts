@@ -7,9 +7,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import type { Layout } from "../../src/core/ring/layout.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
-import { factsOf, type RunningNode, type StartOutcome, startNode } from "../../src/server/start.js";
+import { type RunningNode, type StartOutcome, startNode } from "../../src/server/start.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { Deadline } from "../eventually.js";
 import { PATIENT, withPace } from "../patience.js";
@@ -155,15 +154,4 @@ test("a cluster file with another cluster's name cannot open this data directory
     /the store belongs to the cluster test, not to staging: write the name test into cluster.yaml again/,
   );
   await stopped(await started(config));
-});
-
-test("nodes agree on the settings of buckets, whether a file writes defaults out or not", async () => {
-  const bucketsOf = (text: string) => {
-    const file = `cluster: test\nnodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }]\n${text}`;
-    const config = parseClusterFile(file, "cluster.yaml") as ClusterConfig;
-    return factsOf(config, { digest: "" } as Layout).find(([name]) => name === "buckets")?.[1];
-  };
-  assert.equal(bucketsOf("buckets: { users: { ttl: 60s } }\n"), bucketsOf(""));
-  assert.notEqual(bucketsOf("buckets: { users: { type: set } }\n"), bucketsOf(""));
-  assert.notEqual(bucketsOf("defaults: { type: row, cells: set }\n"), bucketsOf("defaults: { type: row }\n"));
 });

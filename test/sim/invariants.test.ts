@@ -25,8 +25,8 @@ test("many peers, distance and a slow disk each add time, but none doubles it", 
 
 test("a tombstone may need several passes only across a distance, or where entries may be hours old", () => {
   assert.equal(forgetTimesMax({ distanceMs: 0, limits: {} }), 1);
-  assert.equal(forgetTimesMax({ distanceMs: 0, limits: { carrierAgeMaxMs: 2000 } }), 1);
-  assert.ok(forgetTimesMax({ distanceMs: 0, limits: { carrierAgeMaxMs: 3_600_000 } }) > 1);
+  assert.equal(forgetTimesMax({ distanceMs: 0, limits: { writeAgeMsMax: 2000 } }), 1);
+  assert.ok(forgetTimesMax({ distanceMs: 0, limits: { writeAgeMsMax: 3_600_000 } }) > 1);
   assert.ok(forgetTimesMax({ distanceMs: 100, limits: {} }) > 1);
 });
 

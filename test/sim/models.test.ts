@@ -50,7 +50,7 @@ class Clients {
       clocksOffMs: () => 10,
       latestStampMs: (atMs) => atMs + 10,
       idKeptMs: 3000,
-      carrierAgeMaxMs: 1000,
+      writeAgeMsMax: 1000,
     });
   }
 
@@ -297,7 +297,7 @@ class RowClients {
       clocksOffMs: () => 0,
       latestStampMs: (atMs) => atMs,
       idKeptMs: 3000,
-      carrierAgeMaxMs: 1000,
+      writeAgeMsMax: 1000,
     });
     this.rows = new RowChecker({ steps }, this.checker, this.models, new Set());
   }

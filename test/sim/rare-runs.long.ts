@@ -24,7 +24,7 @@ const SHAPE: Shape = {
   clocks: [],
 };
 const WITH_LOG = { nodes: 5, spares: 0, hasLog: true };
-const COLLECTS_SOON = { limits: { carrierAgeMaxMs: 600, clockSkewMsMax: 200, reapIntervalMs: 20 } };
+const COLLECTS_SOON = { limits: { writeAgeMsMax: 600, clockSkewMsMax: 200, tombstoneCollectionIntervalMs: 20 } };
 const WITH_FEEDS = { feeds: { awayMsMax: 0, pageSize: 10 } };
 
 function request(atMs: number, kind: Operation["kind"], more: Partial<Operation> = {}): ScriptStep {
@@ -56,7 +56,7 @@ function passing(shape: Partial<Shape>, ...deeds: (ScriptStep | ScriptStep[])[])
 
 test("a cluster without clients for hours collects its tombstones, and no other rows", () => {
   const { probes } = passing(
-    { limits: { carrierAgeMaxMs: HOUR_MS } },
+    { limits: { writeAgeMsMax: HOUR_MS } },
     [0, 1].map((key) => request(0, "put", { key })),
     strike(1000, "crash", { kind: "crash", node: 2, tail: "kept" }),
     request(2000, "delete"),

@@ -7,6 +7,7 @@ import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
 import { CONVERSION_SEEDS_FROM, LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
+import { REDIS_SEEDS_FROM } from "../../src/sim/script/draw-redis.js";
 import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
@@ -15,6 +16,7 @@ const SEEDS = 100;
 const FIRST_SEEDS = [1, LAYOUT_SEEDS_FROM];
 const SEEDS_IN_A_ROW = SEEDS / FIRST_SEEDS.length;
 const CONVERSION_SEEDS = 6;
+const REDIS_SEEDS = 6;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
@@ -70,6 +72,7 @@ test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth
   const repeats = seeds.filter((seed) => seed % REPEATED_EVERY === 0).map((seed) => simulate(drawScript(seed)));
   for (const first of FIRST_SEEDS) runs.push(...(await runsOf(first, SEEDS_IN_A_ROW)));
   runs.push(...(await runsOf(CONVERSION_SEEDS_FROM, CONVERSION_SEEDS)));
+  runs.push(...(await runsOf(REDIS_SEEDS_FROM, REDIS_SEEDS)));
 
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);

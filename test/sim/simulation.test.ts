@@ -49,7 +49,7 @@ test("some runs have one night, in which hours pass without requests", () => {
   const [length, ...others] = nightsOf(412);
   assert.ok(length !== undefined && length < 7);
   assert.deepEqual([others, nightsOf(413)], [[], []]);
-  assert.ok((drawScript(412).shape.limits.carrierAgeMaxMs ?? 0) >= hourMs);
+  assert.ok((drawScript(412).shape.limits.writeAgeMsMax ?? 0) >= hourMs);
 });
 
 test("a heavy caller's batches and large values pass the checks", () => {

@@ -29,6 +29,8 @@ interface Scene extends Tab {
   /** Waits until the screen has this text. */
   sees(text: string | RegExp): Promise<void>;
   press(button: string): Promise<void>;
+  /** Whether the user agrees when the page asks. */
+  readonly user: { agrees: boolean };
 }
 
 async function startScene(context: TestContext): Promise<Scene> {
@@ -57,8 +59,11 @@ async function startScene(context: TestContext): Promise<Scene> {
   const url = cluster.urls[0] as string;
   const tab = await openTab(browser, url, { permissions: ["clipboard-read", "clipboard-write"] });
   const { page } = tab;
+  const user = { agrees: true };
+  page.on("dialog", (dialog) => (user.agrees ? dialog.accept() : dialog.dismiss()));
   return {
     ...tab,
+    user,
     cluster,
     db,
     ask: (method, path) => fetch(url + path, { method, headers: { authorization: `Bearer ${token}` } }),
@@ -198,7 +203,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     );
     await save(scene, "Edit", '{"id":12345678901234567890,"city":"Oslo"}');
     await sees('"id": 12345678901234567890');
-    assert.match(JSON.stringify((await db.bucket("users").get("ada")).value), /Oslo/);
+    assert.deepEqual((await db.bucket("users").get("ada")).value, { id: 12345678901234567890n, city: "Oslo" });
     assertQuiet();
     await press("Delete");
     await press("Yes, delete it");
@@ -333,21 +338,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("listitem").filter({ hasText: "milk" }).getByRole("button").click();
     await page.getByRole("button", { name: "Edit" }).waitFor();
     assert.deepEqual((await carts.get("ada")).values, [["tea", "milk"]]);
-    // A node of an earlier release shows the siblings without their dots, and has no vector clock to show.
-    await page.route(
-      "**/v1/replicas64/**",
-      async (route) => {
-        const withoutClocks = (name: string, value: unknown) => (/^(dot|vectorClock)$/.test(name) ? undefined : value);
-        await route.fulfill({ json: JSON.parse(await (await route.fetch()).text(), withoutClocks) });
-      },
-      { times: 1 },
-    );
-    await page.route(/written=true/, (route) => route.fulfill({ status: 400, json: {} }), { times: 1 });
     await go("keys", "carts", "eve");
     await sees("Two siblings, and both may be right.");
-    assert.equal(await page.locator(".sibling time, .held-dot").count(), 0);
-    await sees("does not report vector clocks");
-    assertQuiet(status(400));
     await press("Write a value");
     await page.locator("textarea").fill('["tea", "lemon", "milk"');
     await sees("This is no JSON");
@@ -552,7 +544,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     const { page, cluster, db, go, sees, look, assertQuiet } = scene;
     await go();
     await cluster.kill("n3");
-    await sees(/n3 is down\. Every key still answers\..*murmur node n3/);
+    await sees(/n3 is down or cut off\. Every key still answers\..*murmur node n3/);
     await db.bucket("users").put("eve", "missed by n3");
     await sees(/waits? for it.*64 partitions with 1 replica down/);
     await look("one-down");
@@ -567,6 +559,108 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await go();
     await sees("All is well.");
     assertQuiet(status(503));
+  },
+
+  async "beside a cut, no replica is called in sync, and a bucket whose level fails is named"(scene) {
+    const { page, cluster, db, go, sees, look, assertQuiet } = scene;
+    await db.createBucket("strict", { consistency: "ALL" });
+    await db.bucket("users").put("cut", "first", { consistency: "ALL" });
+    await cluster.partition(["n3"], ["n1", "n2"]);
+    await go();
+    await sees(/n3 is down or cut off\. Some keys may not answer\..*level of strict \(ALL\).*murmur status/);
+    await look("cut-off");
+
+    await go("keys", "users", "cut");
+    await sees(/Only 2 of 3 replicas have responded\..*Nothing is known of n3.*has this value/s);
+    assert.doesNotMatch(await page.getByRole("main").innerText(), /in sync|has the newest/);
+    await scene.press("Edit");
+    await page.locator("textarea").fill("typed with care");
+    await page.getByLabel("ALL", { exact: true }).check();
+    await sees("The read has failed");
+    assert.equal(await page.locator("textarea").inputValue(), "typed with care");
+    await look("edit-beside-failure");
+    await cluster.heal();
+    await page.getByLabel("QUORUM", { exact: true }).check();
+    await sees(/first.*New value/s);
+    await scene.press("Save");
+    await page.getByRole("button", { name: "Edit" }).waitFor();
+    assert.equal((await db.bucket("users").get("cut")).value, "typed with care");
+    await db.dropBucket("strict");
+    assertQuiet(status(503, 504));
+  },
+
+  async "an edit outlasts a node that does not answer, and a link that the user does not confirm"(scene) {
+    const { page, user, go, sees, press, look, assertQuiet } = scene;
+    await go("keys", "users", "lovelace");
+    await press("Write a value");
+    await page.locator("textarea").fill("Lovelace");
+    await sees(/This is no JSON.*change the content type to text\/plain/);
+    await page.route("**/v1/**/*64/**", (route) => route.abort());
+    await press("Read again");
+    await sees(/This key cannot be read at present.*the node does not answer/s);
+    await look("edit-without-node");
+    await page.unrouteAll();
+    await sees("There is no such key.");
+
+    user.agrees = false;
+    await Promise.all([page.waitForEvent("dialog"), page.getByRole("link", { name: "Locks" }).click()]);
+    await page.waitForURL(/lovelace$/);
+    assert.equal(await page.locator("textarea").inputValue(), "Lovelace");
+    user.agrees = true;
+    await page.getByRole("link", { name: "Locks" }).click();
+    await page.locator("textarea").waitFor({ state: "detached" });
+    assertQuiet(/status of 404|net::ERR_/);
+  },
+
+  async "Look up looks again, takes keys as they are shown, and finds cells"(scene) {
+    const { page, db, go, sees, press, look, assertQuiet } = scene;
+    const lookUp = (text: string) =>
+      page
+        .getByLabel("Bucket and key")
+        .fill(text)
+        .then(() => press("Look up"));
+    const words = db.bucket("words", { consistency: "ALL" });
+    await go("keys", "words", "late");
+    await sees("There is no such key.");
+    await words.put("late", "has come");
+    await press("Look up");
+    await sees("has come");
+
+    await go("keys", "words");
+    await sees("has come");
+    const keys = ["🧑‍💻 dev", "🏳️‍🌈", "👩🏽‍🚀", "می‌خواهم"];
+    for (const key of [...keys, "a\u200db"]) await words.put(key, `of ${key.length}`);
+    await press("Look up");
+    await sees(String.raw`"a\u200db"`);
+    const shown = await page.locator("main a.key").allTextContents();
+    for (const key of keys) assert.ok(shown.includes(key), `${key} is not among ${shown}`);
+    await look("emoji");
+    await lookUp(String.raw`words/"a\u200db"`);
+    await sees(/in sync.*of 3/s);
+
+    await lookUp("timelines/new/row");
+    await sees("No cells here. To write one, open it by its sort key.");
+    await look("no-cells");
+    await page.getByLabel("Sort key of a cell").fill("2026/11");
+    await press("Open cell");
+    await save(scene, "Write a value", '"first post"');
+    await page.getByRole("button", { name: "Edit" }).waitFor();
+    await go("keys");
+    await lookUp("timelines/new/row/2026/11");
+    await sees(/The cell 2026\/11 of.*first post/s);
+    assertQuiet(status(404));
+  },
+
+  async "links that have broken a moment ago are not called cut"(scene) {
+    await scene.go();
+    const sentence = "n3 counts as cut off from n1 and n2, because their links keep breaking: check the MTU.";
+    const findings: Overview["findings"] = [{ level: "error", kind: "cut-off", nodes: ["n3"], sentence, command: "" }];
+    await changeOverview(scene, (overview) => ({ ...overview, findings }));
+    await scene.sees(/n3 is up, but its links broke a moment ago\..*30 seconds/);
+    await scene.look("links-broke");
+    await scene.page.unrouteAll();
+    await scene.page.reload();
+    await scene.sees("All is well.");
   },
 
   async "an owner that is behind is shown with its own value, and repaired by a click"(scene) {
@@ -629,11 +723,11 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
-  async "a hundred nodes and a thousand buckets fit, and peers of an earlier release are named"(scene) {
+  async "a hundred nodes and a thousand buckets fit, and peers without a report are named"(scene) {
     const { page, go, sees, press, look, assertQuiet } = scene;
     await go();
     await changeOverview(scene, hundredLike);
-    await sees(/n42 is out of disk.*34 of 34 up.*Without n100 \(an earlier release/);
+    await sees(/n42 is out of disk.*34 of 34 up.*Without n100 \(no readable report/);
     await look("hundred");
     await multiply(
       scene,
@@ -677,12 +771,12 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
-  async "a node of an earlier release, and one that has gone, leave no false calm"(scene) {
+  async "a node that refuses a report, and one that has gone, leave no false calm"(scene) {
     const { page, cluster, sees, look, assertQuiet } = scene;
     await page.route("**/v1/cluster/*", (route) => route.fulfill({ status: 404, json: { detail: "no such path" } }));
     await page.reload();
-    await sees(/All nodes are up.*this node runs an earlier release/);
-    await look("earlier-release");
+    await sees(/All nodes are up.*no such path/);
+    await look("refused-report");
     await page.unrouteAll();
     await sees("All is well.");
     await cluster.kill("n1");

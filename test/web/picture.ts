@@ -48,7 +48,7 @@ try {
   await tab.page.setViewportSize({ ...VIEWPORT, height: 840 });
   await tab.page.goto(`${cluster.urls[0]}/#/ring/users/ada`);
   await tab.page.getByRole("figure").getByText("n3 is down.").waitFor();
-  await tab.page.getByRole("link", { name: "n3 is down. Every key still answers." }).waitFor();
+  await tab.page.getByRole("link", { name: "n3 is down or cut off. Every key still answers." }).waitFor();
   // With more pixels, the fine tracks would make the file too large for the repository.
   await save(tab.page, "dashboard-ring", "css");
   tab.assertQuiet();

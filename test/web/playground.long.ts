@@ -222,6 +222,13 @@ describe("the playground", { skip }, () => {
     await seen(columns.last(), "to write and read");
     assert.ok((await columns.first().locator(".fresh, .stale").count()) > 0);
     assert.equal(await columns.nth(1).locator(".stale").count(), 0);
+    const detail = "another measurement is running: wait for its end";
+    await page.route("**/api/race", (route) => route.fulfill({ status: 409, json: { detail } }), { times: 1 });
+    await Promise.all([page.waitForResponse("**/api/race"), button("Race").click()]);
+    await button("Race").waitFor();
+    // That measurement has ended already.
+    await page.getByText(detail).waitFor({ state: "detached" });
+    tab.assertQuiet(/status of 409/);
     await button("Race").click();
     await seen(section("The slow one in a hundred"), /hedging on: 1 in 100 took \d/);
     await tab.look("playground-measured");

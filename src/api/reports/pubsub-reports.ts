@@ -5,7 +5,7 @@ import { count, flag, report, text, texts } from "./fields.js";
 
 export const PUBLISHED = report("Published", {
   receivers: count("The subscriptions that got the message, at all nodes that have answered."),
-  unreached: texts("Nodes that are down, late or of an earlier release."),
+  unreached: texts("Nodes that are down or late."),
   cutOff: flag("This node reaches few others: publish through another one."),
 });
 

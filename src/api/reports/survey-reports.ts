@@ -60,7 +60,7 @@ export const MISSING = z
       node: text("Its id."),
       why: z
         .enum(["down", "silent", "unable"])
-        .describe("silent: it has not answered in time. unable: it runs an earlier release, or is not connected."),
+        .describe("silent: it has not answered in time. unable: its report has another form."),
       downMs: count("For how long it is down, at least.").optional(),
     }),
   )

@@ -16,7 +16,7 @@ const RATE =
 
 const MIX =
   "a workload of YCSB. A: half reads, half writes; B: 95 % reads; C or reads: only reads; D: 95 % reads of the " +
-  "latest keys, 5 % inserts; E: 95 % short scans, 5 % inserts; F: half reads, half read-modify-writes";
+  "latest keys, 5 % inserts; E: 95 % short scans, 5 % inserts; F: half reads, half read-modify-writes; writes: only writes";
 
 const NOTES = `
 Requests go through MurmurClient, or with --node as plain HTTP to that node alone. At most 4,096 are in flight. Further
@@ -30,7 +30,7 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
     "murmur bench --compare --hedge 10ms --rate 500 --seconds 30",
     "murmur bench --mix A --value-bytes 1024 --distribution uniform --consistency ONE",
   ])
-    .option("--compare", "measure reads with and without hedging, alternately")
+    .option("--compare", "measure with and without hedging, alternately: reads, or puts with --mix writes")
     .addOption(new Option("--fault <name>", FAULT).choices(["stall", "late", "none"]).conflicts("node"))
     .option(
       "--hedge <policy>",

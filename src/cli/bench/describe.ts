@@ -8,7 +8,7 @@ import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
-import { FITTED_RATES, NEVER } from "./settings.js";
+import { FITTED_RATES, NEVER, subjectOf } from "./settings.js";
 import type { CurvePanel } from "./svg.js";
 import type { BenchResult, Figures } from "./verdict.js";
 
@@ -46,7 +46,7 @@ export function settingLines(result: BenchResult): Array<readonly [subject: stri
   const { read = "the bucket's level", write = "the bucket's level" } = levelsOf(result);
   const reads = `${settings.reads === undefined ? "reads" : KIND_TEXTS[settings.reads]} at ${read}`;
   const writes = `${settings.writes === undefined ? "writes" : KIND_TEXTS[settings.writes]} at ${write}`;
-  const mix = readShare === 1 ? reads : `${100 * readShare} % ${reads}, ${writes}`;
+  const mix = readShare === 1 ? reads : readShare === 0 ? writes : `${100 * readShare} % ${reads}, ${writes}`;
   const hedging = policies.map((policy) => policy ?? `default (${setup.hedge ?? "the bucket's"})`).join(" and ");
   const time = `${seconds} s${policies.length > 1 ? " each, in turns" : ""}, after ${warmUpSeconds} s of warm-up`;
   const place = settings.datacenter === undefined ? "" : ` in the datacenter ${settings.datacenter}`;
@@ -93,7 +93,7 @@ export function tableRows(result: BenchResult): string[][] {
     figures.flatMap((side, index) => rowOf(names.length > 1 ? `${kind}, hedge ${names[index]}` : kind, side[kind]));
   const all = [...ratios.values()];
   const comparison = [
-    [`reads, ${names.join(" / ")}`, ...all.map((ratio) => figure(ratio?.value))],
+    [`${subjectOf(result.settings)}s, ${names.join(" / ")}`, ...all.map((ratio) => figure(ratio?.value))],
     ["  confidence interval, from", ...all.map((ratio) => figure(ratio?.spread?.[0]))],
     ["  confidence interval, to", ...all.map((ratio) => figure(ratio?.spread?.[1]))],
   ];
@@ -118,7 +118,7 @@ export function countLines(result: BenchResult): string[][] {
     const hedges = `${grouped(report.nodeHedges)} by nodes, ${grouped(report.clientHedges)} by the client`;
     return [
       `${names.length > 1 ? `hedge ${names[index]}: ` : ""}${counted(requests, "request")}, ${rates}; errors: ${failed}`,
-      `hedges: ${side.extraPercent.toFixed(2)} % of the reads (${hedges})`,
+      `hedges: ${side.extraPercent.toFixed(2)} % of the ${side.writes.count === 0 ? "reads" : "requests"} (${hedges})`,
       ...(result.settings.policies[index] === NEVER ? [] : [`held back: ${heldBackText(result, side)}`]),
       `machine: ${machineUseText(side)}`,
       `generator: ${coresOf(side).toFixed(2)} of a core, loop lag ${figure(report.loopLagMs)} ms at p99${waited}`,
@@ -147,12 +147,12 @@ export function coresOf({ report }: Figures): number {
   return report.cpuMicros / 1e6 / Math.max(0.001, report.seconds);
 }
 
-/** The reads of each side and of the floor, with the kind of curve that they get. */
+/** The measured requests of each side and of the floor, with the kind of curve that they get. */
 export function distributions(result: BenchResult): Array<Omit<Curve, "points"> & { readonly reads: Histogram }> {
   const { figures, floorFigures } = result;
   const sides = sideNames(result).map((name, index) => {
     const kind = index < figures.length - 1 ? "reference" : "subject";
-    return { name: `hedge ${name}`, kind, reads: (figures[index] as Figures).reads } as const;
+    return { name: `hedge ${name}`, kind, reads: (figures[index] as Figures).measured } as const;
   });
   return [...sides, { name: FLOOR, kind: "floor", reads: floorFigures.reads } as const].filter(
     ({ reads }) => reads.count > 0,

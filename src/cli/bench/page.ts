@@ -8,6 +8,7 @@ import { Logo } from "../../web/parts/marks.js";
 import { Tail } from "../../web/parts/tail.js";
 import { countLines, FLOOR_TEXT, machineText, panelOf, settingLines, tableRows } from "./describe.js";
 import { markupOf } from "./markup.js";
+import { subjectOf } from "./settings.js";
 import { curveChart, escaped } from "./svg.js";
 import type { BenchResult } from "./verdict.js";
 
@@ -21,7 +22,11 @@ const SPREAD =
   "The confidence interval has 99.8 % of the ratios that come from drawing the rounds again; a difference counts if 1 is outside of it.";
 
 export function resultSvg(result: BenchResult): string {
-  return curveChart({ title: "How long reads took", panels: [panelOf(result)], footer: machineText() });
+  return curveChart({
+    title: `How long ${subjectOf(result.settings)}s took`,
+    panels: [panelOf(result)],
+    footer: machineText(),
+  });
 }
 
 /** The result as one page of HTML. `command` is the command line that measures it again. */
@@ -69,7 +74,7 @@ function bodyOf(result: BenchResult, command: string): VNode {
         <p class="lead">${title}.</p>
         ${warned.length > 0 && html`<ul class="warnings" aria-label="Warnings">${warned}</ul>`}
       </header>
-      ${section("How long reads took", charts, "the share that took longer than a time; further left is better")}
+      ${section(`How long ${subjectOf(result.settings)}s took`, charts, "the share that took longer than a time; further left is better")}
       ${section("Latency", [tableOf(tableRows(result)), method])}
       <div class="two">
         ${section("Settings", html`<dl>${settings}</dl>`)}${section("Requests", html`<ul class="requests">${counts}</ul>`)}

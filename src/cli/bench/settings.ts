@@ -84,6 +84,8 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
   if (session && mix.reads === "scan") throw usage("--session: a session has no scans; name another --mix");
   if (session && options.node !== undefined)
     throw usage("--session needs MurmurClient, and --node sends plain HTTP; name the cluster with --config");
+  if (compare && mix.readShare === 0 && options.node !== undefined)
+    throw usage("only MurmurClient hedges writes, and --node sends plain HTTP; name the cluster with --config");
   const seconds = countOf("--seconds", options.seconds ?? "20", SECONDS_MAX);
   const ownWarmUp = warmUp === undefined || warmUp === "0" ? 0 : countOf("--warm-up", warmUp, SECONDS_MAX);
   const fitsRate = compare === true && fault !== undefined && options.rate === undefined;
@@ -107,8 +109,13 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
   };
 }
 
+/** The requests that a run compares and draws. These are its reads, unless it has none. */
+export function subjectOf({ readShare }: Mix): "read" | "write" {
+  return readShare === 0 ? "write" : "read";
+}
+
 export function withFittedRate(settings: Settings, rate: number): Settings {
-  const neededSeconds = settings.fitsSeconds ? secondsFor(0.999, rate * settings.readShare) : 0;
+  const neededSeconds = settings.fitsSeconds ? secondsFor(0.999, rate * (settings.readShare || 1)) : 0;
   return { ...settings, rate, seconds: Math.max(settings.seconds, neededSeconds) };
 }
 

@@ -75,7 +75,7 @@ export function curveChart({ title, panels, footer }: CurveChart): string {
     `<style>${STYLE}\n</style>`,
     `<rect width="${WIDTH_PX}" height="${heightPx}" fill="#fff"/>`,
     `<text class="title" x="${MARGIN_PX}" y="26">${escaped(title)}</text>`,
-    `<text class="faint" x="${MARGIN_PX}" y="44">the share of reads that took longer than a time; further left is better</text>`,
+    `<text class="faint" x="${MARGIN_PX}" y="44">the share that took longer than a time; further left is better</text>`,
     ...drawn,
     `<text class="faint" x="${MARGIN_PX}" y="${heightPx - 12}">${escaped(footer)}</text>`,
     "</svg>",

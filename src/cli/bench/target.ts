@@ -50,7 +50,7 @@ export interface BenchTarget {
   readonly own?: TestCluster;
 }
 
-/** The part of a bucket's status that is used here. Nodes of earlier releases tell no levels and no policy. */
+/** The part of a bucket's status that is used here. */
 interface BucketFacts {
   readonly type?: string;
   readonly replication?: unknown;
@@ -58,7 +58,8 @@ interface BucketFacts {
   readonly hedge?: string | undefined;
 }
 
-export async function runningTarget({ bucket, datacenter }: Settings, options: ClusterOptions): Promise<BenchTarget> {
+export async function runningTarget(settings: Settings, options: ClusterOptions): Promise<BenchTarget> {
+  const { bucket, datacenter } = settings;
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const isAlone = options.node !== undefined;
@@ -71,6 +72,7 @@ export async function runningTarget({ bucket, datacenter }: Settings, options: C
   const told = status.buckets?.find((each) => each.bucket === bucket) ?? status.defaults;
   const { type, replication, consistency, hedge }: BucketFacts = { ...written, ...told };
   checkType(bucket, type);
+  checkLocalLevels(settings, consistency, isAlone ? [] : status.nodes);
   const ca = urls[0]?.startsWith("https:") ? trustedCa()?.toString() : undefined;
   const setup: Setup = { urls, via: isAlone ? "http" : "client", replication, consistency, hedge };
   const near = datacenter === undefined ? cluster : new Cluster(coordinators, RESPONSE_TIMEOUT_MS, cluster.expected);
@@ -78,15 +80,17 @@ export async function runningTarget({ bucket, datacenter }: Settings, options: C
 }
 
 /** Starts a cluster with the settings of the user's cluster file. The caller stops it through `own`. */
-export async function ownTarget({ bucket, datacenter }: Settings, options: ClusterOptions): Promise<BenchTarget> {
+export async function ownTarget(settings: Settings, options: ClusterOptions): Promise<BenchTarget> {
+  const { bucket, datacenter } = settings;
   const path = configPath(options.config);
   const config = loadBenchConfig(path);
   checkType(bucket, config.buckets.get(bucket)?.type);
   const like = optionsLike(config, bucket);
   const near = nodesIn(datacenter, like.nodes);
+  const { consistency, hedge } = factsIn(config, bucket);
+  checkLocalLevels(settings, consistency, like.nodes);
   const own = await startOwn(like);
   const coordinators = near.map(({ id }) => own.node(id).url);
-  const { consistency, hedge } = factsIn(config, bucket);
   const source = { name: sourceOf(path), nodes: config.nodes.length };
   const setup: Setup = { urls: own.urls, via: "client", replication: like.replication, consistency, hedge, source };
   return { setup, access: {}, coordinators, cluster: new Cluster(coordinators, RESPONSE_TIMEOUT_MS), own };
@@ -101,6 +105,20 @@ function nodesIn<Node extends { readonly datacenter: string }>(
   if (near.length > 0) return near;
   const names = [...new Set(nodes.map(({ datacenter }) => datacenter))].join(", ");
   throw usage(`--datacenter: the bench has no node to measure in ${shown(name)}; name one of ${names}`);
+}
+
+/** The client would refuse each request. */
+function checkLocalLevels(
+  { datacenter, readLevel, writeLevel }: Settings,
+  ofBucket: BucketFacts["consistency"],
+  nodes: readonly { readonly datacenter: string }[],
+): void {
+  const local = [readLevel ?? ofBucket?.read, writeLevel ?? ofBucket?.write].find((level) =>
+    /^LOCAL_/i.test(`${level}`),
+  );
+  const names = [...new Set(nodes.map((node) => node.datacenter))];
+  if (local !== undefined && datacenter === undefined && names.length > 1)
+    throw usage(`${local} needs --datacenter in this cluster; name one of ${names.join(", ")}`);
 }
 
 function factsIn(config: ClusterConfig, bucket: string): BucketFacts {

@@ -17,7 +17,7 @@ import {
 import { sumOf } from "../../util/exact-sum.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import type { Measurement } from "./measure.js";
-import { NEVER, secondsFor } from "./settings.js";
+import { NEVER, secondsFor, subjectOf } from "./settings.js";
 
 /** With a larger share of failed requests, the run has failed. */
 const FAILED_SHARE_MAX = 0.01;
@@ -42,10 +42,12 @@ export interface Figures {
   readonly report: LoadReport;
   readonly reads: Histogram;
   readonly writes: Histogram;
+  /** One of these two, as `subjectOf` says. The floor has only reads. */
+  readonly measured: Histogram;
   readonly errors: ReadonlyMap<string, number>;
   readonly requests: number;
   readonly perSecond: number;
-  /** The hedges of nodes and client, in percent of the reads. */
+  /** The hedges of nodes and client, in percent of the reads and writes. */
   readonly extraPercent: number;
   /** How late requests left the generator, at p99. */
   readonly waitedMs: number | undefined;
@@ -72,31 +74,39 @@ export interface BenchResult extends Measurement {
 
 export function judged(measurement: Measurement): BenchResult {
   const { sides, isComplete } = measurement;
-  const figures = sides.map(figuresOf);
-  const floorFigures = figuresOf(measurement.floor);
+  const subject = subjectOf(measurement.settings);
+  const figures = sides.map((side) => figuresOf(side, subject));
+  const floorFigures = figuresOf(measurement.floor, "read");
   const [first, second] = sides;
-  const compared = (share: number) => first && second && ratioOf(first.readRounds, second.readRounds, share);
+  const rounds = `${subject}Rounds` as const;
+  const compared = (share: number) => first && second && ratioOf(first[rounds], second[rounds], share);
   const ratios = new Map(second === undefined ? [] : PERCENTILES.map(([name, share]) => [name, compared(share)]));
   const flaws = flawsOf(measurement, figures, floorFigures);
   const warnings = [...flaws, ...remarksOn(measurement, figures)];
   const verdict =
-    second === undefined ? aboutOne(figures[0] as Figures, floorFigures, flaws) : aboutTwo(figures, ratios, flaws);
+    second === undefined
+      ? aboutOne(figures[0] as Figures, floorFigures, flaws, subject)
+      : aboutTwo(figures, ratios, flaws, subject);
   const hasFailed = !isComplete || figures.some(hasTooManyErrors);
   return { ...measurement, figures, floorFigures, ratios, warnings, verdict, hasFailed };
 }
 
-function figuresOf(report: LoadReport): Figures {
+type Subject = ReturnType<typeof subjectOf>;
+
+function figuresOf(report: LoadReport, subject: Subject): Figures {
   const errors = allErrors([report]);
   const reads = merged(report.readRounds);
+  const writes = merged([report.writes]);
   const { all, stolen } = report.machineTime;
   return {
     report,
     reads,
-    writes: merged([report.writes]),
+    writes,
+    measured: subject === "read" ? reads : writes,
     errors,
     requests: report.answered + sumOf([...errors.values()]),
     perSecond: report.answered / Math.max(0.001, report.seconds),
-    extraPercent: (100 * (report.nodeHedges + report.clientHedges)) / Math.max(1, reads.count),
+    extraPercent: (100 * (report.nodeHedges + report.clientHedges)) / Math.max(1, reads.count + writes.count),
     waitedMs: merged([report.waits]).quantile(0.99),
     idlePercent: idlePercentOf(report.machineTime),
     stolenPercent: stolen === undefined || all <= 0 ? undefined : (100 * stolen) / all,
@@ -134,11 +144,13 @@ function flawsOf({ settings, sides, isComplete }: Measurement, figures: readonly
 function remarksOn({ settings, setup, sides }: Measurement, figures: readonly Figures[]): string[] {
   const { rate, readShare, policies, seconds } = settings;
   const remarks: string[] = [];
-  const enough = secondsFor(TAIL, rate * readShare);
-  if (figures.some(({ reads }) => reads.count < samplesFor(TAIL))) {
-    remarks.push(`p99.9 needs ${grouped(samplesFor(TAIL))} reads${seconds < enough ? `: --seconds ${enough}` : ""}`);
+  const enough = secondsFor(TAIL, rate * (readShare || 1));
+  if (figures.some(({ measured }) => measured.count < samplesFor(TAIL))) {
+    remarks.push(
+      `p99.9 needs ${grouped(samplesFor(TAIL))} ${subjectOf(settings)}s${seconds < enough ? `: --seconds ${enough}` : ""}`,
+    );
   }
-  if (policies.length > 1 && (policies[1] ?? setup.hedge) === NEVER) {
+  if (policies.length > 1 && readShare > 0 && (policies[1] ?? setup.hedge) === NEVER) {
     remarks.push(
       "the bucket's policy is never, so the nodes do the same on both sides; --hedge p95 compares with another",
     );
@@ -169,22 +181,27 @@ export function busyWarningOf({ rate, idlePercent }: Trial): string | undefined 
   );
 }
 
-function aboutOne({ reads }: Figures, floor: Figures, flaws: readonly string[]): Verdict {
+function aboutOne({ measured }: Figures, floor: Figures, flaws: readonly string[], subject: Subject): Verdict {
   if (flaws[0] !== undefined) return unknown(flaws[0]);
-  const [, share, among] = SLOWEST.find(([, each]) => reads.quantile(each) !== undefined) ?? [];
-  if (share === undefined) return unknown("there were too few reads");
+  const [, share, among] = SLOWEST.find(([, each]) => measured.quantile(each) !== undefined) ?? [];
+  if (share === undefined) return unknown(`there were too few ${subject}s`);
   const floorMs = floor.reads.quantile(share);
   const beside = floorMs === undefined ? "" : `; the floor of this machine is ${rounded(floorMs)} ms`;
-  const sentence = `The slowest read in ${among} took ${rounded(reads.quantile(share))} ms${beside}.`;
+  const sentence = `The slowest ${subject} in ${among} took ${rounded(measured.quantile(share))} ms${beside}.`;
   return { kind: "measured", sentence };
 }
 
-function aboutTwo(figures: readonly Figures[], ratios: BenchResult["ratios"], flaws: readonly string[]): Verdict {
+function aboutTwo(
+  figures: readonly Figures[],
+  ratios: BenchResult["ratios"],
+  flaws: readonly string[],
+  subject: Subject,
+): Verdict {
   const [never, hedged] = figures as [Figures, Figures];
   if (flaws[0] !== undefined) return unknown(flaws[0]);
   if (hedged.extraPercent === 0) {
     return unknown(
-      "no hedge was sent, so both sides did the same: no read was slow, or its consistency level leaves no spare replica",
+      `no hedge was sent, so both sides did the same: no ${subject} was slow, or its consistency level leaves no spare replica`,
     );
   }
   // One pause of the machine can hide a gain at the highest percentile, so the next one is looked at too.
@@ -194,16 +211,16 @@ function aboutTwo(figures: readonly Figures[], ratios: BenchResult["ratios"], fl
   }).slice(0, 2);
   const clear = known.find(({ spread: [least, most] }) => least > 1 || most < 1);
   const told = clear ?? known[0];
-  if (told === undefined) return unknown(`a comparison needs at least 100 reads and --seconds ${ROUNDS_MIN}`);
-  const [withMs, withoutMs] = [hedged, never].map(({ reads }) => rounded(reads.quantile(told.share)));
-  const took = `the slowest read in ${told.among} (${told.name}) took ${withMs} ms`;
+  if (told === undefined) return unknown(`a comparison needs at least 100 ${subject}s and --seconds ${ROUNDS_MIN}`);
+  const [withMs, withoutMs] = [hedged, never].map(({ measured }) => rounded(measured.quantile(told.share)));
+  const took = `the slowest ${subject} in ${told.among} (${told.name}) took ${withMs} ms`;
   if (clear === undefined) {
     const spread = told.spread.map(figure).join(" to ");
     return unknown(
       `${took} with hedging and ${withoutMs} without, but the confidence interval of their ratio (${spread}) includes 1`,
     );
   }
-  const cost = `for ${hedged.extraPercent < 0.1 ? "less than 0.1" : rounded(hedged.extraPercent)} % more reads`;
+  const cost = `for ${hedged.extraPercent < 0.1 ? "less than 0.1" : rounded(hedged.extraPercent)} % more ${subject}s`;
   if (clear.value > 1) return { kind: "gain", sentence: `With hedging ${took} in place of ${withoutMs}, ${cost}.` };
   return { kind: "loss", sentence: `Hedging did harm: ${took} in place of ${withoutMs}, ${cost}.` };
 }

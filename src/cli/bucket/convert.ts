@@ -50,7 +50,6 @@ function consequencesFor(name: string): string {
     "  - each write needs a majority of its replicas, even at ONE, and the bucket's levels become QUORUM",
     "  - a write with `version: undefined` means that the key must have no value",
     "  - an idempotency key protects a retry for 30 seconds by default, not for a day",
-    "  - releases before 0.11.0 can no longer run this cluster",
     "Writes pause for some seconds, and can fail meanwhile. Reads go on. There is no way back.",
   ].join("\n");
 }

@@ -6,9 +6,9 @@ import type { ChangedBucket } from "../../api/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../api/reports/layout-reports.js";
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
 import { inDays } from "../../util/text.js";
-import { type AskClusterLog, dropQueryFor, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
+import { dropQueryFor, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
-import { type ClusterOptions, type ClusterRequest, subjectOfFailure } from "../connection/cluster.js";
+import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
 import { convertBucket } from "./convert.js";
@@ -49,7 +49,11 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   const name = await bucketNamed(given, options);
   const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
   const dropQuery = isOn === false ? await dropQueryFor(ask, name, "feed") : undefined;
-  const set = hasSettings ? await changeSettings(ask, name, query, isOn) : undefined;
+  // With the switch of the feed announced, the settings stay as they are if that would be refused.
+  const checks = isOn === undefined ? {} : { checkFeed: isOn ? "on" : "off" };
+  const set = hasSettings
+    ? await ask<ChangedBucket>("PUT", `/v1/settings/${name}`, { ...query, ...checks })
+    : undefined;
   const isNamed = (setting: Changeable) =>
     options[setting] !== undefined || reset === "all" || reset?.split(",").includes(setting);
   if (set !== undefined && !options.json) saySettings(set, CHANGEABLE.filter(isNamed));
@@ -69,24 +73,6 @@ function checkWrites(writes: string, hasOtherChanges: boolean): void {
   }
   if (hasOtherChanges)
     throw new CommandFailure(EXIT.usage, "give --writes alone, and other settings in another command");
-}
-
-/** Announces the switch of the feed, so that the settings stay as they are if that would be refused. */
-async function changeSettings(
-  ask: AskClusterLog,
-  name: string,
-  query: ClusterRequest["query"],
-  isFeedOn: boolean | undefined,
-): Promise<ChangedBucket> {
-  const path = `/v1/settings/${name}`;
-  if (isFeedOn === undefined) return await ask("PUT", path, query);
-  try {
-    return await ask("PUT", path, { ...query, checkFeed: isFeedOn ? "on" : "off" });
-  } catch (error) {
-    // Nodes before release 0.5.0 do not know the parameter.
-    if (subjectOfFailure(error).missing !== "parameter") throw error;
-    return await ask("PUT", path, query);
-  }
 }
 
 function saySettings({ bucket, settings, changed }: ChangedBucket, names: readonly Changeable[]): void {

@@ -90,9 +90,6 @@ class PageReader {
     const response = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
     this.hasReachedCluster = true;
     if (response.status === 200) return jsonOf(response) as ChangePageResponse;
-    if (response.status === 404) {
-      throw new CommandFailure(EXIT.failure, `${response.url} has no feeds: it needs release 0.3.0 or later`);
-    }
     const failure = problemFailure(response);
     if (response.status !== 410 || !reset || after === "start") throw failure;
     say(`${failure.message}; beginning again with a reset and all keys`);

@@ -13,8 +13,8 @@ import { PASSED_OPTIONS } from "../../api/passed-options.js";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ItemResponse } from "../../api/responses.js";
-import { lackOfRelease, problemSubjectOf } from "../../client/requests/earlier-releases.js";
-import { mayBeForCaller } from "../../client/requests/foreign-responses.js";
+import { problemSubjectOf } from "../../client/problem-subjects.js";
+import { mayBeForCaller, parsedProblem } from "../../client/requests/foreign-responses.js";
 import { ASK_ANOTHER_NODE } from "../../core/cluster-log/log-api.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
@@ -169,9 +169,9 @@ export class Cluster {
 
   private async send(axios: AxiosStatic, url: string, request: ClusterRequest): Promise<AxiosResponse<Buffer>> {
     const response = await this.sendOnce(axios, url, request);
-    if (response.status !== EXPECTATION_FAILED || this.expected === undefined) return response;
-    await this.expected.confirm(url);
-    return this.sendOnce(axios, url, request);
+    const isRefused = response.status === EXPECTATION_FAILED && parsedProblem(response.data).code !== undefined;
+    if (isRefused) await this.expected?.confirm(url);
+    return response;
   }
 
   /** Nodes give background work more time, unless it names a timeout. */
@@ -196,7 +196,7 @@ export class Cluster {
         "User-Agent": "murmur",
         "Accept-Encoding": "identity",
         ...tokenHeaders(url),
-        ...this.expected?.headersFor(url),
+        ...this.expected?.headers,
         ...(this.priority === "background" && { [PRIORITY_HEADER]: this.priority }),
         ...request.headers,
       },
@@ -409,9 +409,7 @@ const REFUSES_ALL: ReadonlySet<string> = new Set<ProblemCode>(["draining", "cloc
 /** The failure that ends the command, from a response that reports a problem. */
 export function problemFailure(response: ClusterResponse): CommandFailure {
   const problem = jsonOf(response) as Problem;
-  const detail = lackOfRelease(response.url, problem.detail);
-  const told = detail ? { code: "unavailable", detail, mayHaveApplied: false } : problem;
-  return failureOf(response.isInDoubt ? { ...told, mayHaveApplied: true } : told, response.status);
+  return failureOf(response.isInDoubt ? { ...problem, mayHaveApplied: true } : problem, response.status);
 }
 
 export function failureOf(problem: Problem, status?: number): CommandFailure {
@@ -428,6 +426,7 @@ function withOnlyCommands(detail: string): string {
     [/POST \((murmur \w+)\), such as .*, and DELETE; a PUT/, "$1 and murmur delete; a put"],
     [/PUT \(murmur put\) and DELETE(.*); POST changes [^.]*/, "murmur put and murmur delete$1"],
     [/with \?sort=/, "with --sort"],
+    [/with return=minimal/, "with --return minimal"],
     [/GET and PUT with Murmur-Context/, "get, and put with --context"],
     [/`db\.[^`]+` or (?=`murmur)/, ""],
   ]);
@@ -470,11 +469,11 @@ export function exitCodeOf(code: string): ExitCode {
   return code === "bad-request" ? EXIT.usage : EXIT.failure;
 }
 
-/** Whether the node refuses all requests at present, or is of a release that does not know this one. */
-function isRefusalOfNode({ status, url, body }: ClusterResponse): boolean {
+/** Whether the node refuses all requests at present. */
+function isRefusalOfNode({ status, body }: ClusterResponse): boolean {
   if (status !== 400 && status !== 503) return false;
   const { code = "", detail } = (tryParseJson(body.toString("utf8")) ?? {}) as Problem;
-  return REFUSES_ALL.has(code) || String(detail).endsWith(ASK_ANOTHER_NODE) || lackOfRelease(url, detail) !== undefined;
+  return REFUSES_ALL.has(code) || String(detail).endsWith(ASK_ANOTHER_NODE);
 }
 
 function responseOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {
@@ -521,7 +520,7 @@ export function expectedOf({ cluster }: ClusterConfig, path: string | undefined)
   return new ExpectedCluster(cluster, path ?? `the cluster.yaml that ${commandLine("init", [], {})} writes`, clusterAt);
 }
 
-/** The name of the node's cluster, which nodes of every release tell at `/`. */
+/** The name of the node's cluster. */
 async function clusterAt(url: string): Promise<string> {
   const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], RESPONSE_TIMEOUT_MS), "/");
   if (typeof index?.cluster === "string") return index.cluster;

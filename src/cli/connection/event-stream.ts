@@ -55,15 +55,8 @@ export class EventFollower {
       this.host.onLost(loss);
       this.retryLater();
     };
-    // A node of release 0.1.0 refuses the header only because it does not know it.
-    const startAgain = () => {
-      if (isLost || this.isStopped) return;
-      isLost = true;
-      sent.destroy();
-      this.start();
-    };
     const { url, expected } = this.target;
-    const headers = { ...tokenHeaders(url), ...expected?.headersFor(url) };
+    const headers = { ...tokenHeaders(url), ...expected?.headers };
     const sent = requestFor(url)(`${url}/v1/events`, { agent: nodeAgent(url), timeout: SILENCE_MS_MAX, headers });
     sent.on("timeout", () => lose({ reason: "silent", isResponse: false }));
     sent.on("error", (error: NodeJS.ErrnoException) => lose({ reason: reasonOf(error), isResponse: false }));
@@ -71,7 +64,7 @@ export class EventFollower {
       if (isStream(response)) this.read(response, lose);
       else if (response.statusCode === EXPECTATION_FAILED && expected !== undefined) {
         const onOther = (error: Error) => lose({ reason: otherClusterReason(error), isResponse: true });
-        expected.confirm(url).then(startAgain, onOther);
+        expected.confirm(url).then(() => readRefusal(response, lose), onOther);
       } else readRefusal(response, lose);
     });
     sent.end();

@@ -1,15 +1,12 @@
 /**
- * The headers `Murmur-Cluster` and `Expect: cluster=NAME`, which name the command's cluster in each request.
+ * The header `Murmur-Cluster`, which names the command's cluster in each request.
  * A node of another cluster refuses the request and changes nothing: two projects
  * with the same ports never write into each other's data.
- *
- * Nodes before release 0.6.0 know only `Expect`, which nginx removes. Caddy and nodes of release 0.1.0 refuse it. Such
- * an address is asked for the name of its cluster once, and then gets requests without that header.
  */
 import { CommandFailure, EXIT } from "../exit.js";
 import { shown } from "../output/terminal.js";
 
-/** 417 Expectation Failed: the node belongs to another cluster, or does not know the header. */
+/** 417 Expectation Failed: the node belongs to another cluster. */
 export const EXPECTATION_FAILED = 417;
 
 /** A node of another cluster responds at this URL; nothing was changed there. */
@@ -27,9 +24,6 @@ export class OtherCluster extends CommandFailure {
 }
 
 export class ExpectedCluster {
-  /** The URLs of nodes that belong to this cluster, but do not know the header. */
-  private readonly confirmed = new Set<string>();
-
   constructor(
     readonly name: string,
     /** The cluster file, for messages. */
@@ -38,14 +32,13 @@ export class ExpectedCluster {
     private readonly clusterAt: (url: string) => Promise<string>,
   ) {}
 
-  headersFor(url: string): Readonly<Record<string, string>> {
-    return { "Murmur-Cluster": this.name, ...(this.confirmed.has(url) ? {} : { Expect: `cluster=${this.name}` }) };
+  get headers(): Readonly<Record<string, string>> {
+    return { "Murmur-Cluster": this.name };
   }
 
-  /** After a 417: resolves when the request may be sent again, and fails when the node belongs to another cluster. */
+  /** Fails if the node belongs to another cluster, and names that. The node's refusal of a request does not. */
   async confirm(url: string): Promise<void> {
     const found = await this.clusterAt(url);
     if (found !== this.name) throw new OtherCluster(url, found, this);
-    this.confirmed.add(url);
   }
 }

@@ -23,7 +23,7 @@ export async function isForeign(request: ClusterRequest, { status, body, header 
   // The routes take time to load, so they are consulted only without the headers that nodes send with all their JSON.
   if (header("x-content-type-options") === "nosniff" && header("cache-control") === "no-store") return false;
   const { requiredFields } = await import("./response-fields.js");
-  // Nodes of earlier releases lack some of the fields.
+  // A node of the previous release may lack some of the fields.
   return requiredFields(request.method, path)?.some((field) => field in json) === false;
 }
 

@@ -2,11 +2,10 @@
  * The client library, for commands that work for long: it chooses among the nodes, and repeats what is safe to repeat.
  */
 
-import { MurmurClient, MurmurError } from "../../client/client.js";
+import { MurmurClient, type MurmurError } from "../../client/client.js";
 import { foreignStatusOf, mayBeForCaller } from "../../client/requests/foreign-responses.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, failureOf } from "./cluster.js";
-import { EXPECTATION_FAILED } from "./expected-cluster.js";
 import { trustedCa } from "./tls.js";
 import { tokenHeaders } from "./token.js";
 
@@ -26,23 +25,8 @@ export function clientOf(
     onYielded,
     onlyGivenNodes: true,
     ca: urls[0]?.startsWith("https:") ? trustedCa() : undefined,
-    headersFor: (url) => ({ ...headers.get(url), ...expected?.headersFor(url) }),
+    headersFor: (url) => ({ ...headers.get(url), ...expected?.headers }),
   });
-}
-
-/** Makes a call once more if it was refused only for its header `Expect`, as by some proxies. */
-export async function withConfirmation<Result>(
-  { urls, expected }: Cluster,
-  call: () => Promise<Result>,
-): Promise<Result> {
-  try {
-    return await call();
-  } catch (error) {
-    const isRefused = error instanceof MurmurError && error.status === EXPECTATION_FAILED && !error.mayHaveApplied;
-    if (!isRefused || expected === undefined) throw error;
-    await Promise.allSettled(urls.map((url) => expected.confirm(url)));
-    return await call();
-  }
 }
 
 /** The failure that ends the command, from an error of the library. Without a status, no node has responded. */

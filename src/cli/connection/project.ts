@@ -6,11 +6,12 @@
  * whole workspace), else the root of the git repository, else the current folder. The
  * cluster.yaml may lie in any folder from the current one up to the root of the repository.
  */
-import { existsSync, lstatSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, readFileSync, realpathSync, statSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { stringify } from "yaml";
+import { type ClusterConfig, EXACT_BUCKET } from "../../core/config/cluster.js";
 import { homeOf } from "../../server/cluster-file/data-home.js";
 import { failure } from "../exit.js";
 import { shellWord } from "../output/terminal.js";
@@ -119,4 +120,22 @@ export function defaultFile({ root, name }: Project): { readonly path: string; r
     return `cluster: ${stringify(name).trim()} `.padEnd(line.length);
   });
   return { path: join(root, CLUSTER_FILE), text };
+}
+
+/** Whether a cluster file is the package's own, as that of a clone is. Without a path, the default cluster uses it. */
+export function isPackageFile(path: string | undefined): boolean {
+  try {
+    return path === undefined || (statSync(path).isFile() && readFileSync(path).equals(readFileSync(PATTERN)));
+  } catch {
+    // Whoever loads the file says what is wrong with it.
+    return false;
+  }
+}
+
+/** The settings without exact keys, if they are those of the package's file and the cluster's keys are merged. */
+export function mergedIf(config: ClusterConfig, path: string | undefined, isMerged: () => boolean): ClusterConfig {
+  if (!isPackageFile(path) || !config.redis?.isExact || !isMerged()) return config;
+  const buckets = new Map([...config.buckets].filter(([name]) => name !== EXACT_BUCKET));
+  const { isExact: _isExact, ...redis } = config.redis;
+  return { ...config, buckets, redis };
 }

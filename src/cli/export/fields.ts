@@ -89,7 +89,9 @@ function membersIn(json = ""): Map<string, string> {
 
 /** `name` is the name of a member, or else a path such as `a.b`. */
 export function fieldIn(members: ReadonlyMap<string, string>, name: string): string | undefined {
-  const dot = name.indexOf(".");
-  if (dot < 0 || members.has(name)) return members.get(name);
-  return fieldIn(membersIn(members.get(name.slice(0, dot))), name.slice(dot + 1));
+  let [inner, rest] = [members, name];
+  for (let dot = rest.indexOf("."); dot >= 0 && !inner.has(rest); dot = rest.indexOf(".")) {
+    [inner, rest] = [membersIn(inner.get(rest.slice(0, dot))), rest.slice(dot + 1)];
+  }
+  return inner.get(rest);
 }

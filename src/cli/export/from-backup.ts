@@ -32,6 +32,7 @@ import { hasKeyPrefix, type OpenPart } from "../../server/storage/merged-backup/
 import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { asBuffer, MalformedBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
+import { append } from "../../util/long-lists.js";
 import { nearestName } from "../../util/text.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, failure, usage } from "../exit.js";
@@ -292,7 +293,7 @@ export class BackupSource implements ExportSource {
       for (const merged of this.records.between(from, to, decodedPrefix)) {
         last = merged.storageKey;
         const own = hasKeyPrefix(last, prefix) ? this.writesOf(merged) : [];
-        writes.push(...own);
+        append(writes, own);
         bytes += own.reduce(
           (sum, { content }) => sum + ("op" in content ? content.op : content.value).length,
           last.length,

@@ -9,48 +9,28 @@ import type { BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import type {
   BatchResponse,
-  CellPageResponse,
   EntryResponse,
   ItemResponse,
   KeyPageResponse,
   ValueResponse,
 } from "../../api/responses.js";
-import { problemSubjectOf } from "../../client/requests/earlier-releases.js";
 import { pagesPerRoundTrip } from "../../core/jobs/distance.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { tokenOf } from "../../util/hash.js";
-import { partitionPath } from "../../util/network.js";
 import { WalkDistance } from "../../util/walk-distance.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
-import {
-  askJson,
-  type Cluster,
-  type ClusterOptions,
-  jsonOf,
-  openCluster,
-  problemFailure,
-  repeatablePost,
-} from "../connection/cluster.js";
+import { askJson, type Cluster, type ClusterOptions, openCluster, repeatablePost } from "../connection/cluster.js";
 import { PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { shown } from "../output/terminal.js";
 import { exportedContent, type Write } from "./exported.js";
-import {
-  type ExportPosition,
-  keysFrom,
-  type NextCell,
-  positionBehindEntries,
-  positionOfText,
-  textOfPosition,
-} from "./position.js";
+import { pageTokenOfPosition } from "./position.js";
 import { Rescue } from "./rescue.js";
 import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 
-/** How many keys of a row bucket are listed at the same time. */
-const ROWS_AT_ONCE = 16;
 /** A node counts as far if so many bare requests are all slow. */
 const DISTANCE_PROBES = 3;
 
@@ -83,12 +63,7 @@ export async function clusterSource(
 }
 
 async function sayBucket(cluster: Cluster, bucket: string, records: number, options: ClusterOptions): Promise<void> {
-  const response = await cluster.ask({ method: "GET", path: "/v1/buckets" });
-  if (![200, 404, 405].includes(response.status)) throw problemFailure(response);
-  const { buckets, defaults = {} }: Partial<BucketsReport> =
-    response.status === 200 ? (jsonOf(response) as object) : {};
-  if (buckets === undefined)
-    return sayUnknownSettings(bucket, `${response.url} runs a version that does not list them`);
+  const { buckets, defaults = {} } = await askJson<BucketsReport>(cluster, "/v1/buckets");
   const settings = buckets.find((each) => each.bucket === bucket)?.settings;
   // An empty bucket that the cluster does not know is probably misspelt.
   if (settings !== undefined || records > 0)
@@ -114,35 +89,6 @@ async function sayTable(
   sayUnknownSettings(name, "the cluster has no definition of the table");
 }
 
-/** Lists the keys and then reads their values, for nodes before release 0.8.0. */
-async function* listAndRead(
-  reader: BucketReader,
-  begin: ExportPosition,
-  prefix: string | undefined,
-): AsyncGenerator<Write | PageEnd> {
-  let position = begin;
-  let share = 0;
-  let page = reader.keys(position.page, prefix);
-  for (;;) {
-    const { keys: listed, keys64 = [], next } = await page;
-    const keys = keysFrom(listed, position.cell);
-    // The next page is requested while the values of this one are read. If it fails, the error is thrown in the next
-    // round.
-    if (next !== null) page = reader.keys(next, prefix);
-    page.catch(() => {});
-    for await (const item of reader.addresses(keys, keys64, position.cell)) {
-      if ("nextCell" in item) yield { after: textOfPosition({ page: position.page, cell: item.nextCell }), share };
-      else yield* reader.read(item);
-    }
-    const last = keys.at(-1);
-    if (last !== undefined) share = shareBefore(last);
-    if (next === null) break;
-    // A page may be shorter than in the earlier run, and end before the cell at which that run has stopped.
-    position = { page: next, cell: last === undefined ? position.cell : undefined };
-    yield { after: textOfPosition(position), share };
-  }
-}
-
 /** The share of all keys that comes before this one. It is an estimate, because tokens are spread evenly. */
 export function shareBefore(key: string): number {
   return Number(BigInt.asUintN(64, tokenOf(utf8(key)) + 2n ** 63n)) / 2 ** 64;
@@ -160,7 +106,6 @@ export interface Address {
 export class BucketReader {
   private readonly requests: PatientRequests;
   private readonly distance = new WalkDistance();
-  private readonly hasCells: boolean;
   readonly type: string;
 
   constructor(
@@ -171,16 +116,15 @@ export class BucketReader {
     private readonly rescue?: Rescue,
   ) {
     this.requests = new PatientRequests(cluster, rescue?.onOutage);
-    this.hasCells = type === "row";
-    this.type = this.hasCells ? (cells ?? "") : type;
+    this.type = type === "row" ? (cells ?? "") : type;
   }
 
   keys(after: string | undefined, prefix?: string): Promise<KeyPageResponse> {
     return this.requests.keys(this.bucket, after, this.level, prefix);
   }
 
-  /** A page with `entries`, in the order of their storage keys. It is undefined if the node can list only keys. */
-  async entries(after: string | undefined, prefix?: string): Promise<KeyPageResponse | undefined> {
+  /** A page with `entries`, in the order of their storage keys. */
+  private entries(after: string | undefined, prefix?: string): Promise<KeyPageResponse> {
     const query = { entries: "true", merge: "never", details: "true", after, prefix, r: this.level };
     const { headers } = this.distance;
     const path = `/v1/buckets/${this.bucket}/keys`;
@@ -191,29 +135,23 @@ export class BucketReader {
         query: { ...query, rescue: this.rescue?.isNeeded ? "true" : undefined },
         headers,
       }) as const;
-    try {
-      const page = await this.requests.ask<KeyPageResponse>(request, "listKeysMax", (response) =>
-        this.distance.onPage(response.elapsedMs, response.header("murmur-took")),
-      );
-      return page.entries === undefined ? undefined : page;
-    } catch (error) {
-      if (error instanceof CommandFailure && problemSubjectOf(error.data ?? {}).missing === "parameter")
-        return undefined;
-      throw error;
-    }
+    return this.requests.ask<KeyPageResponse>(request, "listKeysMax", (response) =>
+      this.distance.onPage(response.elapsedMs, response.header("murmur-took")),
+    );
   }
 
-  /** The pages behind `after`. If the last one has a `next`, or there is none, a node could not list `entries`. */
+  /** The pages behind `after`. */
   async *entryPages(
     after: string | undefined,
     prefix?: string,
   ): AsyncGenerator<{ writes: Write[]; next: string | null }> {
-    let page = await this.entries(after, prefix);
-    if (page?.next) await this.confirmDistance();
+    let page: KeyPageResponse | undefined = await this.entries(after, prefix);
+    if (page.next) await this.confirmDistance();
     while (page !== undefined) {
-      const { entries = [], next } = page;
+      const { entries, next }: KeyPageResponse = page;
+      if (entries === undefined) throw failure("the node did not answer with a page of entries");
       // The next page is requested while the caller works on this one. If it fails, the error is thrown below.
-      const upcoming = next === null ? undefined : this.entries(next, prefix);
+      const upcoming: Promise<KeyPageResponse> | undefined = next === null ? undefined : this.entries(next, prefix);
       upcoming?.catch(() => {});
       yield { writes: entries.flatMap((entry) => writesOf(entry, entry, this.type)), next };
       page = await upcoming;
@@ -231,56 +169,17 @@ export class BucketReader {
     }
   }
 
-  /**
-   * The content behind the `after` of a page's end, or all of it. It comes in the order of storage keys only until a
-   * node cannot list `entries`. From then on, large values and keys that are not text may come out of order.
-   */
+  /** The content behind the `after` of a page's end, or all of it, in the order of storage keys. */
   async *all(begin: string | undefined, prefix?: string): AsyncGenerator<Write | PageEnd> {
-    const position = positionOfText(begin);
-    if (position.cell !== undefined) return yield* listAndRead(this, position, prefix);
-
-    let after = position.page;
     let share = 0;
-    for await (const { writes, next } of this.entryPages(after, prefix)) {
+    for await (const { writes, next } of this.entryPages(pageTokenOfPosition(this.bucket, begin), prefix)) {
       for (const write of writes) yield write;
       if (next === null) return;
 
       const last = writes.at(-1)?.key;
       if (last) share = shareBefore(last);
-      after = next;
-      yield { after, share };
+      yield { after: next, share };
     }
-    yield* listAndRead(this, positionBehindEntries(this.bucket, after), prefix);
-  }
-
-  /** The addresses of these keys or their cells, from the cell `begin` on. Between two pages of a row it names the next cell. */
-  async *addresses(
-    keys: readonly string[],
-    keys64: readonly string[],
-    begin: NextCell | undefined,
-  ): AsyncGenerator<Address[] | { readonly nextCell: NextCell }> {
-    const { bucket } = this;
-    if (!this.hasCells) yield [...keys64.map((key64) => ({ bucket, key64 })), ...keys.map((key) => ({ bucket, key }))];
-    for (let first = 0; first < keys.length && this.hasCells; first += ROWS_AT_ONCE) {
-      const some = keys.slice(first, first + ROWS_AT_ONCE);
-      const pages = await Promise.all(some.map((key) => this.cells(key, key === begin?.key ? begin.sort : undefined)));
-      for (const [index, key] of some.entries()) {
-        let page = pages[index] as Awaited<ReturnType<BucketReader["cells"]>>;
-        for (;;) {
-          yield page.cells.map(({ sort }) => ({ bucket, key, sort }));
-          if (page.next === null) break;
-          yield { nextCell: { key, sort: page.next } };
-          page = await this.cells(key, page.next);
-        }
-      }
-    }
-  }
-
-  private cells(key: string, from: string | undefined) {
-    const path = partitionPath(this.bucket, key);
-    const request = (items: number) =>
-      ({ method: "GET", path, query: { limit: String(items), from, r: this.level } }) as const;
-    return this.requests.ask<CellPageResponse>(request, "rangeItemsMax");
   }
 
   async *read(addresses: readonly Address[]): AsyncGenerator<Write> {

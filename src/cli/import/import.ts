@@ -26,7 +26,6 @@ import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./ba
 import { parseTypes } from "./column-types.js";
 import { refuseIfDropped } from "./dropped-bucket.js";
 import { Forecast } from "./forecast.js";
-import { checkedForOldNodes } from "./lasting-values.js";
 import { PAD_DIGITS_MAX, padded, refuseTooWide, SortOrder } from "./numeric-sort.js";
 import {
   type Checkpoint,
@@ -257,10 +256,8 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const { form, unit, records: read } = recordsOf(source, { ...reading, rowJson, suspicions, backslashes });
   const hasTtl = ttlMs !== undefined;
   const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, rowJson }).records);
-  const keepsExpiry = hasTtl && options.ttl === undefined;
-  const unpadded = keepsExpiry ? await checkedForOldNodes(read, readAgain, cluster, options.bucket) : read;
   const sortOrder = new SortOrder(options.decimal);
-  const records = await withSortKeys(unpadded, readAgain, sortOrder, options);
+  const records = await withSortKeys(read, readAgain, sortOrder, options);
   say(`${source.name}: ${form}`);
   for (const notice of notices) say(notice);
   if (!options.resume && statePath !== undefined && existsSync(statePath)) {

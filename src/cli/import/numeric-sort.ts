@@ -3,6 +3,7 @@
  * that happens, and `--pad-sort` prevents it. Padding is never the default: a padded key names another cell, so an
  * import that is repeated would store each cell twice.
  */
+import { maxOf } from "../../util/long-lists.js";
 import { usage } from "../exit.js";
 import { shown } from "../output/terminal.js";
 import type { ImportRecord } from "./records.js";
@@ -127,7 +128,7 @@ export class SortOrder {
     const at = numbers.findLastIndex(({ value }, index) => value > (numbers[index + 1]?.value ?? value));
     if (at === -1) return [];
 
-    const digits = Math.max(...numbers.map(({ whole }) => whole.length));
+    const digits = maxOf(numbers.map(({ whole }) => whole.length));
     const padding = `import with --pad-sort ${digits}, or more if larger numbers will follow`;
     const remedy = numbers.some(({ isNegative }) => isNegative) ? `${NEGATIVE_REMEDY}, and ${padding}` : padding;
     return [

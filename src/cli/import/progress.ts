@@ -2,8 +2,10 @@
  * The progress of an import, and its checkpoint. Records are settled in any order, so a
  * later run may skip only the beginning of the file up to the first record without a result.
  */
+
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tryParseJson } from "../../util/exact-json.js";
+import { append } from "../../util/long-lists.js";
 import { usage } from "../exit.js";
 import type { Batch, Rejected } from "./batches.js";
 
@@ -90,7 +92,7 @@ export class ImportProgress implements Progress {
       const { batch, rejected } = head;
       this.sent.shift();
       this.window.stored += batch.records - rejected.length;
-      this.window.rejected.push(...rejected);
+      append(this.window.rejected, rejected);
       if (batch.next !== undefined) this.closeWindow(batch.next);
     }
   }

@@ -10,7 +10,7 @@ export const RECORD_BYTES_MAX: number = 2 * LIMITS.valueBytesMax.most;
 /** A file may spend seven bytes on one of a value, as in `\\u0000`. */
 const ESCAPED_BYTES_MAX = 8;
 
-/** The bound for a record that is stored whole, as one value. Nodes of early releases do not report their limit. */
+/** The bound for a record that is stored whole, as one value. */
 export function wholeRecordBytesMax(valueBytesMax: number = LIMITS.valueBytesMax.most): number {
   return Math.min(RECORD_BYTES_MAX, ESCAPED_BYTES_MAX * Math.max(valueBytesMax, DEFAULT_LIMITS.valueBytesMax));
 }

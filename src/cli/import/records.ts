@@ -362,13 +362,20 @@ function isDynamoItem({ Item, Keys }: Record<string, unknown>): boolean {
   );
 }
 
+const WRAPPERS_MAX = 8;
+
 /** Gives advice if a value is wrapped in its type, as mongoexport writes `{"$oid":…}` or `{"$date":{"$numberLong":…}}`. */
 function wrapperHint(option: string, name: string, value: unknown): string {
-  const [member, another] = isObject(value) ? Object.entries(value) : [];
-  if (member === undefined || another !== undefined) return "";
-  const [path, inner] = [`${name}.${member[0]}`, member[1]];
-  if (typeof inner !== "string" && typeof inner !== "number") return wrapperHint(option, path, inner);
-  return `; ${option} ${shellWord(path)} reads the value inside its wrapper`;
+  let [path, inner] = [name, value];
+  for (let level = 0; level < WRAPPERS_MAX; level++) {
+    const [member, another] = isObject(inner) ? Object.entries(inner) : [];
+    if (member === undefined || another !== undefined) break;
+    [path, inner] = [`${path}.${member[0]}`, member[1]];
+    if (typeof inner === "string" || typeof inner === "number") {
+      return `; ${option} ${shellWord(path)} reads the value inside its wrapper`;
+    }
+  }
+  return "";
 }
 
 /**

@@ -11,6 +11,9 @@ export type RowJson = (cells: Readonly<Record<string, string | null>>) => string
 /** The members of an object: the JSON of each, or the members of an inner object. */
 type Members = Map<string, string | Members>;
 
+/** As many levels as the `json` of a write may have in a batch. */
+const LEVELS_MAX = 50;
+
 /** The names that lead to the field of a column. In a name such as `No.` or `Avg. price` the dot joins nothing. */
 export function nestedPath(name: string): string[] {
   const path = name.split(".");
@@ -22,6 +25,11 @@ export function rowJsonOf(columns: readonly Column[], isNested: boolean): RowJso
     columns.map((column) => [column.name, { column, path: isNested ? nestedPath(column.name) : [column.name] }]),
   );
   for (const { column, path } of fields.values()) {
+    if (path.length > LEVELS_MAX) {
+      throw usage(
+        `--nest: the column ${shown(`${path.slice(0, 3).join(".")}…`)} has ${path.length} levels, and may have ${LEVELS_MAX}; rename it with --columns, or leave out --nest`,
+      );
+    }
     const outer = path.map((_, at) => path.slice(0, at).join(".")).find((name) => fields.has(name));
     if (outer === undefined) continue;
     throw usage(

@@ -24,7 +24,6 @@ import { clientOf, commandFailureOf, type Nodes } from "../connection/library.js
 import { CommandFailure, EXIT } from "../exit.js";
 import type { Write } from "../export/exported.js";
 import { droppedFailure } from "./dropped-bucket.js";
-import { neverExpires } from "./lasting-values.js";
 import { YieldingNote } from "./yielding.js";
 
 export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey & Backdated;
@@ -120,7 +119,7 @@ export class Sender {
   private async send(writes: readonly Item[]): Promise<(readonly [Item, MurmurError])[]> {
     const db = this.clients.at(-1) as MurmurClient;
     try {
-      const results = await db.batch({ writes, consistency: this.level });
+      const results = await db.batch({ writes, consistency: this.level, return: "minimal" });
       return results.writes.flatMap((result, index) =>
         result.ok ? [] : [[writes[index] as Item, result.error] as const],
       );
@@ -159,4 +158,9 @@ function mayPassLater({ status, code }: MurmurError): boolean {
 function isRefusal({ status = 0, code }: MurmurError): boolean {
   if (foreignStatusOf({ code }) !== undefined) return status === TOO_LARGE;
   return REFUSED.has(status) || code === "bad-request" || code === "too-many-ids";
+}
+
+/** Only the values of an export have the field `expiresAt`, be it undefined. Other files say nothing about expiry. */
+function neverExpires(content: Write["content"]): boolean {
+  return "expiresAt" in content && content.expiresAt === undefined;
 }

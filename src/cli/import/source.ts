@@ -1,7 +1,6 @@
 /**
- * Opens the file of an import, or stdin, as UTF-8 text. The file may be compressed with gzip, begin with a byte order
- * mark, and have any encoding. If it has no mark and is not UTF-8, the user must name its encoding, because guesses go
- * wrong.
+ * Opens the file of an import, or stdin, as UTF-8 text. The file may be compressed with gzip. If it is
+ * neither UTF-8 nor UTF-16 with a byte order mark, the user must name its encoding, because guesses go wrong.
  */
 
 import { isUtf8 } from "node:buffer";
@@ -10,6 +9,7 @@ import { pipeline, Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import iconv from "iconv-lite";
 import { nearestName } from "../../util/text.js";
+import { markedUtf16 } from "../../util/text-files.js";
 import { usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { inOneLine } from "../output/one-line.js";
@@ -34,13 +34,7 @@ export const STDIN = "-";
 const HEAD_BYTES = 65_536;
 const CHUNK_BYTES = 262_144;
 
-const BYTE_ORDER_MARKS: readonly (readonly [encoding: string, mark: Buffer])[] = [
-  ["UTF-8", Buffer.from([0xef, 0xbb, 0xbf])],
-  ["UTF-32LE", Buffer.from([0xff, 0xfe, 0, 0])],
-  ["UTF-32BE", Buffer.from([0, 0, 0xfe, 0xff])],
-  ["UTF-16LE", Buffer.from([0xff, 0xfe])],
-  ["UTF-16BE", Buffer.from([0xfe, 0xff])],
-];
+const UTF8_MARK = Buffer.from("\ufeff");
 const GZIP = Buffer.from([0x1f, 0x8b]);
 
 export function checkFile(file: string): { readonly size: number; readonly mtimeMs: number } {
@@ -79,8 +73,8 @@ export async function openSource(file: string, encoding: string | undefined, com
   const input = { name, path: file === STDIN ? undefined : file, isGzipped, command };
   refuseUnreadable(plain.head, input);
 
-  const { encoding: found, mark } = encodingOf(name, plain.head, encoding);
-  const text = await peeked(decoded(plain.chunks, found, mark));
+  const found = encodingOf(name, plain.head, encoding);
+  const text = await peeked(decoded(plain.chunks, found));
   // SQL in UTF-16, or behind a byte order mark, shows only now.
   refuseUnreadable(text.head, { ...input, isRecoded: found !== "UTF-8" });
   return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text };
@@ -109,16 +103,17 @@ const COMMON_ENCODINGS = [
   "utf-16le",
 ];
 
-/** The encoding of a text, and the length of its byte order mark. */
-function encodingOf(name: string, head: Buffer, given: string | undefined): { encoding: string; mark: number } {
-  const marked = BYTE_ORDER_MARKS.find(([, mark]) => startsWith(head, mark));
-  if (marked !== undefined) return { encoding: marked[0], mark: marked[1].length };
-  if (given !== undefined) return { encoding: isUtf8Name(given) ? "UTF-8" : given, mark: 0 };
-  const wide = wideEncodingOf(head);
-  if (wide !== undefined) return { encoding: wide, mark: 0 };
+/** The encoding of a text. Throws if that is not known. */
+function encodingOf(name: string, head: Buffer, given: string | undefined): string {
+  const named = startsWith(head, UTF8_MARK) ? "UTF-8" : (markedUtf16(head) ?? given);
+  if (named !== undefined) return /^utf-?8$/i.test(named) ? "UTF-8" : named;
+
+  // Unmarked UTF-16 can be valid UTF-8, but has zero bytes up to its first line's end. An export may have some later.
   const line = firstLineNotUtf8(head);
-  if (line === undefined) return { encoding: "UTF-8", mark: 0 };
-  if (head.includes(0)) throw usage(`${name} is not a text: it has zero bytes`);
+  const firstLine = head.subarray(0, head.includes(10) ? head.indexOf(10) + 2 : head.length);
+  if ((line === undefined ? firstLine : head).includes(0))
+    throw usage(`${name} has zero bytes: if it is text, name its encoding, such as --encoding utf-16, utf-32 or utf-8`);
+  if (line === undefined) return "UTF-8";
   const sample = inOneLine(iconv.decode(line.bytes.subarray(0, SAMPLE_BYTES), WESTERN).trim());
   throw usage(
     `${name}:${line.number}: not UTF-8; name the encoding, such as --encoding ${WESTERN}, in which this line reads ` +
@@ -129,21 +124,6 @@ function encodingOf(name: string, head: Buffer, given: string | undefined): { en
 
 const WESTERN = "windows-1252";
 const SAMPLE_BYTES = 60;
-
-function isUtf8Name(encoding: string): boolean {
-  return /^utf-?8$/i.test(encoding);
-}
-
-/** Detects UTF-16 without a byte order mark: in a Latin script, nearly every second byte is zero. */
-function wideEncodingOf(head: Buffer): string | undefined {
-  const zeros = [0, 0];
-  for (let at = 0; at < head.length; at++)
-    if (head[at] === 0) (zeros[at % 2] as number) = (zeros[at % 2] as number) + 1;
-  const [even = 0, odd = 0] = zeros;
-  const isMost = (count: number, other: number) => count > head.length / 5 && other < count / 10;
-  if (isMost(odd, even)) return "UTF-16LE";
-  return isMost(even, odd) ? "UTF-16BE" : undefined;
-}
 
 function firstLineNotUtf8(head: Buffer): { readonly number: number; readonly bytes: Buffer } | undefined {
   let start = 0;
@@ -174,13 +154,14 @@ async function* gunzipped(name: string, chunks: Chunks): AsyncGenerator<Buffer> 
   }
 }
 
-async function* decoded(chunks: Chunks, encoding: string, mark: number): AsyncGenerator<Buffer> {
-  const decoder = encoding === "UTF-8" ? undefined : iconv.getDecoder(encoding, { stripBOM: false });
-  let left = mark;
+/** UTF-8 is not decoded, so that a line with invalid bytes is rejected and not garbled. */
+async function* decoded(chunks: Chunks, encoding: string): AsyncGenerator<Buffer> {
+  const decoder = encoding === "UTF-8" ? undefined : iconv.getDecoder(encoding);
+  let isFirst = true;
   for await (const chunk of chunks) {
-    const bytes = chunk.subarray(Math.min(left, chunk.length));
-    left -= chunk.length - bytes.length;
-    yield decoder === undefined ? bytes : Buffer.from(decoder.write(bytes));
+    if (decoder !== undefined) yield Buffer.from(decoder.write(chunk));
+    else yield isFirst && startsWith(chunk, UTF8_MARK) ? chunk.subarray(UTF8_MARK.length) : chunk;
+    isFirst = false;
   }
   const end = decoder?.end();
   if (end) yield Buffer.from(end);

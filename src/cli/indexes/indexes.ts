@@ -4,7 +4,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChangedIndex, IndexesReport, IndexReport } from "../../api/reports/index-reports.js";
-import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../../core/config/index-definition.js";
+import { indexFault, indexNameFault, isOnArray } from "../../core/config/index-definition.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
 import { type AskClusterLog, dropQueryFor, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
@@ -112,7 +112,7 @@ function sayUnindexed({ bucket, name, fields, nodes }: IndexReport): void {
   const key = `the key ${shown(example.key ?? `base64url:${example.key64}`)}`;
   const place = example.sort === undefined ? key : `the cell ${shown(example.sort)} of ${key}`;
   say(`${bucket} ${name} does not find values that are not application/json or lack a field, such as ${place}`);
-  if (isOnArray({ fields })) say(`nor those whose array is empty, or has more than ${INDEX_ELEMENTS_MAX} elements`);
+  if (isOnArray({ fields })) say("nor those whose array is empty");
   else say("if a field is an array, index its elements, as in 'tags[]'");
 }
 

@@ -26,9 +26,9 @@ interface Updated {
   readonly context: string;
 }
 
-export async function add(bucket: string, key: string, by: string, options: WriteOptions): Promise<ExitCode> {
+export async function add(bucket: string, key: string, by: string, options: EditOptions): Promise<ExitCode> {
   const { value } = await update("counter", bucket, key, JSON.stringify({ add: integerOf("N", by) }), options);
-  if (!options.json) print(String(value));
+  if (!options.json && value !== undefined) print(String(value));
   return EXIT.ok;
 }
 

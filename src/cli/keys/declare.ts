@@ -215,13 +215,13 @@ function addCounterCommand(program: Command, onExit: OnExit): void {
     .argument("<bucket>")
     .addArgument(KEY())
     .argument("[n]", "an integer; it may be negative", "1");
-  withWriteOptions(add).action(async (bucket, key, by, options) =>
+  withEditOptions(add).action(async (bucket, key, by, options) =>
     onExit(await (await import("./add-set-map.js")).add(bucket, key, by, options)),
   );
 }
 
 function withEditOptions(command: Command): Command {
-  const description = "minimal: do not fetch the new value, which saves most of the work if it is large";
+  const description = "minimal: do not fetch the new value, which needs the role read, and costs much if it is large";
   return withWriteOptions(
     command.addOption(new Option("--return <what>", description).choices(["minimal", "representation"])),
   );

@@ -7,6 +7,7 @@
 import { isUtf8 } from "node:buffer";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
 import type { BatchResponse, ItemResponse } from "../../api/responses.js";
+import { append } from "../../util/long-lists.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import {
@@ -78,7 +79,7 @@ async function readBatch(
       "batchItemsMax",
       left.length,
     );
-    results.push(...resultsOf(response, Math.min(left.length, requests.itemsMax)));
+    append(results, resultsOf(response, Math.min(left.length, requests.itemsMax)));
   }
   return results;
 }

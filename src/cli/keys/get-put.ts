@@ -9,7 +9,7 @@ import { fstatSync, readFileSync } from "node:fs";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
 import type { EnvelopeResponse, ProblemResponse } from "../../api/responses.js";
 import { tryParseJson } from "../../util/exact-json.js";
-import { looksLikeMilliseconds, STAMP_UNIT_WARNING } from "../../util/stamp-unit.js";
+import { looksLikeMilliseconds, STAMP_UNIT_REFUSAL } from "../../util/stamp-unit.js";
 import { checkBucket, checkKey, timeoutMsIn } from "../arguments.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import {
@@ -125,7 +125,7 @@ export async function put(
   const body = await valueBytes(value, options.file);
   const contentType = options.contentType ?? contentTypeOf(body, options.asJson);
   if (value !== undefined && options.contentType === undefined) warnOfBrokenJson(value);
-  if (looksLikeMilliseconds(Number(options.stamp))) say(`warning: --${STAMP_UNIT_WARNING}`);
+  if (looksLikeMilliseconds(Number(options.stamp))) throw usage(`--${STAMP_UNIT_REFUSAL}`);
   const headers = { "Content-Type": headerValue("--content-type", contentType) };
   const request = keyRequest("PUT", bucket, key, options, headers);
   const response = await askAboutKey(cluster, bucket, key, options, { ...request, body });
@@ -198,7 +198,7 @@ export function traceHeader(title: string, response: ClusterResponse): void {
 }
 
 function linesOf(envelope: EnvelopeResponse): TraceLine[] {
-  const repaired = new Set(envelope.mended);
+  const repaired = new Set(envelope.repaired);
   return (envelope.replicas ?? []).map(({ node, askedMs = 0, ms, role, state }) => ({
     node,
     startMs: askedMs,

@@ -5,7 +5,7 @@
  */
 import type { ReplicasReport } from "../../api/reports/reports.js";
 import { successOf } from "../connection/cluster.js";
-import { EXIT, type ExitCode, failure } from "../exit.js";
+import { EXIT, type ExitCode } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
 import { openForKey, type ReadOptions } from "./get-put.js";
@@ -32,16 +32,13 @@ export async function getReplicas(bucket: string, key: string, options: ReadOpti
   const { cluster, name } = await openForKey(bucket, key, options);
   const path = `/v1/replicas64/${bucket}/${Buffer.from(key).toString("base64url")}`;
   const response = await cluster.ask({ method: "GET", path, query: { sort: options.sort, timeout: options.timeout } });
-  if (response.status === 404) {
-    throw failure(`${response.url} cannot show replicas: name a node of release 0.2.0 or later with --node`);
-  }
   const report = successOf<ReplicasReport>(response);
   const { replicas } = report;
   if (options.json) printJson(report);
   else {
     const [, ...rows] = withLastCut([HEAD, ...replicas.flatMap(rowsOf)]);
     print(table([HEAD.map((word) => paint("dim", word)), ...rows]));
-    if (report.type === "siblings") printVectorClocks(replicas, response.url);
+    if (report.type === "siblings") printVectorClocks(replicas);
     say(`${name}: ${verdictOf(replicas)}`);
   }
   if (!replicas.every(isKnown)) return EXIT.levelNotMet;

@@ -12,10 +12,8 @@
 
 import type { EnvelopeResponse, ValueResponse } from "../../api/responses.js";
 import { headersByName } from "../../client/connection/messages.js";
-import { type Expiry, sentTtl } from "../../client/values/expiry.js";
+import { sentTtl } from "../../client/values/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
-import { fetchBucketSettings } from "../connection/bucket-names.js";
-import type { Cluster } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { wordFor } from "../output/one-line.js";
@@ -49,7 +47,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   }
   const chosen = chosenValue(siblings, options);
   if (chosen === undefined) return undecided(bucket, key, envelope, options);
-  const { ttl, headers: ofTtl } = sentTtl(await expiryFor(cluster, bucket, chosen));
+  const { ttl, headers: ofTtl } = sentTtl(chosen.expiresAt === undefined ? NO_TTL : new Date(chosen.expiresAt));
   const context = options.context ?? envelope.context;
   const headers = { "Content-Type": chosen.contentType, ...headersByName(ofTtl) };
   const request = keyRequest("PUT", bucket, key, { ...options, ttl, context }, headers);
@@ -58,13 +56,6 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const replaced = isOlder ? "only what that context covers" : `${siblings.length} siblings`;
   const sentence = `${name}: ${chosen.what} replaces ${replaced}; values written in the meantime are kept`;
   return reportWrite(response, `resolve ${name}`, sentence, options, () => true);
-}
-
-/** Nodes before release 0.5.0 refuse `none`, so it is left out where the bucket is known to have no ttl. */
-async function expiryFor(cluster: Cluster, bucket: string, { expiresAt }: ChosenValue): Promise<Expiry> {
-  if (expiresAt !== undefined) return new Date(expiresAt);
-  const settings = await fetchBucketSettings(cluster, bucket).catch(() => undefined);
-  return settings !== undefined && settings.ttlMs === undefined ? undefined : NO_TTL;
 }
 
 function checkOptions({ pick, value, contentType }: ResolveOptions): void {

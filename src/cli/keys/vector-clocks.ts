@@ -12,14 +12,9 @@ type Replica = ReplicasReport["replicas"][number];
 const WHY_SIBLINGS =
   "the siblings are concurrent: none was written with a context (a vector clock) that covers the dot of another";
 
-/** Prints one table for each group of replicas that hold the same. `url` is the node that made the report. */
-export function printVectorClocks(replicas: readonly Replica[], url: string): void {
+/** Prints one table for each group of replicas that hold the same. */
+export function printVectorClocks(replicas: readonly Replica[]): void {
   const withRecord = replicas.filter(({ written }) => written !== undefined);
-  if (withRecord.some(({ vectorClock }) => vectorClock === undefined)) {
-    say(`${url} cannot show dots and vector clocks: name a node of release 0.10.0 or later with --node`);
-    return;
-  }
-
   const groups = new Map<string, Replica[]>();
   for (const replica of withRecord) {
     const held = JSON.stringify([replica.vectorClock, replica.values.map(({ dot }) => dot)]);

@@ -10,7 +10,7 @@ import { parseDurationMs, TIMER_MS_MAX } from "../../util/text.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { EXPECTATION_FAILED } from "../connection/expected-cluster.js";
-import { clientOf, commandFailureOf, withConfirmation } from "../connection/library.js";
+import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { sayFailure } from "../output/terminal.js";
 import { Job } from "./job.js";
@@ -58,9 +58,7 @@ export async function lock(
     return lost.aborted ? EXIT.lockLost : exitCodeAfter(ending);
   };
   try {
-    return await withConfirmation(cluster, () =>
-      db.bucket(bucket).lead(name, { ttl, waitMs, signal: waiting.signal }, task),
-    );
+    return await db.bucket(bucket).lead(name, { ttl, waitMs, signal: waiting.signal }, task);
   } catch (error) {
     if (waiting.signal.aborted) return exitCodeAfter(waiting.signal.reason);
     if (!(error instanceof MurmurError)) throw error;

@@ -145,7 +145,7 @@ function lastCopies(
   const isLost = (id: string) => deleted.includes(id) || (isDisk && stopped.includes(id));
   const keeps = (node: string) => !isLost(node) && ready.some(({ id }) => id === node);
   const gone = `the files of ${deleted.join(", ")} were deleted, moved or replaced`;
-  // An export at QUORUM fails if too few replicas are up, and on releases up to 0.10.0 if they differ.
+  // An export at QUORUM fails if too few replicas are up.
   const remedy =
     "first save each bucket with murmur export; if that fails, export it from each node, with --node URL --consistency ONE";
   if (placements.some(({ owners }) => shortageOf(owners, keeps, survivorsOf) !== undefined))
@@ -327,7 +327,6 @@ export async function drain(id: string, options: ClusterOptions): Promise<ExitCo
     throw new CommandFailure(EXIT.unreachable, `${id} does not answer at ${url}: it is not running`, error.data);
   });
   const { code, drainMsMax = 0, pid } = jsonOf(response) as { code?: string; drainMsMax?: number; pid?: number };
-  if (response.status === 404) throw failure(`${id} runs a version without this command: send SIGTERM to its process`);
   // A node that is stopping already is waited for.
   if (response.status !== 200 && code !== "draining") throw problemFailure(response);
   const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + RESPONSE_TIMEOUT_MS);

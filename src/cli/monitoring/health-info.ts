@@ -70,7 +70,6 @@ function infoOf({ target, status, failure }: ResponseOfNode<ClusterStatus>): obj
   return { node: self, version, uptimeMs, rows, ...process };
 }
 
-/** Nodes of earlier versions do not report their process. */
 function infoRow({ self, version, uptimeMs, rows, process }: ClusterStatus): string[] {
   const ofProcess =
     process === undefined

@@ -2,10 +2,9 @@
  * `murmur jobs`: the background jobs of each node, with the pass that is under way and the last complete one.
  */
 import type { JobsReport } from "../../api/reports/job-reports.js";
-import type { ClusterStatus } from "../../api/reports/reports.js";
-import { askJson, type Cluster, type ClusterOptions, jsonOf, problemFailure } from "../connection/cluster.js";
+import { askJson, type ClusterOptions } from "../connection/cluster.js";
 import { eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
-import { type ExitCode, failure } from "../exit.js";
+import type { ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";
 import { counted, grouped, paint, print, printJson, span, table } from "../output/terminal.js";
 
@@ -14,7 +13,7 @@ type Job = JobsReport["jobs"][number];
 const HEADINGS = ["node", "job", "state", "done", "records", "last pass", "took"];
 
 export async function jobs(options: ClusterOptions & { readonly all?: boolean }): Promise<ExitCode> {
-  const responses = await eachNode(options, 0, askJobs);
+  const responses = await eachNode(options, 0, (node) => askJson<JobsReport>(node, "/v1/jobs"));
   if (options.json) {
     printJson(responses.map(reportOf));
     return exitCodeOfAll(responses);
@@ -30,19 +29,6 @@ export async function jobs(options: ClusterOptions & { readonly all?: boolean })
   }
   sayFailures(responses);
   return exitCodeOfAll(responses);
-}
-
-async function askJobs(node: Cluster): Promise<JobsReport> {
-  const response = await node.ask({ method: "GET", path: "/v1/jobs" });
-  if (response.status === 200) return jsonOf(response) as JobsReport;
-  // An earlier release does not know the path, and says so only to an admin's token.
-  if (response.status === 404 || response.status === 403) {
-    const { version } = await askJson<ClusterStatus>(node, "/v1/cluster");
-    if (/^0\.[123]\./.test(version)) {
-      throw failure(`version ${version} does not report its jobs: upgrade the node to see them`);
-    }
-  }
-  throw problemFailure(response);
 }
 
 function titleOf({ name, subject }: Job): string {

@@ -4,8 +4,8 @@
 import type { SlowReport, SlowRequest } from "../../api/reports/slow-reports.js";
 import { silenceText } from "../../util/words.js";
 import { checkBucket, countOf } from "../arguments.js";
-import { type ClusterOptions, openCluster, successOf } from "../connection/cluster.js";
-import { EXIT, type ExitCode, failure } from "../exit.js";
+import { askJson, type ClusterOptions, openCluster } from "../connection/cluster.js";
+import { EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { counted, grouped, paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { cut } from "../output/width.js";
@@ -21,17 +21,14 @@ const SHOWN_MAX = 999_999;
 /** The room for a key on a terminal. */
 const NAME_COLUMNS = 30;
 const HEADS = ["ended", "node", "ms", "request", "of", "result", "waited for", "caller"];
-const TOO_OLD = "the node runs an earlier release, which keeps no slow requests: name an upgraded one with --node";
-const WHY_MISSING = { down: "is down", silent: "has not answered in time", unable: "runs an earlier release" };
+const WHY_MISSING = { down: "is down", silent: "has not answered in time", unable: "has sent no readable report" };
 
 export async function slow(options: SlowOptions): Promise<ExitCode> {
   const { bucket, id } = options;
   const limit = options.limit === undefined ? SHOWN : countOf("--limit", options.limit, SHOWN_MAX);
   if (bucket !== undefined) checkBucket(bucket);
   const request = { method: "GET", path: "/v1/cluster/slow", query: { bucket, id, limit: String(limit) } } as const;
-  const response = await (await openCluster(options)).ask(request);
-  if (response.status === 404) throw failure(TOO_OLD);
-  const report = successOf<SlowReport>(response);
+  const report = await askJson<SlowReport>(await openCluster(options), request);
   if (options.json) printJson(report);
   else printReport(report);
   // A script may look for a request that only the missing node knows.

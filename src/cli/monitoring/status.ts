@@ -22,6 +22,7 @@ import {
   RESPONSE_TIMEOUT_MS,
   urlOf,
 } from "../connection/cluster.js";
+import { mergedIf } from "../connection/project.js";
 import { EXIT, type ExitCode, ignoreFailure } from "../exit.js";
 import { layoutText } from "../layout/layout-text.js";
 import { visible } from "../output/one-line.js";
@@ -54,8 +55,10 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
     ? await askJson<RingStatus>(options.node === undefined ? responding : asked, "/v1/ring").catch(ignoreFailure)
     : undefined;
   const started = await settingsOfAll(options.node === undefined ? undefined : asked, reports);
-  const edits = file === undefined || path === undefined ? [] : editsOf(file, path, cluster, started);
-  const findings = [...editFindings(edits), ...frozenFindings(reports, started), ...sizeFindings(reports)];
+  const areMerged = () => started.every((node) => node.file.general["redis.keys"] === undefined);
+  const edits =
+    file === undefined || path === undefined ? [] : editsOf(mergedIf(file, path, areMerged), path, cluster, started);
+  const findings = [...editFindings(edits), ...frozenFindings(started), ...sizeFindings(reports)];
   const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])], findings);
   const isReady = areAllReady(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
   const exitCode = isReady ? EXIT.ok : EXIT.failure;
@@ -162,7 +165,7 @@ async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise
   return (await Promise.all(pending)).flat();
 }
 
-/** The settings of the nodes that have responded; releases up to 0.3.0 tell none. `named` is the node of `--node`. */
+/** The settings of the nodes that have responded. `named` is the node of `--node`. */
 async function settingsOfAll(
   named: Cluster | undefined,
   reports: readonly [ClusterStatus, ...ClusterStatus[]],

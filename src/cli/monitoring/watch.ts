@@ -214,7 +214,7 @@ interface Totals {
   readonly failedPerSecond: number;
   readonly hedgesPerSecond: number;
   readonly hedgesWonPerSecond: number;
-  readonly mendsPerSecond: number;
+  readonly readRepairsPerSecond: number;
   /** The median latency, or undefined while there are no responses. */
   readonly p50Ms: number | undefined;
   readonly worstP99Ms: number | undefined;
@@ -235,7 +235,7 @@ function totalsOf(all: readonly StatsEvent[]): Totals {
     failedPerSecond: sum(({ perSecond }) => failuresOf(perSecond.reads) + failuresOf(perSecond.writes)),
     hedgesPerSecond: sum(({ perSecond }) => perSecond.hedges.sent ?? 0),
     hedgesWonPerSecond: sum(({ perSecond }) => perSecond.hedges.won ?? 0),
-    mendsPerSecond: sum(({ perSecond }) => perSecond.mends),
+    readRepairsPerSecond: sum(({ perSecond }) => perSecond.readRepairs),
     p50Ms: weightedMedian(all),
     worstP99Ms: p99s.length === 0 ? undefined : Math.max(...p99s),
     worstLoopLagMs: Math.max(0, ...all.map(({ loopLagMs }) => loopLagMs)),
@@ -253,7 +253,7 @@ const COLUMNS: readonly Column[] = [
   ["writes/s", (totals) => grouped(totals.writesPerSecond)],
   ["failed/s", (totals) => few(totals.failedPerSecond)],
   ["hedges/s", (totals) => few(totals.hedgesPerSecond)],
-  ["repairs/s", (totals) => few(totals.mendsPerSecond)],
+  ["repairs/s", (totals) => few(totals.readRepairsPerSecond)],
   ["p50 ms", (totals) => figure(totals.p50Ms)],
   ["p99 ms", (totals) => figure(totals.worstP99Ms)],
   ["lag ms", (totals) => figure(totals.worstLoopLagMs)],

@@ -74,7 +74,7 @@ export function serverTimingLines(header: string): TraceLine[] {
   });
 }
 
-/** Describes the call to a node that keeps a hint. Nodes of earlier releases do not say for which replica a hint is. */
+/** Describes the call to a node that keeps a hint. */
 function hintText(state: string, replica: string | undefined): string {
   const whom = replica === undefined ? "a replica that has missed it" : shown(replica);
   if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;

@@ -2,6 +2,8 @@
  * How much room text takes on the screen, and how tables and sentences are made to fit the terminal. A pipe gets each
  * row and each sentence in one line.
  */
+import { createRequire } from "node:module";
+import type stringWidth from "string-width";
 import { invocation, type OutputStream } from "../invocation.js";
 
 /** The assumed width of a terminal that does not report one. */
@@ -78,22 +80,16 @@ export function blocksOf(
 const PAINT = new RegExp(`${String.fromCharCode(27)}\\[\\d+m`, "g");
 const ASCII = /^[ -~]*$/;
 
+/** The library takes a long time to load, and most commands print only ASCII. */
+let widthOfUnicode: typeof stringWidth | undefined;
+
 /** The columns that a text takes on the screen, without its colour codes. */
 export function width(text: string): number {
   const plain = text.replace(PAINT, "");
   if (ASCII.test(plain)) return plain.length;
-  let columns = 0;
-  for (const { segment } of new Intl.Segmenter().segment(plain)) columns += widthOf(segment);
-  return columns;
+  widthOfUnicode ??= createRequire(import.meta.url)("string-width").default as typeof stringWidth;
+  return widthOfUnicode(plain);
 }
-
-/** East Asian characters and emoji are two columns wide. */
-function widthOf(segment: string): number {
-  return WIDE.test(segment) ? 2 : 1;
-}
-
-const WIDE =
-  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/u;
 
 /** Cuts between two characters as a reader sees them, never inside an emoji, and ends the text with `…`. */
 export function cut(value: string, columnsMax: number): string {
@@ -101,7 +97,7 @@ export function cut(value: string, columnsMax: number): string {
   let kept = "";
   let columns = 0;
   for (const { segment } of new Intl.Segmenter().segment(value)) {
-    const segmentWidth = widthOf(segment);
+    const segmentWidth = width(segment);
     if (columns + segmentWidth > columnsMax) return `${shortened(kept, columns, columnsMax)}…`;
     kept += segment;
     columns += segmentWidth;

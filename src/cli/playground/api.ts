@@ -26,6 +26,7 @@ export interface PlayScene extends Scene {
   /** The key that the page writes and reads, with its replicas. */
   readonly key: string;
   readonly owners: readonly string[];
+  readonly isMeasuring: boolean;
   /** Why the playground cannot send requests. */
   readonly trouble: string | undefined;
 }

@@ -42,10 +42,10 @@ export class Play {
   }
 
   async look(hasTraffic: boolean): Promise<PlayScene> {
-    const { stage, watch, trouble } = this;
-    watch.keepOn(hasTraffic && trouble === undefined && !this.isMeasuring);
+    const { stage, watch, trouble, isMeasuring } = this;
+    watch.keepOn(hasTraffic && trouble === undefined && !isMeasuring);
     const [kept] = await Promise.all([hintsKept(this.send, stage.nodes), this.learnOwners(), stage.findOutside()]);
-    return { nodes: stage.nodes, kept, seconds: watch.seconds, key: KEY, owners: this.owners, trouble };
+    return { nodes: stage.nodes, kept, seconds: watch.seconds, key: KEY, owners: this.owners, trouble, isMeasuring };
   }
 
   async write(asked: string, level: Level): Promise<Outcome> {

@@ -42,8 +42,8 @@ export class LiveBucket {
   readonly settings: ClusterStatus["defaults"];
   readonly level: string;
   readonly reader: BucketReader;
-  /** Whether the correction of each record that was read so far can be backdated. */
-  isAllBackdated = true;
+  /** Whether the latest stamp wins, so that a correction can be backdated. */
+  readonly doStampsDecide: boolean;
   /** Corrections and their reads never yield: the longer they are apart, the more live writes can come between them. */
   private readonly promptReader: BucketReader;
   private sender: Sender | undefined;
@@ -58,6 +58,7 @@ export class LiveBucket {
     this.level = wholeBucketLevel(status, name, options.consistency);
     this.reader = new BucketReader(cluster, name, this.settings, this.level);
     this.promptReader = new BucketReader(cluster.withNormalPriority(), name, this.settings, this.level);
+    this.doStampsDecide = this.reader.type === "register" && this.settings.writes !== "agreed";
   }
 
   /**
@@ -70,7 +71,6 @@ export class LiveBucket {
     reader: BucketReader = this.reader,
   ): AsyncGenerator<Comparison> {
     const { type } = reader;
-    const doStampsDecide = type === "register" && this.settings.writes !== "agreed";
     const byAddress = new Map(records.map((record) => [{ ...record.address, bucket: this.name }, record] as const));
     for await (const { address: read, writes, context, readAt: toldAt } of reader.readEach([...byAddress.keys()])) {
       const { address, past, damaged } = byAddress.get(read) as PastRecord;
@@ -81,8 +81,7 @@ export class LiveBucket {
         corrections.length > 0 &&
         !areEqual(present, damaged) &&
         !(mayHaveBegun && isHalfCorrected(type, present, damaged, past));
-      const readAt = doStampsDecide && damaged !== undefined ? toldAt : undefined;
-      this.isAllBackdated &&= readAt !== undefined;
+      const readAt = this.doStampsDecide && damaged !== undefined ? toldAt : undefined;
       const seen = present.length === 0 && readAt === undefined ? undefined : context;
       yield { address, past, damaged, present, corrections, context: seen, readAt, isChangedSince };
     }

@@ -106,9 +106,9 @@ export class Past {
     return this.options.revert === undefined ? { asOf, until: others[0] } : { asOf, revert: others.join("/") };
   }
 
-  /** Whether the files, or the nodes, are of a release that gave clusters no id. */
-  lacksId({ clusterId }: ClusterStatus): boolean {
-    return clusterId === undefined || this.sources.some(({ coverage }) => coverage.state === undefined);
+  /** Whether the files are of a release that gave clusters no id. */
+  get lacksId(): boolean {
+    return this.sources.some(({ coverage }) => coverage.state === undefined);
   }
 
   /** Says how the cluster of the files differs from the running one, if it does. */

@@ -18,7 +18,7 @@ import { checkOptions, type RewindOptions, rewindCommand } from "./options.js";
 import { Past } from "./past.js";
 import { bucketTarget, type Target, tableTarget } from "./target.js";
 import { Undo } from "./undo.js";
-import { addressText, bytesOfRecord, differing, inBatches, liveWalk, type OnSpared, type PastRecord } from "./walk.js";
+import { addressText, bytesOfRecord, differing, inBatches, type OnSpared, type PastRecord, walkOf } from "./walk.js";
 
 const BATCH_READS = 1000;
 /** The writes of an agreed bucket take long, and all those of a batch must meet one deadline. */
@@ -41,10 +41,8 @@ export async function rewindBucket(name: string, options: RewindOptions): Promis
     const other = past.otherCluster(status);
     if (other !== undefined && options.into === undefined)
       throw failure(`${other}: ${past.isLimited ? "leave out --until, and " : ""}add --into ${name} if you mean that`);
-    if (other === undefined && past.lacksId(status))
-      say(
-        "warning: the backup or the nodes are too old to have a cluster id, so only the clusters' names were compared",
-      );
+    if (other === undefined && past.lacksId)
+      say("warning: the backup is too old to have a cluster id, so only the clusters' names were compared");
 
     const target = await (table === undefined
       ? bucketTarget(cluster, status, options.into ?? name, source, options)
@@ -95,10 +93,7 @@ class Rewind {
     say(`after an interruption: ${rewindCommand(name, { ...same, resume: past.isLimited, undo: false })}`);
 
     const live = await target.open();
-    const risk = this.riskOfWriters();
     await this.correct(live, differences).finally(() => live.close());
-    // A member may have gone back to an earlier release since the question.
-    if (past.isLimited && this.riskOfWriters() !== risk) say(`warning: ${this.riskOfWriters()}`);
     if (!past.isLimited) await this.lookForWriters(live);
     this.end(`${target.name} is rewound`, { failed: this.failed.size, undo: undoCommand });
   }
@@ -183,7 +178,7 @@ class Rewind {
     const isAgreed =
       (this.target.live?.settings.writes ?? (this.past.source.bucket.kind.isAgreed && "agreed")) === "agreed";
     if (isAgreed) return "writers lose nothing meanwhile, because each correction names the version that it replaces";
-    if (this.target.live?.isAllBackdated && !this.target.hasClientStamps)
+    if (this.target.live?.doStampsDecide && !this.target.hasClientStamps)
       return "writes that come meanwhile stay, but a delete with a context, or Redis' EXPIRE, affects only the value that it has read";
     return `a write ${moment} its record may be lost`;
   }
@@ -270,7 +265,11 @@ class Rewind {
     const { past, options } = this;
     const { name } = this.target;
     if (past.isLimited) return past.mistakes(name);
-    return differing(past.records(name), live && liveWalk(live.reader, name, options.prefix), onSpared);
+    return differing(
+      past.records(name),
+      live && walkOf(live.reader.entryPages(undefined, options.prefix), name),
+      onSpared,
+    );
   }
 }
 

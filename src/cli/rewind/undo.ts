@@ -117,7 +117,7 @@ export class Undo {
   /** A restored copy of a cluster has the id of its original, so only a node's present run tells their archives apart. */
   private isWrittenByCluster(options: RewindOptions): boolean {
     const { self, archive } = this.status;
-    // Nodes of 0.6.0 do not tell their run.
+    // A node has no run during a gap of its archive.
     if (archive?.run === undefined) return true;
     const { fromBackup: dir } = options;
     const folder = clusterFolderOf(dir === undefined ? undefined : { dir, backups: backupsIn(dir) }, options);

@@ -6,14 +6,12 @@
  * used. A rewind walks through its whole backup before its first write, and reads each live record again to correct it.
  */
 
-import { pagesFrom } from "../../client/buckets/pages.js";
 import { encodeStorageKey, orderedToken } from "../../core/replica/storage-keys.js";
 import { compareBytes, equalBytes, NO_BYTES, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { failure } from "../exit.js";
 import type { Write } from "../export/exported.js";
-import type { Address, BucketReader } from "../export/from-cluster.js";
-import { type ExportPosition, keysFrom, positionBehindEntries } from "../export/position.js";
+import type { Address } from "../export/from-cluster.js";
 import { shown } from "../output/terminal.js";
 import { isCorrect } from "./corrections.js";
 
@@ -29,7 +27,6 @@ interface WalkedRecord {
   readonly address: Address;
   /** It has no bucket and no placement, which may differ between the walks. */
   readonly storageKey: Uint8Array;
-  /** These are empty if the node has listed only the address. */
   readonly contents: Write["content"][];
 }
 
@@ -46,33 +43,6 @@ const RECORD_BYTES = 500;
 /** The records on these pages, addressed to `bucket`. */
 export async function* walkOf(pages: AsyncIterable<{ readonly writes: readonly Write[] }>, bucket: string): Walk {
   for await (const { writes } of pages) yield recordsOf(writes, bucket);
-}
-
-/** The records of the live bucket. They have their contents until the walk meets a node that lists only keys. */
-export async function* liveWalk(reader: BucketReader, bucket: string, prefix?: string): Walk {
-  let after: string | undefined;
-  for await (const { writes, next } of reader.entryPages(undefined, prefix)) {
-    yield recordsOf(writes, bucket);
-    if (next === null) return;
-    after = next;
-  }
-  yield* listedRecords(reader, bucket, positionBehindEntries(reader.bucket, after), prefix);
-}
-
-async function* listedRecords(
-  reader: BucketReader,
-  bucket: string,
-  { page, cell }: ExportPosition,
-  prefix?: string,
-): Walk {
-  for await (const { keys, keys64 = [] } of pagesFrom(page, (after) => reader.keys(after, prefix))) {
-    for await (const addresses of reader.addresses(keysFrom(keys, cell), keys64, cell)) {
-      if (!Array.isArray(addresses)) continue;
-      const records = addresses.map((address) => recordAt({ ...address, bucket }, []));
-      // A page has its binary keys in a list of their own.
-      yield records.sort((a, b) => compareBytes(a.storageKey, b.storageKey));
-    }
-  }
 }
 
 /** The siblings of a key are writes that follow each other. */

@@ -7,8 +7,9 @@ import { join } from "node:path";
 import { presentBuckets } from "../../server/present-buckets.js";
 import { withBackup } from "../../server/storage/backup-entries.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
-import { defaultFile, projectAt } from "../connection/project.js";
+import { defaultFile, isPackageFile, projectAt } from "../connection/project.js";
 import { say, shown } from "../output/terminal.js";
+import { decideRedisKeys, hasMergedKeys, withoutExactLine } from "./merged-keys.js";
 
 /** For each of these buckets, what its users need in its place. */
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -37,10 +38,16 @@ export function defaultFileForData(data?: string): {
 
 /** Called before nodes start. If the default cluster does not fit the data, the project gets a file that does. */
 export function keepDataReadable({ config, data }: { readonly config?: string; readonly data?: string }): void {
-  if (configPath(config) !== undefined) return;
+  if (configPath(config) === undefined) keepOrdinaryBuckets(data);
+  const path = configPath(config);
+  if (isPackageFile(path)) decideRedisKeys(loadConfig(path), data);
+}
+
+function keepOrdinaryBuckets(data: string | undefined): void {
   const { path, text, isDefault, kept } = defaultFileForData(data);
   if (isDefault) return;
-  writeFileSync(path, text, { flag: "wx" });
+  const config = loadConfig(undefined);
+  writeFileSync(path, hasMergedKeys(config, data ?? config.data) ? withoutExactLine(text) : text, { flag: "wx" });
   for (const name of kept) say(`${shown(path)}: written, so that ${name} stays an ordinary bucket; ${REMEDIES[name]}`);
 }
 

@@ -19,6 +19,7 @@ import { printJson, sayFailure } from "../output/terminal.js";
 import { startTrouble } from "../setup/check-security-files.js";
 import { keepDataReadable } from "./default-cluster.js";
 import { endsNode } from "./hangup.js";
+import { asDecided } from "./merged-keys.js";
 import { STARTED_BY_UP, type StartupReport } from "./startup-report.js";
 
 interface NodeOptions {
@@ -133,7 +134,7 @@ function formatOf({ json }: NodeOptions): LogFormat {
 async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterConfig> {
   if (process.env[STARTED_BY_UP] === undefined) keepDataReadable(options);
   const path = configPath(options.config);
-  const config = loadConfig(path);
+  const config = asDecided(loadConfig(path), path, options.data);
   const ids = config.nodes.map((candidate) => candidate.id);
   checkNodeIds([id], ids, sourceOf(path));
   if (options.data === undefined) expectNoDataInPackage(path, config.data);

@@ -17,7 +17,11 @@ export function addSetupCommands(program: Command, onExit: OnExit): void {
       "the hosts of the nodes, by name or IP address; also makes a certificate for each, and the first token",
     )
     .option("--cluster <name>", "with --hosts: the name of the cluster (default: the name of the project)")
-    .addOption(new Option("--redis <keys>", "make the cluster behave as one Redis server").choices(["exact"] as const))
+    .addOption(
+      new Option("--redis <keys>", "exact keys, which are the default, even if the data have merged ones").choices([
+        "exact",
+      ] as const),
+    )
     .addOption(JSON_OUT())
     .action(async (options) => {
       if (options.cluster !== undefined && options.hosts === undefined) throw usage("--cluster needs --hosts");

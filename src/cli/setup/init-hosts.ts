@@ -12,14 +12,12 @@ import { EXIT, type ExitCode, usage } from "../exit.js";
 import { printJson, say, shown } from "../output/terminal.js";
 import { copyCommand, issuedJson, sayToken } from "./certs.js";
 import { HOSTS } from "./host-folders.js";
-import { withRedisKeys } from "./init.js";
 import { type IssuedFiles, issueFiles } from "./issue.js";
 import { keepOutputPrivate } from "./private-files.js";
 
 export interface InitHostsOptions {
   readonly hosts: string;
   readonly cluster?: string;
-  readonly redis?: "exact";
   readonly json?: boolean;
 }
 
@@ -37,7 +35,7 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
     throw usage(`there is a ${existing} in this folder already, and nothing was written; ${remedy}`);
   }
   const name = options.cluster ?? projectAt(process.cwd()).name;
-  const text = withRedisKeys(clusterText(name, hosts), options.redis);
+  const text = clusterText(name, hosts);
   const config = parseClusterFile(text, resolve(FILE));
   if (Array.isArray(config)) {
     const sentences = config.map((mistake) => mistakeLine(mistake).replace(/^.*?:\d+:\d+: /, ""));
@@ -72,13 +70,13 @@ security:
 # A bucket that is not declared here holds registers: the last write wins.
 # To give a bucket another type, declare it before its first write.
 buckets:
-  redis: { type: redis }      # the keys of Redis clients (docs/redis.md)
+  redis: { type: redis }      # for merged keys of Redis clients (docs/redis.md)
   # carts: { type: siblings }
   # visits: { type: counter }
 
 # This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
-# Uncomment it before Redis clients write their first key.
-# redis: { keys: exact }
+# Without it keys are merged, and live in another bucket. So choose before Redis clients write their first key.
+redis: { keys: exact }
 `;
 }
 

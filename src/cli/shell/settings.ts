@@ -61,7 +61,8 @@ export function parseSetting(name: SettingName, text: string): Settings[SettingN
 export function settingText(settings: Settings, name: SettingName): string {
   const value = settings[name];
   if (name === "session" || name === "trace") return `${name}: ${value ? "on" : "off"}`;
-  if (name === "consistency" && settings.session) return `consistency: ${value ?? "ONE, as in every session"}`;
+  if (name === "consistency" && settings.session)
+    return `consistency: ${value ?? "ONE for reads, and the bucket's level for writes"}`;
   if (value === "ANY") return "consistency: ANY for writes; reads have the level of their bucket";
   return `${name}: ${value ?? "that of each bucket"}`;
 }

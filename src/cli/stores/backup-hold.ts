@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldReport } from "../../api/reports/backup-reports.js";
 import { DRAIN_MS_MAX } from "../../core/agreement/transactions/backup-hold.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import { requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
+import { hasNote } from "../../core/replica/store-notes.js";
 import { withBackup } from "../../server/storage/backup-entries.js";
 import type { Backup, HoldRecord } from "../../server/storage/backup-folder.js";
 import type { Part } from "../../server/storage/backup-parts.js";
@@ -68,7 +68,7 @@ export async function openWithinHold(
 
 function needsHold(store: string): boolean {
   try {
-    return withBackup([store], requiredAbilitiesIn).includes("transactions");
+    return withBackup([store], (storage) => hasNote(storage, "transactions"));
   } catch {
     // The backup of this store fails too, and says why.
     return false;
@@ -93,9 +93,7 @@ async function askerFor({ config, nodes }: StoresHere, options: HoldOptions): Pr
       // The release must not wait again for nodes that were silent.
       if (response.url !== cluster.urls[0]) cluster = new Cluster([response.url], timeoutMs, expected);
       if (response.status === 200) return jsonOf(response) as HoldReport;
-      return failed(
-        response.status === 404 ? `${response.url} runs an earlier release` : problemFailure(response).message,
-      );
+      return failed(problemFailure(response).message);
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       return failed(error instanceof NoResponse && !error.isUp ? "no node answered" : error.message);
@@ -134,7 +132,7 @@ export function sayHoldRisk(parts: readonly Part[], backup: Backup, isTogether: 
  */
 export function halfTransactionRisk(parts: readonly Part[], backups: readonly Backup[]): string | undefined {
   const members = restoredMembers(parts);
-  if (members.length === 1 || !parts.some(({ abilities }) => abilities.includes("transactions"))) return undefined;
+  if (members.length === 1 || !parts.some(({ hasHadTransactions }) => hasHadTransactions)) return undefined;
   const used = parts.filter(({ node }) => members.length === 0 || members.includes(node));
   const ids = new Set<string>();
   for (const { time, hold } of backups.filter((backup) => used.some((part) => part.time === backup.time))) {

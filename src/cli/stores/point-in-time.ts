@@ -266,7 +266,7 @@ export class PointInTime {
           for (const node of lackingReplicas(replicas, present, readyNodes)) lacking.add(node);
         }
       }
-      const hasTransactions = parts.some(({ part }) => part.abilities.includes("transactions"));
+      const hasTransactions = parts.some(({ part }) => part.hasHadTransactions);
       return { members: restoredMembers(parts.map(({ part }) => part)), lacking: [...lacking].sort(), hasTransactions };
     } finally {
       for (const part of parts) part.close();

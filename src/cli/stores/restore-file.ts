@@ -11,6 +11,7 @@ import { type BackedUpFile, type Backup, filesOf, type NodeBackup } from "../../
 import { newestPart, readPart } from "../../server/storage/backup-parts.js";
 import { CommandFailure, EXIT, failure } from "../exit.js";
 import { say } from "../output/terminal.js";
+import { forBackups } from "../run/merged-keys.js";
 import { withRemedy } from "./backup.js";
 import { restoredMembers } from "./backup-fit.js";
 
@@ -38,9 +39,20 @@ export function sourceFor(
   return { node, time, files };
 }
 
+interface ClusterFile {
+  readonly config: ClusterConfig;
+  /** Undefined for the default cluster. */
+  readonly path: string | undefined;
+}
+
 /** Ends the command if the nodes could not run with the file, and prints the differences otherwise. */
-export function checkClusterFile(dir: string, chosen: readonly BackupOfNode[], config: ClusterConfig): Comparison {
+export function checkClusterFile(dir: string, chosen: readonly BackupOfNode[], named: ClusterFile): Comparison {
   const sources = chosen.map((each) => sourceFor(dir, each));
+  const config = forBackups(
+    named.config,
+    named.path,
+    sources.map(({ files }) => files),
+  );
   const parts = withRemedy(dir, () => sources.map(({ node, time, files }) => readPart(node, time, files)));
   const newest = newestPart(parts) ?? parts[0];
   if (newest === undefined) return { members: [], differences: [] };

@@ -11,6 +11,7 @@ import { type MissingRecords, missingRecordsOf, type Part } from "../../server/s
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
+import { configPath } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import type { AsOfOptions } from "./as-of.js";
@@ -46,7 +47,7 @@ interface Choice {
   readonly differences: readonly string[];
 }
 
-type Named = ReturnType<typeof nodesNamed>;
+type Named = ReturnType<typeof nodesNamed> & { readonly path: string | undefined };
 
 export async function restore(
   first: string | undefined,
@@ -55,7 +56,7 @@ export async function restore(
 ): Promise<ExitCode> {
   const at = timeOf(options.at);
   const [given, ids] = options.asOf === undefined ? [first, words] : folderAndNodes(first, words, options);
-  const named = nodesNamed(ids, options);
+  const named = { ...nodesNamed(ids, options), path: configPath(options.config) };
   const backups = given === undefined ? [] : withRemedy(given, () => backupsIn(given));
   const point = await openPointInTime(given === undefined ? undefined : { dir: given, backups }, options);
   const dir = given ?? point?.clusterFolder;
@@ -73,8 +74,9 @@ export async function restore(
   }
 }
 
-function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTime, { config, nodes }: Named): Choice {
-  const { members, differences } = checkClusterFile(dir, backupsOf(nodesIn(backups), backups), config);
+function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTime, named: Named): Choice {
+  const { nodes } = named;
+  const { members, differences } = checkClusterFile(dir, backupsOf(nodesIn(backups), backups), named);
   // A member whose archive is left out may be named alone: each host restores its own node, and its old data must go.
   if (!nodes.some((node) => members.includes(node))) {
     const cause = `no member would get any data: those of that time were ${members.join(", ")}`;
@@ -94,13 +96,14 @@ function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTim
 function chooseBackups(
   dir: string,
   backups: readonly Backup[],
-  { config, nodes }: Named,
+  named: Named,
   at: string | undefined,
   options: RestoreOptions,
 ): Choice {
+  const { nodes } = named;
   const own = backupsOf(nodes, backups, at);
   const compared = own.length > 0 ? own : backupsOf(nodesIn(backups), backups, at);
-  const { differences } = checkClusterFile(dir, compared, config);
+  const { differences } = checkClusterFile(dir, compared, named);
   const sources = nodes.map((node) => sourceFor(dir, { node, backup: chosenBackup(backups, node, nodes, at, dir) }));
   const parts = partsAt(dir, backups, nodes, at);
   // Members that are not restored here may be restored on their own hosts, so their parts count too.

@@ -10,7 +10,7 @@ import { isObject, JSON_TYPE } from "../../util/json-value.js";
 import { parseSentJson, sentText } from "../../util/sent-json.js";
 import { parseDurationMs } from "../../util/text.js";
 import { type Cluster, jsonOf, repeatablePost, successOf } from "../connection/cluster.js";
-import { clientOf, commandFailureOf, withConfirmation } from "../connection/library.js";
+import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { checkFile, openSource } from "../import/source.js";
 import { type KeyOptions, keyLabel, openForKeys } from "../keys/get-put.js";
@@ -31,9 +31,7 @@ export async function transact(file: string, options: TransactOptions): Promise<
   const items = { ...fields, writes: forClient(fields.writes), checks: forClient(fields.checks) } as TransactItems;
   const db = clientOf(cluster);
   try {
-    const result = await withConfirmation(cluster, () =>
-      db.transact(items, { timeoutMs, idempotencyKey: options.idempotencyKey }),
-    );
+    const result = await db.transact(items, { timeoutMs, idempotencyKey: options.idempotencyKey });
     if (!result.ok) {
       const reason =
         result.failed.length === 0
@@ -96,8 +94,6 @@ function forClient(items: unknown): unknown {
 
 async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOptions): Promise<ExitCode> {
   const response = await cluster.ask(repeatablePost("/v1/transaction", fields));
-  if (response.status === 404)
-    throw new CommandFailure(EXIT.levelNotMet, `${response.url} does not know transactions: upgrade all nodes`);
   if (response.status === 400) {
     // `problemFailure` would call a field of the file by the name of an option, which this command does not have.
     const problem = jsonOf(response) as Partial<ProblemResponse>;

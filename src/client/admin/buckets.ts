@@ -3,7 +3,6 @@
  */
 
 import { checkBucket, checkFields, ttlOf } from "../checks/arguments.js";
-import { warnOnce } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
 import type { ClientDeps } from "../shared.js";
@@ -48,9 +47,8 @@ function changeableQuery({ name }: AdminCall, { consistency, hedge, ttl, feed }:
   checkFields(`${name}: hedge`, hedging, ["after", "budgetPercent"], "option");
   checkFlag(`${name}: feed`, feed);
   if (typeof ttl === "number" && looksLikeSeconds(ttl)) {
-    warnOnce(
-      `${name}: ttl counts milliseconds, so with ${ttl} each value expires after ${ttl / 1000} s`,
-      () => `; write '${ttl}s' if you mean seconds, or '${ttl}ms' to end this warning`,
+    throw badRequest(
+      `${name}: ttl counts milliseconds, so with ${ttl} each value would expire after ${ttl / 1000} s; write '${ttl}s' if you mean seconds, or else '${ttl}ms'`,
     );
   }
   return { ...levels, hedge: hedging.after, hedgeBudget: hedging.budgetPercent, ttl: ttlOf(ttl) };
@@ -79,10 +77,13 @@ export async function createBucket(deps: ClientDeps, name: string, options: Crea
   };
   const query = { name, ...fixed, ...changeableQuery(call, options), feed: feed || undefined };
   const fieldTexts = Object.fromEntries(indexes.map(([index, fields]) => [index, fields.join(",")]));
-  const checks = { checkIndexes: indexes.length === 0 ? undefined : JSON.stringify(fieldTexts) };
-  const changes = [
-    (await call.askFirst<{ created: boolean }>("POST", "/v1/buckets", "created", query, checks)).created,
-  ];
+  // With the indexes announced, the node refuses the call before it has changed anything.
+  const checkIndexes = indexes.length === 0 ? undefined : JSON.stringify(fieldTexts);
+  const { created } = await call.ask<{ created: boolean }>("POST", "/v1/buckets", "created", {
+    ...query,
+    checkIndexes,
+  });
+  const changes = [created];
   await call.learn();
   for (const [index, fields] of indexes) changes.push(await addIndex(call, name, index, fields));
   for (const [index] of indexes) await untilBuilt(call, name, index);
@@ -109,7 +110,7 @@ export async function alterBucket(deps: ClientDeps, name: string, options: Alter
   const responses: AdminResult[] = [];
   if (Object.values(query).some((value) => value !== undefined)) {
     const checks = feed === undefined ? {} : { checkFeed: feed ? "on" : "off" };
-    responses.push(await call.askFirst<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query, checks));
+    responses.push(await call.ask<AdminResult>("PUT", `/v1/settings/${name}`, "changed", { ...query, ...checks }));
   }
   if (feed !== undefined)
     responses.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed", ofFeed));
@@ -137,7 +138,6 @@ export async function dropBucket(deps: ClientDeps, name: string, options: AdminO
     await call.learn();
     return { changed: dropped };
   } catch (error) {
-    // Earlier releases respond with the same code, but there it means that they have no such route.
     if (missingIn(error) === "bucket") return { changed: false };
     throw error;
   }

@@ -3,7 +3,6 @@
  * must then leave what has been made since.
  */
 import type { Generations } from "../../api/reports/layout-reports.js";
-import { MurmurError } from "../errors.js";
 import type { AdminCall, Query } from "./requests.js";
 
 /** What a drop removes: a whole bucket, its feed, or one of its indexes. */
@@ -23,13 +22,8 @@ function generationOf({ generation, feed, indexes }: Generations, target: DropTa
   return target === "feed" ? feed : indexes.find(({ name }) => name === target.index)?.generation;
 }
 
-/** Reads the generations of a bucket, and returns the query of a drop. Earlier releases know none of its parameters. */
+/** Reads the generations of a bucket, and returns the query of a drop. */
 export async function dropQuery(call: AdminCall, bucket: string, target: DropTarget): Promise<Query> {
-  try {
-    const generations = await call.ask<Generations>("GET", `/v1/generations/${bucket}`, "generation", {}, true);
-    return dropParameters(generations, target, call.leftMs());
-  } catch (error) {
-    if (error instanceof MurmurError && error.code === "not-found") return {};
-    throw error;
-  }
+  const generations = await call.ask<Generations>("GET", `/v1/generations/${bucket}`, "generation");
+  return dropParameters(generations, target, call.leftMs());
 }

@@ -1,18 +1,13 @@
 /**
- * The requests of one call that manages buckets or indexes. A change is never repeated after an unknown outcome: at a node
- * of an earlier release, a second drop would take the keys that were written since the first.
+ * The requests of one call that manages buckets or indexes. A change is never repeated after an unknown outcome.
  */
 
 import { queryOf } from "../buckets/listing.js";
 import { checkFields } from "../checks/arguments.js";
-import type { HttpRequest, ReceivedResponse } from "../connection/messages.js";
+import type { HttpRequest } from "../connection/messages.js";
 import { badRequest, promised } from "../errors.js";
-import { missingIn } from "../problem-subjects.js";
-import { type AttemptFailure, failureOfOldNode } from "../requests/attempt-failure.js";
 import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
 import { countdown, learnNow, parsedResponse } from "../requests/cluster-call.js";
-import { problemSubjectOf } from "../requests/earlier-releases.js";
-import { parsedProblem } from "../requests/foreign-responses.js";
 import { begin, isPatient } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
 import { pause } from "../time/waiting.js";
@@ -45,13 +40,7 @@ export class AdminCall {
   }
 
   /** Resolves to the first response that has the field `expected`. */
-  ask<Body>(
-    method: HttpRequest["method"],
-    path: string,
-    expected: keyof Body,
-    query: Query = {},
-    hasFallback = false,
-  ): Promise<Body> {
+  ask<Body>(method: HttpRequest["method"], path: string, expected: keyof Body, query: Query = {}): Promise<Body> {
     const isWrite = method !== "GET";
     const target = [path, queryOf(query)].filter(Boolean).join("?");
     const request: ClientCall["request"] = () => ({
@@ -61,10 +50,8 @@ export class AdminCall {
       body: undefined,
     });
     return promised((resolve, onFailed) => {
-      const take: ClientCall["take"] = (response, from) => {
-        if (response.status !== 200)
-          return this.refusalOfOldNode(response, from.url, { isWrite, hasFallback }) ?? false;
-        const json = parsedResponse(response.body);
+      const take: ClientCall["take"] = (response) => {
+        const json = response.status === 200 ? parsedResponse(response.body) : undefined;
         if (json === undefined || !(expected in json)) return false;
         resolve(json as Body);
         return true;
@@ -76,26 +63,6 @@ export class AdminCall {
         { timeoutMs: this.leftMs(), signal: this.options.signal, isPatient: isPatient(this.options) },
       );
     });
-  }
-
-  /**
-   * The first change of a call with several. `checks` are the parameters that announce the later ones, so that the node
-   * refuses the call before it has changed anything. Nodes before release 0.5.0 do not know them, and are asked without.
-   */
-  async askFirst<Body>(
-    method: HttpRequest["method"],
-    path: string,
-    expected: keyof Body,
-    query: Query,
-    checks: Query,
-  ): Promise<Body> {
-    if (queryOf(checks) === "") return await this.ask(method, path, expected, query);
-    try {
-      return await this.ask(method, path, expected, { ...query, ...checks }, true);
-    } catch (error) {
-      if (missingIn(error) !== "parameter") throw error;
-      return await this.ask(method, path, expected, query);
-    }
   }
 
   pause(delayMs: number): Promise<void> {
@@ -112,20 +79,5 @@ export class AdminCall {
     await learnNow(deps, { timeoutMs, signal: options.signal, isPatient: false }).catch(() =>
       deps.learner.refreshSoon(),
     );
-  }
-
-  /** During a rolling upgrade another node may have the route already. */
-  private refusalOfOldNode(
-    { status, body }: ReceivedResponse,
-    node: string,
-    { isWrite, hasFallback }: { readonly isWrite: boolean; readonly hasFallback: boolean },
-  ): AttemptFailure | undefined {
-    const { missing } = problemSubjectOf(parsedProblem(body));
-    const lacksParameter = missing === "parameter";
-    const lacksRoute = status === 405 || missing === "path";
-    // The caller has a fallback for a missing parameter of a change, or for a missing route that only reads.
-    if (hasFallback && (lacksParameter || !isWrite)) return undefined;
-    if (!lacksRoute && !lacksParameter) return undefined;
-    return failureOfOldNode(node, `${node} runs a release that cannot do this ${this.name}: upgrade all nodes`);
   }
 }

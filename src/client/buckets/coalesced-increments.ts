@@ -24,7 +24,15 @@ import { isPatient } from "../requests/operation.js";
 import { retryRuleFor } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "../types/batch-types.js";
-import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "../types/options.js";
+import type {
+  Abort,
+  AddManyOptions,
+  AddResult,
+  ChangeOptions,
+  ChangeResult,
+  Consistency,
+  EditOptions,
+} from "../types/options.js";
 import { described } from "../values/json.js";
 import { checkedAmount } from "../values/values.js";
 import { batchOf } from "./batch.js";
@@ -45,8 +53,9 @@ abstract class Sum extends ExactSum {
     this.op.add = this.total;
   }
 
-  onResult(result: BatchWriteResult): void {
+  onResult(result: BatchWriteResult, isMinimal: boolean): void {
     if (!result.ok) this.onFailed(result.error);
+    else if (isMinimal) this.onCounted({ context: result.context } as ChangeResult<number>);
     else if (typeof result.value !== "number") this.onFailed(new MurmurError(UNREADABLE));
     else this.onCounted({ value: result.value, context: result.context });
   }
@@ -65,6 +74,7 @@ const UNREADABLE = {
 /** The options that all sums of one request share. */
 interface SendOptions {
   readonly consistency: Consistency | undefined;
+  readonly isMinimal: boolean;
   readonly signal?: Abort | undefined;
   /** The time for the whole call. */
   readonly timeoutMs: number;
@@ -180,19 +190,20 @@ class SumRequests {
 
   private async send(sendOptions: SendOptions, sums: readonly Sum[]): Promise<void> {
     const { shared } = this;
-    const { consistency, signal, untilMs, isPatient } = sendOptions;
-    const batchFor = (part: readonly Sum[]) => batchOf(shared, { writes: part.map(({ write }) => write), consistency });
+    const { consistency, isMinimal, signal, untilMs, isPatient } = sendOptions;
+    const options = { consistency, return: isMinimal ? ("minimal" as const) : undefined };
+    const batchFor = (part: readonly Sum[]) => batchOf(shared, { writes: part.map(({ write }) => write), ...options });
     let left = sums;
     this.requests++;
     try {
       let batch = batchFor(left);
       const refusalIn = (response: JsonResponse): AttemptFailure | undefined => {
-        const refused = settle(left, batch.resultOf(response).writes);
+        const refused = settle(left, batch.resultOf(response).writes, isMinimal);
         left = [...refused.keys()];
         if (left.length > 0) batch = batchFor(left);
         return refused.values().next().value;
       };
-      const body = (timeoutMs: number, repeatedMs: number | undefined) => batch.call.body(timeoutMs, repeatedMs);
+      const body = (timeoutMs: number) => batch.call.body(timeoutMs, undefined);
       const timeoutMs = Math.max(LEAST_MS, Math.floor(untilMs - shared.world.nowMs()));
       await askAny(shared, { ...batch.call, body, refusalIn }, { timeoutMs, signal, isPatient });
     } catch (reason) {
@@ -209,12 +220,16 @@ class SumRequests {
  * Gives each sum its result. Returns those to send again, with the reason: they were certainly not applied. So no sum is
  * sent again while another attempt with it is under way.
  */
-function settle(sums: readonly Sum[], results: readonly BatchWriteResult[]): Map<Sum, AttemptFailure> {
+function settle(
+  sums: readonly Sum[],
+  results: readonly BatchWriteResult[],
+  isMinimal: boolean,
+): Map<Sum, AttemptFailure> {
   const refused = new Map<Sum, AttemptFailure>();
   for (const [index, sum] of sums.entries()) {
     const result = results[index] as BatchWriteResult;
     const failure = result.ok ? undefined : { ...result.error, retryAfterMs: undefined };
-    if (failure === undefined || retryRuleFor(failure, false) === "never") sum.onResult(result);
+    if (failure === undefined || retryRuleFor(failure, false) === "never") sum.onResult(result, isMinimal);
     else refused.set(sum, failure);
   }
   return refused;
@@ -273,7 +288,7 @@ export class IncrementCoalescer {
     return context === undefined && signal === undefined && typeof idempotencyKey !== "string";
   }
 
-  add(key: string, by: number, options: ChangeOptions): Promise<ChangeResult<number>> {
+  add(key: string, by: number, options: EditOptions): Promise<ChangeResult<number>> {
     return new Promise((resolve, reject) => {
       try {
         this.shared.drain.check(this.shared);
@@ -293,14 +308,15 @@ export class IncrementCoalescer {
     });
   }
 
-  private windowFor(options: ChangeOptions): Window {
+  private windowFor(options: EditOptions): Window {
     const { idempotencyKey, sort } = options;
     const { world, levels } = this.shared;
+    const isMinimal = options.return === "minimal";
     const consistency = levelOf("w", options, levels);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? this.shared.timeoutMs);
     // Increments with and without a sort key are kept apart: one kind is wrong for the bucket, and a node refuses its
     // whole batch.
-    const name = `${consistency} ${options.timeoutMs} ${idempotencyKey} ${sort === undefined}`;
+    const name = `${consistency} ${options.timeoutMs} ${idempotencyKey} ${sort === undefined} ${isMinimal}`;
     const known = this.open.get(name);
     const nowMs = world.nowMs();
     const leastMs = timeoutMs * (1 - WAIT_SHARE);
@@ -311,7 +327,7 @@ export class IncrementCoalescer {
       cancel();
       if (this.open.get(name) === window) this.open.delete(name);
     };
-    const sending = { consistency, timeoutMs, untilMs: nowMs + timeoutMs, isPatient: isPatient(options) };
+    const sending = { consistency, isMinimal, timeoutMs, untilMs: nowMs + timeoutMs, isPatient: isPatient(options) };
     const batch = new IncrementBatch(this.shared, sending, [], onSealed);
     const window = { batch, idempotencyKey: idempotencyKey === true ? idempotencyKey : undefined, sums: new Map() };
     this.open.set(name, window);
@@ -374,7 +390,7 @@ export async function addMany(
   shared: ClientDeps,
   bucket: string,
   increments: Iterable<readonly [key: string, by: number]>,
-  options: AddManyOptions,
+  options: AddManyOptions<EditOptions["return"]>,
   errors: BucketErrors,
 ): Promise<AddResult[]> {
   const { signal } = options;
@@ -388,7 +404,8 @@ export async function addMany(
   if (signal?.aborted) throw signal.reason;
   if (sums.length === 0) return [];
   const untilMs = shared.world.nowMs() + timeoutMs;
-  const sending = { consistency, signal, timeoutMs, untilMs, isPatient: isPatient(options) };
+  const isMinimal = options.return === "minimal";
+  const sending = { consistency, isMinimal, signal, timeoutMs, untilMs, isPatient: isPatient(options) };
   await sumsByKey.whenDone(() => new SumRequests(shared).push(new IncrementBatch(shared, sending, [...sums])));
   // Sums that were sent together share their error.
   for (const error of new Set(sums.map(({ result }) => (result?.ok === false ? result.error : undefined)))) {

@@ -1,12 +1,10 @@
 /**
  * Reads of a part of a set or a map: `has`, `size` and `field`.
  *
- * Nodes of earlier releases refuse these reads, and a long question does not fit into a request's address. In both
- * cases the whole value is read instead, so the calls always work.
+ * If a long question does not fit into a request's address, the whole value is read instead.
  */
 
 import { badRequest } from "../errors.js";
-import { missingIn } from "../problem-subjects.js";
 import type { MapFields } from "../types/collection-types.js";
 import type { GetResult } from "../types/options.js";
 import { described } from "../values/json.js";
@@ -45,15 +43,9 @@ export async function readField(read: ReadKey, name: string): Promise<unknown> {
 }
 
 async function readPart<Part>(read: ReadKey, parameters: string, partOf: (whole: GetResult) => Part): Promise<Part> {
-  if (parameters.length <= PARAMETERS_LENGTH_MAX) {
-    try {
-      const result = await read(parameters);
-      return result.found ? (innerValue<Part>(result.value) as Part) : partOf(result);
-    } catch (error) {
-      if (missingIn(error) !== "parameter") throw error;
-    }
-  }
-  return partOf(await read(""));
+  if (parameters.length > PARAMETERS_LENGTH_MAX) return partOf(await read(""));
+  const result = await read(parameters);
+  return result.found ? (innerValue<Part>(result.value) as Part) : partOf(result);
 }
 
 function parameterOf(call: "has" | "field", text: unknown): string {

@@ -59,12 +59,6 @@ export class Contexts {
     this.unlink(this.oldest);
   }
 
-  clear(): void {
-    this.byKey.clear();
-    this.oldest = undefined;
-    this.newest = undefined;
-  }
-
   private addAsNewest(seen: Seen): void {
     seen.older = this.newest;
     if (this.newest === undefined) this.oldest = seen;

@@ -5,10 +5,9 @@
 import type { EntryResponse, KeyPageResponse } from "../../api/responses.js";
 import { WalkDistance } from "../../util/walk-distance.js";
 import { checkOptions } from "../checks/option-checks.js";
-import { MurmurError, SiblingsError } from "../errors.js";
+import { badResponse, MurmurError, SiblingsError } from "../errors.js";
 import { BucketErrors } from "../explanations/call-errors.js";
-import { askAny, learnBuckets } from "../requests/cluster-call.js";
-import { problemSubjectOf } from "../requests/earlier-releases.js";
+import { askAny } from "../requests/cluster-call.js";
 import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import type { Abort, EntriesOptions, Entry } from "../types/options.js";
@@ -20,8 +19,7 @@ import {
   limitAfterTimeout,
   PAGE_ENTRIES_DEFAULT,
 } from "./entry-limit.js";
-import { allCells, isSmallLimit, listingCall, pagesOfKeys, untilAborted, warnOfBinaryKeys } from "./listing.js";
-import { getMany } from "./many-keys.js";
+import { binaryKeyError, isSmallLimit, listingCall, untilAborted } from "./listing.js";
 
 type Entries<Value> = AsyncGenerator<Entry<Value>, void, undefined>;
 
@@ -47,18 +45,15 @@ async function* allEntries<Value>(
   const { prefix, limit, consistency, r, hedge, timeoutMs, single } = options;
   const pages = new EntryPages<Value>(shared, bucket);
   let { after } = options;
-  let last: Entry<Value> | undefined;
   do {
     const rest = { prefix, after, limit, consistency, r, hedge, timeoutMs, single, signal };
     const page = await pages.ask(rest);
-    if (page === undefined) return yield* listAndRead(shared, bucket, rest, last);
     for (const entry of untilAborted(page.entries, signal)) {
       // The entries before this one are yielded first, so the size of a page does not decide which of them a caller gets.
       if (single === true && entry.siblings.length > 1)
         throw new SiblingsError(entry.siblings, entry.context, page.node);
       yield entry;
     }
-    last = page.entries.at(-1) ?? last;
     after = page.next;
   } while (after !== undefined);
 }
@@ -73,7 +68,7 @@ class EntryPages<Value> {
     private readonly bucket: string,
   ) {}
 
-  async ask(options: EntriesOptions): Promise<EntryPage<Value> | undefined> {
+  async ask(options: EntriesOptions): Promise<EntryPage<Value>> {
     const { shared, bucket, distance } = this;
     if (options.limit !== undefined)
       return askForEntries(shared, bucket, options, distance, isSmallLimit(options.limit));
@@ -82,7 +77,7 @@ class EntryPages<Value> {
     const limit = entries < Math.min(PAGE_ENTRIES_DEFAULT, shared.nodeLimits.listKeys) ? entries : undefined;
     try {
       const page = await askForEntries<Value>(shared, bucket, { ...options, limit }, distance, false);
-      if (page !== undefined) this.limit = limitAfterPage(this.limit, page, options.timeoutMs ?? shared.timeoutMs);
+      this.limit = limitAfterPage(this.limit, page, options.timeoutMs ?? shared.timeoutMs);
       return page;
     } catch (error) {
       if (!(error instanceof MurmurError)) throw error;
@@ -105,36 +100,32 @@ class EntryPages<Value> {
   }
 }
 
-/** Returns undefined if the node can list only keys. A page that is sized to fill the link is never brief. */
+/** A page that is sized to fill the link is never brief. */
 async function askForEntries<Value>(
   shared: ClientDeps,
   bucket: string,
   options: EntriesOptions,
   distance: WalkDistance,
   isBrief: boolean,
-): Promise<EntryPage<Value> | undefined> {
+): Promise<EntryPage<Value>> {
   const call = {
     ...listingCall(shared, bucket, options, true),
     isBrief,
     headers: Object.entries(distance.headers).flat(),
   };
   const askedMs = shared.world.nowMs();
-  const response = await askAny(shared, call, options).catch(unlessOfOldNode);
-  if (response === undefined) return undefined;
+  const response = await askAny(shared, call, options);
   const elapsedMs = shared.world.nowMs() - askedMs;
   distance.onPage(elapsedMs, response.headers["murmur-took"]?.toString());
   const { entries: listed, next, type } = response.json as KeyPageResponse;
-  if (!Array.isArray(listed)) return undefined;
+  if (!Array.isArray(listed)) throw badResponse("a page of entries", response.from.url, false);
 
   const entries: Entry<Value>[] = [];
   for (const item of listed as readonly EntryResponse[]) {
     const { key, sort, context } = item;
-    if (key === undefined) {
-      warnOfBinaryKeys("entries", bucket);
-      continue;
-    }
+    if (key === undefined) throw binaryKeyError(bucket);
     shared.contexts.onSeen({ bucket, key, sort }, context);
-    entries.push(entryOf<Value>(key, item, type));
+    entries.push(entryOf<Value>(key, item, type, shared.useBigInt));
   }
   return {
     entries,
@@ -146,46 +137,12 @@ async function askForEntries<Value>(
   };
 }
 
-function unlessOfOldNode(error: unknown): undefined {
-  if (error instanceof MurmurError && problemSubjectOf(error).missing === "parameter") return undefined;
-  throw error;
-}
-
-function entryOf<Value>(key: string, item: EntryResponse, type: string | undefined): Entry<Value> {
+function entryOf<Value>(key: string, item: EntryResponse, type: string | undefined, useBigInt: boolean): Entry<Value> {
   const { sort, context, fence } = item;
-  const { value, values, siblings, contentType } = contentsOf<Value>(item);
+  const { value, values, siblings, contentType } = contentsOf<Value>(item, useBigInt);
   const entry =
     sort === undefined
       ? { key, value, values, siblings, contentType, context }
       : { key, sort, value, values, siblings, contentType, context };
   return Object.assign(entry, expiryOf(item), fence === undefined ? plainOf(type, value) : { version: context });
-}
-
-/**
- * Lists the keys and then reads their values, for nodes before release 0.8.0. If a page of entries has ended within the
- * row of `last`, such a node lists its key again.
- */
-async function* listAndRead<Value>(
-  shared: ClientDeps,
-  bucket: string,
-  options: EntriesOptions,
-  last: Entry<Value> | undefined,
-): Entries<Value> {
-  const { consistency, r, hedge, timeoutMs, single, signal } = options;
-  const reading = { consistency, r, hedge, timeoutMs, single, signal };
-  const { knownNodes } = shared;
-  if (!knownNodes.knows(bucket)) await learnBuckets(shared, reading);
-  for await (const keys of pagesOfKeys("entries", shared, bucket, options)) {
-    if (knownNodes.hasCells(bucket)) {
-      for (const key of keys) {
-        const range = key === last?.key ? { ...reading, from: `${last.sort}\0` } : reading;
-        for await (const cell of allCells<Value>(shared, bucket, key, range)) yield { key, ...cell };
-      }
-    } else {
-      const results = await getMany<Value>(shared, bucket, keys, reading);
-      // A key may have been deleted, or have expired, since it was listed.
-      const entries = results.flatMap(({ found, ...rest }, at) => (found ? { key: keys[at] as string, ...rest } : []));
-      yield* untilAborted(entries, signal);
-    }
-  }
 }

@@ -56,8 +56,8 @@ async function readInBatches<Value>(
   addresses: readonly BatchRead[],
   options: GetManyOptions,
 ): Promise<GetManyResult<Value>[]> {
-  const { consistency, r, hedge, readRepair, mend, merge, single, signal } = options;
-  const settings = { consistency, r, hedge, readRepair, mend, merge, single, signal } satisfies EachBatchSetting;
+  const { consistency, r, hedge, readRepair, merge, single, signal } = options;
+  const settings = { consistency, r, hedge, readRepair, merge, single, signal } satisfies EachBatchSetting;
   const leftMs = countdown(shared, options.timeoutMs);
   const results = new Array<GetManyResult<Value>>(addresses.length);
   const unread = [...addresses.keys()];

@@ -1,12 +1,10 @@
 /**
- * The addresses of the option `nodes`. Only their origins count: a proxy that rewrites paths also decodes the keys in them.
+ * The addresses of the option `nodes`. They have no paths: a proxy that rewrites paths also decodes the keys in them.
  */
 
 import { X509Certificate } from "node:crypto";
 import { mayHaveSecret, withoutSecrets } from "../../util/network.js";
-import type { HttpOutcome } from "../connection/messages.js";
-import { badRequest, type ErrorFacts } from "../errors.js";
-import { parsedProblem } from "../requests/foreign-responses.js";
+import { badRequest } from "../errors.js";
 import { shown } from "../values/json.js";
 import { warnOnce } from "./option-checks.js";
 
@@ -58,32 +56,13 @@ function originOf(node: string): string {
         () => "; give a token as the option `token`",
       );
     }
-    return url.origin;
+    // Behind a proxy that tells clusters apart by paths, the origin alone may lead to another cluster.
+    if (/^\/(v1\/?)?$/.test(url.pathname)) return url.origin;
+    throw badRequest(
+      `the address of ${url.origin} has a path, but the client can only ask ${url.origin}/v1/; leave the path out, or give each node a host or port of its own`,
+    );
   }
   // An object may have a password in any of its fields.
   const found = Object(node) === node ? "this object" : shown(typeof node === "string" ? withoutSecrets(node) : node);
   throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${found}`);
-}
-
-/** The paths that valid addresses have, by their origins. Each gets a warning, since earlier releases took them too. */
-export function droppedPathsOf(nodes: readonly string[]): Map<string, string> {
-  const urls = nodes.map((node) => new URL(node)).filter(({ pathname }) => pathname !== "/");
-  for (const { origin, pathname } of urls) warnOnce(pathNote(origin, pathname), () => "");
-  return new Map(urls.map(({ origin, pathname }) => [origin, pathname]));
-}
-
-function pathNote(origin: string, path: string): string {
-  return `the client ignores the path ${path} of ${origin}${path}, and asks ${origin}/v1/; give each node a host or port of its own`;
-}
-
-/** Names the ignored path as the likely cause, if something else than a node has responded at its origin. */
-export function withPathNote<Facts extends ErrorFacts>(
-  facts: Facts,
-  outcome: HttpOutcome,
-  droppedPaths: ReadonlyMap<string, string>,
-): Facts {
-  const { node = "" } = facts;
-  const path = droppedPaths.get(node);
-  if (path === undefined || outcome.kind !== "response" || parsedProblem(outcome.body).code !== undefined) return facts;
-  return { ...facts, detail: `${node} answered ${outcome.status}: ${pathNote(node, path)}` };
 }

@@ -8,8 +8,8 @@ import { utf8 } from "../../util/bytes.js";
 import { bareVersion } from "../../util/etag.js";
 import { isLocalUrl } from "../../util/network.js";
 import type { Random } from "../../util/seeded-random.js";
-import { looksLikeMilliseconds, STAMP_UNIT_WARNING } from "../../util/stamp-unit.js";
-import { durationText, nearestName, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../../util/text.js";
+import { looksLikeMilliseconds, STAMP_UNIT_REFUSAL } from "../../util/stamp-unit.js";
+import { nearestName, TIMER_MS_MAX, wholeMs } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 import type { BatchLevels, BatchOptions } from "../types/batch-types.js";
 import type {
@@ -78,10 +78,8 @@ export function checkFields(
 }
 
 export function checkedStamp(stamp: number): number {
-  if (Number.isSafeInteger(stamp) && stamp > 0) {
-    if (looksLikeMilliseconds(stamp)) warnOnce(STAMP_UNIT_WARNING, () => ", as in Date.now() * 1000");
-    return stamp;
-  }
+  if (looksLikeMilliseconds(stamp)) throw badRequest(`${STAMP_UNIT_REFUSAL}, as in Date.now() * 1000`);
+  if (Number.isSafeInteger(stamp) && stamp > 0) return stamp;
   throw badRequest(
     `stamp is a whole number of microseconds since 1970, such as Date.now() * 1000, not ${shown(stamp)}`,
   );
@@ -99,36 +97,19 @@ export function checkedTimer(name: string, delayMs: number): number {
   throw badRequest(`${name} is at most ${TIMER_MS_MAX}, the longest that a timer can wait, not ${shown(delayMs)}`);
 }
 
-/** The longest delay of a hedge that is sent to a node. No request lasts as long. */
-const HEDGE_MS_MAX = 24 * 3_600_000;
-
-/**
- * The option `hedge` as nodes of every release spell it, and without delays that no timer can wait. Nodes before release
- * 0.2.0 end at such a delay, and the retries would end one after the other.
- */
+/** The option `hedge` for a node. It says which policy a switch means, but in a batch only if it gets a text. */
 export function hedgeOf(hedge: string | undefined): string | undefined {
-  // The node says which policy a switch means, but in a batch only if it gets a text.
-  if (typeof hedge !== "string") return typeof hedge === "boolean" ? String(hedge) : hedge;
-  return hedge.replace(/[\w.]+/g, (term) => {
-    if (/^p[5-9]\d\.\d$/.test(term)) return term.replace(".", "");
-    return (parseDurationMs(term) ?? 0) > HEDGE_MS_MAX ? "24h" : portableDuration(term);
-  });
+  return typeof hedge === "boolean" ? String(hedge) : hedge;
 }
 
 /** The option `ttl` for a node, which refuses it if it is no duration. */
 export function ttlOf(ttl: string | number | undefined): string | undefined {
   if (ttl === Number.POSITIVE_INFINITY) return "none";
   if (typeof ttl === "number") return Number.isFinite(ttl) ? `${wholeMs(ttl)}ms` : String(ttl);
-  return typeof ttl === "string" ? portableDuration(ttl) : ttl;
+  return ttl;
 }
 
-/** Nodes before release 0.4.0 take only one whole number, with a unit up to hours. */
-function portableDuration(text: string): string {
-  const durationMs = /^\d+(ms|s|m|h)$/.test(text) ? undefined : parseDurationMs(text);
-  return durationMs ? durationText(durationMs) : text;
-}
-
-/** Whether a write has the version of a key without a value. Only agreed buckets have versions, and take it for a condition. */
+/** Whether a write names the version of a key without a value. That is a condition, which only agreed buckets accept. */
 export function hasNoVersion(options: Versioned): boolean {
   return options.version === undefined && "version" in options && options.ifVersion === undefined;
 }

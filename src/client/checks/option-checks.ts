@@ -52,12 +52,13 @@ const CHANGE: Names<ChangeOptions> = { ...CELL, context: true, idempotencyKey: t
 const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
 const DELETE: Names<DeleteOptions> = {
   ...CHANGE,
+  hedge: true,
   stamp: true,
   version: true,
   ifVersion: true,
   ...PASSED_OPTIONS.delete,
 };
-const READING = { hedge: true, readRepair: true, mend: true, ...PASSED_OPTIONS.read, single: true };
+const READING = { hedge: true, readRepair: true, ...PASSED_OPTIONS.read, single: true };
 const EXISTS: Names<Omit<GetOptions, "written">> = { ...CELL, ...READING };
 const GET: Names<GetOptions> = { ...EXISTS, written: true };
 const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
@@ -73,7 +74,7 @@ const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true, 
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true, hedge: true };
 const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
 const FIND: Names<FindOptions> = { equal: true, ...RANGE };
-const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
+const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true, return: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
 const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
 const CHANGES: Names<ChangesOptions> = {
@@ -102,6 +103,7 @@ const CLIENT: Names<MurmurClientOptions> = {
   token: true,
   allowPlainToken: true,
   onlyGivenNodes: true,
+  useBigInt: true,
   priority: true,
   headersFor: true,
   onYielded: true,
@@ -135,7 +137,7 @@ const TAKEN = {
   compareAndSet: COMPARE,
   update: CREATE,
   lock: LOCK,
-  add: CHANGE,
+  add: EDIT,
   addMany: ADD_MANY,
   editSet: EDIT,
   editMap: EDIT,
@@ -243,7 +245,7 @@ export interface Circumstances {
 const USUAL: Circumstances = {};
 
 /** Options that are on only if they are `true`, so that `1` or `"true"` would be ignored. */
-const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse", "written"]);
+const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "reverse", "written", "useBigInt"]);
 
 /** Throws a BadRequestError for an option that the call can neither follow nor ignore. Warns of those that it ignores. */
 export function checkOptions(call: MethodName, options: object, circumstances: Circumstances = USUAL): void {
@@ -292,7 +294,9 @@ function checkOther(call: MethodName, name: string, value: unknown, circumstance
   const isOurs = OUR_NAMES.has(name);
   // When cells are deleted, a misnamed bound without a value is no less dangerous: all cells would be deleted.
   const isOfCells = call === "deleteCells" || call === "deleteAllCells" || call === "clearCells";
-  const asked = value ?? (isOfCells ? true : undefined);
+  // An undefined version is the condition that the key has no value, which only `create` has anyway.
+  const isCondition = name === "version" && call !== "create";
+  const asked = value ?? (isOfCells || isCondition ? true : undefined);
   const meaning = asked === undefined ? undefined : meaningOf(name, asked, isOurs);
   if (meaning !== undefined && isMet?.(name, value, meaning)) return;
   const isNeeded = meaning !== undefined && concerns.includes(meaning);
@@ -413,14 +417,9 @@ const warned = new Set<string>();
 /** Option names may come from data: the set must not grow with it. */
 const WARNED_MAX = 100;
 
-/** Whether `warnOnce` would still emit this text. Ask before a check that is costly. */
-export function mayWarn(text: string): boolean {
-  return !warned.has(text) && warned.size < WARNED_MAX;
-}
-
 /** Emits a warning of the process, once for each text. `remedy` is added to it, and is a function because it is needed only the first time. */
 export function warnOnce(text: string, remedy: () => string): void {
-  if (!mayWarn(text)) return;
+  if (warned.has(text) || warned.size >= WARNED_MAX) return;
   warned.add(text);
   // Browsers have no `process`, and bundlers may add one without `emitWarning`.
   if (typeof process !== "undefined") process.emitWarning?.(text + remedy(), "MurmurWarning");

@@ -6,7 +6,7 @@ import type { ClusterFacts } from "./ring-view.js";
 
 export interface ClusterIdentity {
   readonly name: string;
-  /** Empty at a node that does not have the cluster log yet. Undefined at nodes before release 0.6.0. */
+  /** Empty at a node that does not have the cluster log yet. Undefined in a pin that gives only the name. */
   readonly id: string | undefined;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Counts which cluster the given addresses of a new client lead to. One of them may be out of date, and may be the first
+ * Counts which cluster the given addresses of a client lead to. One of them may be out of date, and may be the first
  * to respond. own-cluster.ts asks the addresses, and acts on the result.
  */
 
@@ -27,15 +27,11 @@ export class ClusterVote {
   cast(url: string, found: ClusterIdentity | undefined, own: ClusterIdentity | undefined): void {
     const earlier = this.votes.get(url);
     const wasForOwn = earlier !== undefined && own !== undefined && !areOtherClusters(earlier, own);
-    // A node that restarts keeps its vote, or a stranger would win meanwhile. A pinned client follows no address.
+    // A node that restarts keeps its vote, or a stranger would win meanwhile. A pinned client stays, wherever an address leads.
     const keepsVote = wasForOwn && (found === undefined || (this.pinnedName !== undefined && Boolean(earlier.id)));
     if (keepsVote) return;
     if (found === undefined) this.votes.delete(url);
     else this.votes.set(url, found);
-  }
-
-  clear(): void {
-    this.votes.clear();
   }
 
   count(): VoteResult {

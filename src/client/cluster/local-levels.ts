@@ -1,83 +1,88 @@
 /**
- * Warns of a local consistency level in a client that has no option `datacenter`. "Local" means the datacenter of the
- * coordinator, and such a client takes its coordinators from all datacenters. So it may miss its own writes.
+ * Refuses a local consistency level in a client that has no option `datacenter`. "Local" means the datacenter of the
+ * coordinator, and such a client takes its coordinators from all datacenters. So it would miss its own writes.
+ *
+ * A client that has seen the cluster with a single datacenter keeps to that one instead, so that adding a datacenter
+ * stops no application.
  */
 
 import { type Levels, levelOf } from "../checks/arguments.js";
-import { warnOnce } from "../checks/option-checks.js";
+import { badRequest } from "../errors.js";
 import type { Consistency, LevelOptions } from "../types/options.js";
-import type { NodeFacts, RingView } from "./ring-view.js";
+import type { BucketLevels, ClusterFacts } from "./ring-view.js";
 
 type Use = "read" | "write";
-type Ring = Pick<RingView<unknown>, "consistencyOf">;
 
 const LOCAL = /^LOCAL_/i;
-/** Bucket names may come from users of the application, so only this many early requests are remembered. */
-const EARLY_REQUESTS_MAX = 100;
 
 export class LocalLevels {
-  /** Whether a request can cause the warning. In most clients none can, once the cluster is learned. */
-  isWatching: boolean;
+  /** Whether a local level would have no fixed meaning. In most clients it has one. */
+  isWatching = false;
+  /** The datacenter that takes the place of the option, from the first request that has needed it. */
+  keptDatacenter: string | undefined;
+  /** The datacenter that has been the cluster's only one, for as long as it has nodes. */
+  private firstDatacenter: string | undefined;
   private datacenters: readonly string[] = [];
-  private ring: Ring | undefined;
-  /** The different requests from before the cluster was learned, which are judged afterwards. */
-  private readonly early = new Map<string, Parameters<LocalLevels["onRequest"]>>();
+  private levels = new Map<string, BucketLevels | undefined>();
+  private defaultLevels: BucketLevels | undefined;
 
-  constructor(private readonly hasDatacenter: boolean) {
-    this.isWatching = !hasDatacenter;
-  }
+  constructor(
+    private readonly hasDatacenter: boolean,
+    private readonly onKept: () => void,
+  ) {}
 
-  onLearned(nodes: readonly NodeFacts[], ring: Ring): void {
-    this.ring = ring;
-    this.datacenters = [...new Set(nodes.flatMap(({ datacenter }) => datacenter ?? []))];
-    this.isWatching = !this.hasDatacenter && this.datacenters.length > 1;
-    for (const request of this.early.values()) if (this.isWatching) this.onRequest(...request);
-    this.early.clear();
+  /** The facts of a check have not been validated. */
+  onLearned({ nodes, buckets, defaults }: Partial<ClusterFacts>): void {
+    if (this.hasDatacenter || !Array.isArray(nodes) || !Array.isArray(buckets)) return;
+    const datacenters: string[] = [...new Set(nodes.flatMap((node) => node?.datacenter ?? []))];
+    if (!datacenters.some((name) => name === this.firstDatacenter)) {
+      this.firstDatacenter = datacenters.length === 1 ? datacenters[0] : undefined;
+      this.keptDatacenter = undefined;
+    }
+    this.datacenters = datacenters;
+    this.isWatching = datacenters.length > 1 && this.keptDatacenter === undefined;
+    this.levels = new Map(this.isWatching ? buckets.map((facts) => [facts?.bucket, facts?.consistency]) : []);
+    this.defaultLevels = defaults?.consistency;
   }
 
   /** `named` is undefined if the request leaves its level to the bucket. */
-  onRequest(bucket: string, use: Use, named: Consistency | undefined): void {
-    if (this.ring === undefined) {
-      if (this.early.size < EARLY_REQUESTS_MAX) this.early.set(`${bucket} ${use} ${named}`, [bucket, use, named]);
-      return;
+  check(bucket: string, use: Use, named: Consistency | undefined): void {
+    const level = named ?? (this.levels.get(bucket) ?? this.defaultLevels)?.[use];
+    if (!LOCAL.test(String(level))) return;
+    if (this.firstDatacenter === undefined) {
+      throw badRequest(
+        `this call ${use}s the bucket ${bucket} at ${level}, and the cluster has the datacenters ${this.datacenters.join(", ")}; give the client the option \`datacenter\` with the one where the application runs, or name a level that is not local`,
+      );
     }
-    const level = named ?? this.ring.consistencyOf(bucket)?.[use];
-    if (typeof level === "string" && LOCAL.test(level)) this.warn(`${use}s the bucket ${bucket} at ${level}`);
-  }
-
-  private warn(deed: string): void {
+    this.keptDatacenter = this.firstDatacenter;
     this.isWatching = false;
-    warnOnce(
-      `a client without the option \`datacenter\` uses a local level in a cluster with ${this.datacenters.join(", ")}`,
-      () =>
-        `: it ${deed}. Its requests may go to any of these datacenters, so a read can miss its own write. Set \`datacenter\` to the one where the application runs`,
-    );
+    this.onKept();
   }
 }
 
 interface LevelDeps {
   readonly knownNodes: { readonly localLevels: LocalLevels };
-  readonly levels: Levels;
   readonly isForCli?: boolean;
   readonly session?: unknown;
 }
 
-/** The level that a request to this bucket names, as `levelOf` finds it. The request is noted for the warning. */
+/** The level that a request to this bucket names, as `levelOf` finds it. Throws as `checkLocalLevel` does. */
 export function levelOfRequest(
-  deps: LevelDeps,
+  deps: LevelDeps & { readonly levels: Levels },
   bucket: string,
   name: "r" | "w",
   options: LevelOptions,
 ): Consistency | undefined {
   const level = levelOf(name, options, deps.levels);
-  noteLevel(deps, bucket, name === "r" ? "read" : "write", level);
+  checkLocalLevel(deps, bucket, name === "r" ? "read" : "write", level);
   return level;
 }
 
-export function noteLevel(deps: LevelDeps, bucket: string, use: Use, level: Consistency | undefined): void {
+/** Throws a BadRequestError for a local level without a datacenter. Call it before the request's nodes are chosen. */
+export function checkLocalLevel(deps: LevelDeps, bucket: string, use: Use, level: Consistency | undefined): void {
   const { localLevels } = deps.knownNodes;
   // The users of the CLI cannot set the client's options.
   if (!localLevels.isWatching || deps.isForCli) return;
   const isChosenBySession = level === undefined && deps.session !== undefined;
-  if (!isChosenBySession) localLevels.onRequest(bucket, use, level);
+  if (!isChosenBySession) localLevels.check(bucket, use, level);
 }

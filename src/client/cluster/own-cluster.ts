@@ -7,8 +7,8 @@
  * - A *check* asks one address for its cluster. An address that the client has learned, or that has refused a request,
  *   is *trusted* with requests only after a check has shown a member of the client's cluster.
  * - A *vote* tells a new client which cluster is its own: the one that most given addresses lead to (cluster-vote.ts).
- * - A *review* checks the given addresses again later. If they have moved to another cluster, the client follows them,
- *   unless its option `cluster` has *pinned* one.
+ * - A *review* checks the given addresses again later. While most of them lead to another cluster, all calls fail,
+ *   unless the option `cluster` has *pinned* one. The client never follows them.
  */
 
 import { asBuffer } from "../../util/bytes.js";
@@ -21,14 +21,19 @@ import { failureOf } from "../requests/attempt-failure.js";
 import type { ClientWorld } from "../time/world.js";
 import { areOtherClusters, type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
 import { ClusterVote } from "./cluster-vote.js";
+import { versionRefusal } from "./node-version.js";
 import type { ClusterFacts } from "./ring-view.js";
 
 /** After the first response, a vote waits this long for the addresses that are silent. */
 const VOTE_MS = 500;
 /** The wait is divided into steps, so that a stall of this process uses up one step and not the whole time. */
 const VOTE_STEPS = 5;
-/** If the client knows the name of its cluster, a call spends at most this share of its timeout on that wait. */
+/** A read spends at most this share of its timeout on that wait, and so does a write if the cluster's name is pinned. */
 const VOTE_SHARE_OF_TIMEOUT = 1 / 4;
+
+const WHOLE_CLUSTER = "/v1/cluster";
+const REMEDY =
+  "a client never changes its cluster: correct its addresses, or restart the application if it should use the other cluster";
 
 /** The addresses that the client knows: see nodes.ts. */
 interface Addresses {
@@ -37,8 +42,8 @@ interface Addresses {
   /** The addresses in use, whether given or learned from the cluster. */
   readonly nodes: readonly Endpoint[];
   readonly isDestroyed: boolean;
-  /** Drops all that was learned, and replaces the endpoints in `given` with new ones. */
-  forget(): void;
+  /** Gets what a member has said of the cluster, while the ring is not learned yet. */
+  onEarlyFacts(facts: Partial<ClusterFacts>): void;
 }
 
 /** What the checks of one address have shown. */
@@ -46,14 +51,12 @@ class Findings {
   /** The cluster that the last check has found. If it has found none, `problem` says why. */
   identity: ClusterIdentity | undefined;
   problem: ErrorFacts | undefined;
+  /** What the last check has returned if it has asked for all buckets, until that is passed on. */
+  facts: Partial<ClusterFacts> | undefined;
   /** Whether any check has found a member of the client's cluster. */
   wasMember = false;
-  /** Whether the address got requests that named no cluster, and no check has shown yet where they went. */
-  wasUnguarded = false;
-  /** Whether the address has refused a request. If it is a member all the same, it or its proxy refuses `Expect`. */
-  hasRefused = false;
-  /** Whether requests must name the cluster in `Expect`, the only header that nodes before release 0.6.0 compare. */
-  needsExpect = false;
+  /** Why the node that the last check has found is too old for this client. */
+  tooOld: string | undefined;
   checking: Promise<boolean> | undefined;
   /** The number of checks since one has found a member. Each of them doubles the wait for the next. */
   checks = 0;
@@ -61,26 +64,23 @@ class Findings {
 }
 
 export class OwnCluster {
-  /** Called when the client has left its cluster for another one, or may have read from another one. */
-  onSwitch: (() => void) | undefined;
   /** The client's cluster; undefined until a pin, a vote or a node has named it. */
   private identity: ClusterIdentity | undefined;
   private readonly findings = new WeakMap<Endpoint, Findings>();
-  private checkPath = "/v1/cluster";
+  private checkPath = WHOLE_CLUSTER;
 
-  /** Whether writes have to wait for a vote: no vote has had a result yet, or the last result is a tie. */
+  /** Whether calls have to wait for a vote: no vote has had a result yet, or the last result is a refusal. */
   needsVote: boolean;
   private readonly votes: ClusterVote;
   private voting: Promise<ErrorFacts | undefined> | undefined;
-  /** When the first address of the latest vote has responded with the pinned name. */
-  private firstPinnedVoteMs: Promise<number> | undefined;
-  private hasVoted = false;
-  /** Whether the choice of the cluster is final, so that further votes do not count. */
+  /** When the first address has taken part in the latest vote. */
+  private firstVoteMs: Promise<number> | undefined;
+  private hasVoted: boolean;
+  /** Whether most addresses have once named the client's cluster, so that a later tie does not count. */
   private isConfirmed: boolean;
-  /** The error for calls while no cluster has a majority. */
-  private tie: ErrorFacts | undefined;
+  /** The error for calls while no cluster has a majority, or another one than the client's. */
+  private refusal: ErrorFacts | undefined;
 
-  private reviewing: Promise<void> | undefined;
   private periodicReviews = 0;
 
   constructor(
@@ -93,6 +93,7 @@ export class OwnCluster {
     this.identity = pin;
     this.votes = new ClusterVote(addressCount, pin?.name);
     this.isConfirmed = addressCount === 1 || pin?.id !== undefined;
+    this.hasVoted = this.isConfirmed;
     this.needsVote = !this.isConfirmed;
   }
 
@@ -108,31 +109,33 @@ export class OwnCluster {
     });
   }
 
-  /** The headers with which a request to this address names the client's cluster. */
-  headersFor(endpoint: Endpoint): readonly string[] {
+  /** The headers with which a request names the client's cluster. */
+  headersFor(): readonly string[] {
     const { identity } = this;
-    const findings = this.findingsOf(endpoint);
-    findings.wasUnguarded ||= identity === undefined;
-    if (identity === undefined) return [];
-    const expect = findings.needsExpect ? ["Expect", `cluster=${identity.name}`] : [];
-    return ["Murmur-Cluster", identityText(identity), ...expect];
+    return identity === undefined ? [] : ["Murmur-Cluster", identityText(identity)];
   }
 
-  /** Called before the client learns from a node's description of the cluster. Throws if that is another cluster. */
+  /** Called before the client learns from a node's description of the cluster. Throws if it must not use that node. */
   accept(facts: ClusterFacts): void {
     const found = identityIn(facts);
     if (found === undefined) return;
     this.identity ??= found;
     this.adoptId(found);
-    if (!isSameCluster(this.identity, found)) {
-      for (const endpoint of this.addresses.nodes) void this.check(endpoint);
-      throw errorOf({ code: "unavailable", detail: this.mismatch("a node", found) });
+    const isOwn = isSameCluster(this.identity, found);
+    const detail = isOwn ? versionRefusal(facts.self ?? "a node", facts.version) : this.mismatch("a node", found);
+    if (detail !== undefined) {
+      for (const endpoint of this.addresses.nodes) {
+        // Any address that no check has passed may be that of the old node.
+        if (isOwn && !this.findingsOf(endpoint).wasMember) endpoint.distrust();
+        void this.check(endpoint);
+      }
+      throw errorOf({ code: "unavailable", detail });
     }
     // With the tag, the responses to checks leave the buckets out.
     if (facts.bucketsTag !== undefined) this.checkPath = `/v1/cluster?known=${encodeURIComponent(facts.bucketsTag)}`;
   }
 
-  /** Holds a vote, or joins the one under way. Resolves with the problem if there is a tie. */
+  /** Holds a vote, or joins the one under way. Resolves with the refusal, if there is one. */
   vote(): Promise<ErrorFacts | undefined> {
     this.voting ??= new Promise((resolve) => {
       const { given } = this.addresses;
@@ -141,22 +144,22 @@ export class OwnCluster {
         this.hasVoted = true;
         this.countVotes();
         const hasReachedNobody = !this.isKnown && given.every((endpoint) => this.isUnreachable(endpoint));
-        this.needsVote = this.tie !== undefined || hasReachedNobody;
-        resolve(this.tie);
+        this.needsVote = this.refusal !== undefined || hasReachedNobody;
+        resolve(this.refusal);
       });
     });
     return this.voting;
   }
 
   /**
-   * The vote as a call with this timeout waits for it. With a pinned name, the call may go by the majority so far. The
-   * vote goes on for the calls that have more time.
+   * The vote as a call with this timeout waits for it. A read, and any call with a pinned name, may go by the majority
+   * so far. The vote goes on for the calls that have more time.
    */
-  voteWithin(timeoutMs: number): Promise<ErrorFacts | undefined> {
+  voteWithin(timeoutMs: number, isWrite: boolean): Promise<ErrorFacts | undefined> {
     const vote = this.vote();
     const waitMs = VOTE_SHARE_OF_TIMEOUT * timeoutMs;
-    if (this.firstPinnedVoteMs === undefined || waitMs >= VOTE_MS) return vote;
-    return Promise.race([vote, this.firstPinnedVoteMs.then((firstMs) => this.interimResult(firstMs + waitMs))]);
+    if ((isWrite && this.pin === undefined) || this.firstVoteMs === undefined || waitMs >= VOTE_MS) return vote;
+    return Promise.race([vote, this.firstVoteMs.then((firstMs) => this.interimResult(firstMs + waitMs))]);
   }
 
   private async interimResult(dueMs: number): Promise<ErrorFacts | undefined> {
@@ -164,7 +167,7 @@ export class OwnCluster {
     await new Promise<void>((end) => (leftMs > 0 ? afterSteps(this.world, leftMs, end) : this.world.soon(end)));
     this.hasVoted = true;
     this.countVotes();
-    return this.tie;
+    return this.refusal;
   }
 
   /**
@@ -181,41 +184,40 @@ export class OwnCluster {
       onEnd();
     };
 
-    let onPinnedVote: (nowMs: number) => void;
-    this.firstPinnedVoteMs =
-      this.pin &&
-      new Promise((resolve) => {
-        onPinnedVote = resolve;
-      });
+    let onVote: (nowMs: number) => void;
+    this.firstVoteMs = new Promise((resolve) => {
+      onVote = resolve;
+    });
 
     const collect = async (endpoint: Endpoint) => {
       const deadlineMs = this.world.nowMs() + this.limits.refreshTimeoutMs;
       await this.check(endpoint);
       // A long stall of this process looks like a timeout of the address, so that address is checked once more.
       if (!isOver && this.isUnreachable(endpoint) && this.world.nowMs() >= deadlineMs) await this.check(endpoint);
-      if (this.isConfirmed) end();
+      if (this.isConfirmed && this.refusal === undefined) end();
       const isFirstResponse = !this.isUnreachable(endpoint) && cancelWait === undefined;
       if (!isOver && isFirstResponse) cancelWait = afterSteps(this.world, VOTE_MS, end);
-      if (this.pin && this.findingsOf(endpoint).identity?.name === this.pin.name) onPinnedVote(this.world.nowMs());
+      const name = this.findingsOf(endpoint).identity?.name;
+      if (name !== undefined && name === (this.pin?.name ?? name)) onVote(this.world.nowMs());
     };
     void Promise.all(this.addresses.given.map(collect)).then(end);
   }
 
-  /** Acts on the majority of the votes so far. A vote that comes late may correct an earlier result. */
+  /** Acts on the majority of the votes so far. The first result gives the client its cluster for good. */
   private countVotes(): void {
-    if (this.isConfirmed || this.addresses.isDestroyed) return;
+    if (this.pin?.id !== undefined || this.addresses.isDestroyed) return;
     const { winner, isConfirmed, tie } = this.votes.count();
     if (!isConfirmed && !this.hasVoted) return;
-    this.isConfirmed = isConfirmed;
-    this.tie = tie;
-    this.needsVote = !isConfirmed && (this.needsVote || tie !== undefined);
+    if (this.identity === undefined && (winner ?? tie) !== undefined) this.applyFirstResult(winner);
 
-    if (this.identity === undefined) {
-      if (winner !== undefined || tie !== undefined) this.applyFirstResult(winner);
-    } else if (winner !== undefined && areOtherClusters(this.identity, winner)) {
-      warnOnce(this.mismatch("the majority of the given addresses", winner), () => "; the client changes to it");
-      this.switchTo(winner);
+    if (winner !== undefined && areOtherClusters(this.identity as ClusterIdentity, winner)) {
+      const detail = `${this.mismatch("the majority of the given addresses", winner)}; ${REMEDY}`;
+      this.refusal = { code: "other-cluster", detail };
+    } else {
+      this.isConfirmed ||= isConfirmed;
+      this.refusal = this.isConfirmed ? undefined : tie;
     }
+    this.needsVote = this.refusal !== undefined || (this.needsVote && !this.isConfirmed);
   }
 
   /** Until now, all given addresses were trusted without a check. After a tie, `winner` is undefined and none is. */
@@ -231,9 +233,7 @@ export class OwnCluster {
 
   /** Called when an address has refused a request because of the cluster that the request named. */
   onRefused(endpoint: Endpoint): void {
-    if (!this.isKnown) return;
-    endpoint.distrust();
-    this.findingsOf(endpoint).hasRefused = true;
+    if (this.isKnown) endpoint.distrust();
   }
 
   /** Begins the checks that are due: of untrusted addresses, and of given ones that are trusted without proof. */
@@ -260,7 +260,7 @@ export class OwnCluster {
     const checks = [this.review(), ...this.addresses.nodes.map((endpoint) => this.check(endpoint))];
     await isAnyTrue(checks.map((check) => check.then(hasMember)));
     if (hasMember()) return undefined;
-    if (this.tie !== undefined) return this.tie;
+    if (this.refusal !== undefined) return this.refusal;
 
     // An unreachable node may come back as a member, so its problem is reported first, and the call may be retried.
     const problemsOf = (endpoints: readonly Endpoint[]) =>
@@ -285,46 +285,9 @@ export class OwnCluster {
     if (!isMember) await this.review();
   }
 
-  /** Asks where the given addresses lead now, and follows them. */
-  review(): Promise<void> {
-    this.reviewing ??= this.followGiven().finally(() => {
-      this.reviewing = undefined;
-    });
-    return this.reviewing;
-  }
-
-  private async followGiven(): Promise<void> {
-    const { given, nodes } = this.addresses;
-    const hasMember = (endpoints: readonly Endpoint[]) => isAnyTrue(endpoints.map((each) => this.check(each)));
-    if (!this.isKnown || (await hasMember(given)) || this.pin !== undefined) return;
-
-    // No given address leads to the client's cluster now. Those that once did decide where to go, because an address
-    // that has always been wrong must not take the client away while the right nodes restart.
-    const formerMembers = given.filter((endpoint) => this.findingsOf(endpoint).wasMember);
-    const deciding = formerMembers.length > 0 ? formerMembers : given;
-    const destinations = deciding.flatMap((endpoint) => this.findingsOf(endpoint).identity ?? []);
-    const next = destinations.find(({ id }) => id) ?? destinations[0];
-    // A later check of one address may have found the client's own cluster while that of another was still slow.
-    if (next === undefined || isSameCluster(this.identity as ClusterIdentity, next)) return;
-
-    // In doubt, the client stays for as long as a learned address still leads to its cluster.
-    const isCertain = 2 * destinations.length > deciding.length && !this.mayBeWiped(next);
-    if (!isCertain && (await hasMember(nodes.filter((endpoint) => !given.includes(endpoint))))) return;
-    const hasSwitchedMeanwhile = given !== this.addresses.given;
-    if (this.addresses.isDestroyed || hasSwitchedMeanwhile) return;
-
-    const remedy = "; the client forgets the former cluster and follows, unless its option `cluster` pins one";
-    warnOnce(this.mismatch("a given address now", next), () => remedy);
-    this.votes.clear();
-    this.switchTo(next);
-    await hasMember(this.addresses.given);
-  }
-
-  private switchTo(next: ClusterIdentity): void {
-    this.identity = next;
-    this.checkPath = "/v1/cluster";
-    this.addresses.forget();
-    this.onSwitch?.();
+  /** Asks where the given addresses lead now. Resolves as soon as one of them is a member. */
+  async review(): Promise<void> {
+    if (this.isKnown) await isAnyTrue(this.addresses.given.map((endpoint) => this.check(endpoint)));
   }
 
   /** Checks an address, or joins its check under way. Resolves with whether it is a member of the client's cluster. */
@@ -348,10 +311,14 @@ export class OwnCluster {
   }
 
   private async fetchIdentity(endpoint: Endpoint, findings: Findings): Promise<void> {
+    const path = this.checkPath;
     try {
-      const outcome = await endpoint.askOnNewConnection(this.checkPath, this.limits.refreshTimeoutMs);
+      const outcome = await endpoint.askOnNewConnection(path, this.limits.refreshTimeoutMs);
       const isSuccess = outcome.kind === "response" && outcome.status === 200;
-      findings.identity = isSuccess ? identityIn(Object(tryParseJson(asBuffer(outcome.body).toString()))) : undefined;
+      const facts: Partial<ClusterFacts> = isSuccess ? Object(tryParseJson(asBuffer(outcome.body).toString())) : {};
+      findings.identity = identityIn(facts);
+      findings.facts = path === WHOLE_CLUSTER ? facts : undefined;
+      findings.tooOld = versionRefusal(endpoint.url, facts.version);
       if (findings.identity !== undefined) findings.problem = undefined;
       else if (isSuccess) findings.problem = badResponse("the name of its cluster", endpoint.url, false);
       else findings.problem = failureOf(outcome, false, endpoint.url);
@@ -366,32 +333,36 @@ export class OwnCluster {
     const { identity: found } = findings;
     if (found === undefined || this.identity === undefined) return false;
 
+    if (findings.tooOld !== undefined) {
+      endpoint.distrust();
+      findings.problem = { code: "unavailable", detail: findings.tooOld, node: endpoint.url };
+      return false;
+    }
+
     if (isSameCluster(this.identity, found)) {
-      const isOfEarlierRelease = found.id === undefined;
       findings.wasMember = true;
-      findings.wasUnguarded = false;
-      findings.needsExpect = isOfEarlierRelease && !findings.hasRefused;
+      if (findings.facts !== undefined) this.addresses.onEarlyFacts(findings.facts);
+      findings.facts = undefined;
       if (found.id !== "") findings.checks = 0;
       endpoint.isTrusted = true;
       return true;
     }
 
     endpoint.distrust();
-    findings.hasRefused = false;
-    const isOther = areOtherClusters(found, this.identity);
-    const detail = isOther ? this.mismatch(endpoint.url, found) : `${endpoint.url} is not known as a member yet`;
-    findings.problem = { code: isOther ? "other-cluster" : "unavailable", detail, node: endpoint.url };
-    if (!isOther || !this.addresses.given.includes(endpoint)) return false;
+    const node = endpoint.url;
+    if (!areOtherClusters(found, this.identity)) {
+      findings.problem = { code: "unavailable", detail: `${node} is not known as a member yet`, node };
+      return false;
+    }
 
-    if (this.pin !== undefined || !findings.wasMember) warnOnce(detail, () => "; it gets no requests");
-    // Before the vote, reads and subscriptions may have gone to this address.
-    if (findings.wasUnguarded) this.onSwitch?.();
-    findings.wasUnguarded = false;
+    const detail = this.mismatch(node, found);
+    findings.problem = { code: "other-cluster", detail: `${detail}; ${REMEDY}`, node };
+    if (this.addresses.given.includes(endpoint)) warnOnce(detail, () => "; it gets no requests");
     return false;
   }
 
   /**
-   * Completes an identity that has only a name, as that of a new cluster or of an earlier release has. All addresses
+   * Completes an identity that has only a name, as that of a new cluster or of a pin has. All addresses
    * are then checked again, because they were trusted by that name alone.
    */
   private adoptId(found: ClusterIdentity): void {

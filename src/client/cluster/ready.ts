@@ -37,27 +37,26 @@ export async function awaitReady(shared: ClientDeps, options: ReadyOptions): Pro
   }
 }
 
-/** Resolves when a node says that it serves. The earliest releases only say whether they are ready. */
-function askHealth(deps: ClientDeps, bounds: CallBounds, state: "serving" | "ready" = "serving"): Promise<void> {
-  return promised<Promise<void> | undefined>((resolve, onFailed) => {
+/** Resolves when a node says that it serves. */
+function askHealth(deps: ClientDeps, bounds: CallBounds): Promise<void> {
+  return promised<void>((resolve, onFailed) => {
     const request: ClientCall["request"] = () => ({
       method: "GET",
-      path: `/health/${state}`,
+      path: "/health/serving",
       headers: [],
       body: undefined,
     });
     const take: ClientCall["take"] = ({ status, body }, { url: node }) => {
       const health: Record<string, unknown> = { ...parsedResponse(body) };
-      if (health[state] === false) {
+      if (health.serving === false) {
         const detail = `${node} does not serve: ${health.waitsFor}`;
         return { code: "unavailable", detail, status, node, mayHaveApplied: false, retryAfterMs: 0 };
       }
-      const lacksRoute = status === 404 && state === "serving";
-      if (health[state] !== true && !lacksRoute) return false;
-      resolve(lacksRoute ? askHealth(deps, bounds, "ready") : undefined);
+      if (health.serving !== true) return false;
+      resolve();
       return true;
     };
     const subject = { operation: "ready", bucket: undefined, keys: [] };
     begin(deps, { ...BULK_CALL, isWrite: false, subject, request, take, onFailed }, bounds);
-  }).then(() => {});
+  });
 }

@@ -80,7 +80,7 @@ export class CallTicket {
   private firstSentMs: number | undefined;
   private runBeganMs: number;
   private runMs = 0;
-  /** When the next run should begin, as a node has said. Nodes of earlier releases say nothing. */
+  /** When the next run should begin, as a node has said. */
   private advice: string | undefined;
   private cancelLapse: (() => void) | undefined;
 

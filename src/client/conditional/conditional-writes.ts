@@ -26,10 +26,10 @@ const MAY_BE_STALE = /^(ONE|TWO|THREE|LOCAL_ONE|LOCAL_QUORUM|[1-9]\d*)$/i;
  * decides not to write.
  */
 export function readingOf(options: UpdateOptions, defaults: Levels): GetOptions {
-  const { timeoutMs, signal, sort, hedge, readRepair, mend } = options as GetOptions;
+  const { timeoutMs, signal, sort, hedge, readRepair } = options as GetOptions;
   const level = levelOf("r", options, defaults) ?? "QUORUM";
   const r = MAY_BE_STALE.test(String(level)) ? "QUORUM" : level;
-  const reading = { r, timeoutMs, signal, sort, hedge, readRepair, mend };
+  const reading = { r, timeoutMs, signal, sort, hedge, readRepair };
   return reading satisfies EveryField<GetOptions, "consistency" | "w" | "merge" | "single" | "written">;
 }
 

@@ -7,12 +7,11 @@ import { learnNow } from "../requests/cluster-call.js";
 import type { ClientDeps } from "../shared.js";
 import type { Abort } from "../types/options.js";
 
-/** The default `clockSkewMsMax` of the nodes. Those before release 0.2.0 do not say what theirs is. */
+/** The default `clockSkewMsMax` of the nodes. */
 const CLOCK_SKEW_MS_MAX = 10_000;
 
 /**
- * The ttl for the key of a lock, if that of its bucket could delete it while it is held. Other locks get none, because
- * nodes of earlier releases would refuse it.
+ * The ttl for the key of a lock, if that of its bucket could delete it while it is held.
  */
 export function ttlOfLockKey(leaseMs: number, bucketTtlMs: number | undefined): number | undefined {
   const neededMs = Math.ceil(leaseMs) + CLOCK_SKEW_MS_MAX;

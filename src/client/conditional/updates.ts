@@ -2,10 +2,10 @@
  * `update`: reads a key, runs the caller's function, and writes the result under a condition, until that succeeds.
  */
 
+import { stringifyWithBigInts } from "../../util/big-integers.js";
 import { asBuffer } from "../../util/bytes.js";
 import { idempotencyKeyOf } from "../checks/arguments.js";
-import { warnOnce } from "../checks/option-checks.js";
-import { errorOf, MurmurError } from "../errors.js";
+import { badRequest, errorOf, MurmurError } from "../errors.js";
 import type { CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
 import { unlessAborted, withRetries } from "../time/waiting.js";
@@ -18,6 +18,7 @@ import { type CallTicket, withTicket } from "./call-queue.js";
 import { WindowedCall } from "./call-window.js";
 import { conditionOf, ifMet, isUnmet, readingOf } from "./conditional-writes.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
+import { namesExpiry, successorTtl } from "./successor-ttl.js";
 
 /** What an update needs of its bucket. */
 export interface UpdatedKey<Value> {
@@ -71,7 +72,7 @@ export class Update<Value> {
     const { address } = key;
     const windowed = new WindowedCall(deps.callWindow, options, ticket);
     for (let tries = 1; ; tries++) {
-      const reads = new FunctionReads("update");
+      const reads = new FunctionReads("update", deps.useBigInt);
       const decode: Decode = (bytes, contentType) => reads.decode(bytes, contentType);
       const read = await windowed.send("get", 1, () =>
         withRetries(deps.world, options.signal, () => key.read(readingOf(options, deps.levels), decode)),
@@ -85,7 +86,7 @@ export class Update<Value> {
           scope.run(async () => change(read.value)),
         );
         if (next === undefined) {
-          if (mutableContentOf(read.value) !== contentBefore) warnOfLostChange(address.bucket);
+          if (mutableContentOf(read.value) !== contentBefore) throw lostChange();
           return undefined;
         }
         const written = await this.write(next, read, reads, ticket, windowed);
@@ -113,6 +114,10 @@ export class Update<Value> {
   ): Promise<{ value: Value } | undefined> {
     const { deps, key, options, undecided } = this;
     const { bytes, contentType } = reads.encodeSuccessor(value, read, key.address.bucket, options.contentType);
+    const expiry =
+      read.found && !namesExpiry(options)
+        ? { ttl: await successorTtl(deps, "update", key.address, read.expiresAt !== undefined, options) }
+        : undefined;
     // All tries of this write have the same idempotency key.
     const idempotencyKey =
       undecided?.idempotencyKey ?? idempotencyKeyOf(options.idempotencyKey ?? true, deps.world.random);
@@ -130,6 +135,7 @@ export class Update<Value> {
       const condition = conditionOf(read.version);
       const writing = {
         ...options,
+        ...expiry,
         contentType,
         idempotencyKey,
         callTicket: ticket,
@@ -178,16 +184,15 @@ function mutableContentOf(value: unknown): string | undefined {
   if (typeof value !== "object") return undefined;
   if (ArrayBuffer.isView(value)) return asBuffer(value as Uint8Array).toString("latin1");
   try {
-    return JSON.stringify(value);
+    return stringifyWithBigInts(value);
   } catch {
     // The function has added something that is no JSON, which is a change too.
     return undefined;
   }
 }
 
-function warnOfLostChange(bucket: string): void {
-  warnOnce(
-    `update in the bucket ${bucket}: the function has changed its argument but returned undefined, so nothing is written`,
-    () => "; return the value to store it",
+function lostChange(): MurmurError {
+  return badRequest(
+    "the function of update has changed its argument but returned undefined, so nothing is written; return the value to store it, or leave the argument as it is",
   );
 }

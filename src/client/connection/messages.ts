@@ -30,8 +30,6 @@ export interface ReceivedResponse extends KeyResult {
   readonly kind: "response";
   /** A direct response has no headers. */
   readonly headers: IncomingHttpHeaders;
-  /** It is a 417 to a request with `Expect`. Whoever sends that has not passed the request on. */
-  readonly refusesExpect?: boolean;
 }
 
 /** The status with which a node refuses a request that names another cluster. */

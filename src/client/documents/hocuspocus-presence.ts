@@ -5,8 +5,7 @@
  * heals by itself, because clients renew their cursors every 15 seconds. A stateless message is sent once, and its
  * failure is reported.
  *
- * Stateless messages that wait share a batch, but only while all other servers have shown that they read batches. One of release
- * 0.2.0 does not: its hello is empty, and it does not respond to ours with `readsBatches`.
+ * Stateless messages that wait share a batch.
  */
 
 import { randomBytes } from "node:crypto";
@@ -17,12 +16,12 @@ import { asBuffer } from "../../util/bytes.js";
 import type { MurmurClient } from "../client.js";
 import { MurmurError } from "../errors.js";
 import type { PublishResult } from "../messaging/types.js";
+import { BATCH_READER } from "../previous-release.js";
 import { oneAtATime } from "./channels.js";
 import { CALL } from "./retry.js";
 
 /** A message has the id of its sender, one of these kinds, and its content. */
-const KINDS = { hello: 0, cursors: 1, stateless: 2, readsBatches: 3, batch: 4 } as const;
-const HELLO = Uint8Array.of(1);
+const KINDS = { hello: 0, cursors: 1, stateless: 2, batch: 4 } as const;
 /** The most characters of a batch. It then fits into one message, even if JSON escapes each of them. */
 const BATCH_LENGTH_MAX = 100_000;
 const ID_BYTES = 8;
@@ -53,10 +52,6 @@ export class Presence {
   });
   /** True while the cursors of another server are applied. The origin alone does not tell, since other extensions use it too. */
   private isApplying = false;
-  /** The other servers that got our last hello, and the ids of those that have responded to it. */
-  private others = Number.POSITIVE_INFINITY;
-  private readonly batchReaders = new Set<string>();
-  private hasHeardOldServer = false;
   private readonly waiting: { readonly payload: string; readonly endMs: number }[] = [];
   private lastStateless: Promise<void> = Promise.resolve();
 
@@ -66,7 +61,7 @@ export class Presence {
   async start(): Promise<void> {
     const { client, channel, document, origin } = this.deps;
     const onGap = () => {
-      this.sayHello().catch(() => {});
+      this.publish(KINDS.hello, BATCH_READER.hello).catch(() => {});
       this.tell([...document.awareness.getStates().keys()]);
     };
     const onMessage = (message: Uint8Array) => this.onMessage(asBuffer(message));
@@ -96,12 +91,6 @@ export class Presence {
     };
   }
 
-  private async sayHello(): Promise<void> {
-    this.others = Number.POSITIVE_INFINITY;
-    this.batchReaders.clear();
-    this.others = (await this.publish(KINDS.hello, HELLO)).receivers - 1;
-  }
-
   /** Publishes one message at a time, so that they arrive in order. */
   private publishStateless(payload: string): void {
     this.waiting.push({ payload, endMs: performance.now() + STATELESS_WAIT_MS_MAX });
@@ -116,8 +105,7 @@ export class Presence {
       throw new MurmurError({ code: "timeout", detail });
     }
     const batch = [first.payload];
-    let room =
-      !this.hasHeardOldServer && this.batchReaders.size >= this.others ? BATCH_LENGTH_MAX - first.payload.length : 0;
+    let room = BATCH_LENGTH_MAX - first.payload.length;
     for (const { payload } of this.waiting) {
       room -= payload.length + 1;
       if (room < 0) break;
@@ -144,8 +132,7 @@ export class Presence {
     const kind = message[ID_BYTES];
     const content = message.subarray(ID_BYTES + 1);
     try {
-      if (kind === KINDS.hello) this.onHello(sender, content);
-      else if (kind === KINDS.readsBatches && this.id.equals(content)) this.batchReaders.add(sender.toString("hex"));
+      if (kind === KINDS.hello) this.onHello(sender);
       else if (kind === KINDS.cursors) this.applyCursors(content);
       else if (kind === KINDS.stateless) this.sendToAll(String(content));
       else if (kind === KINDS.batch) for (const payload of JSON.parse(String(content))) this.sendToAll(String(payload));
@@ -154,9 +141,8 @@ export class Presence {
     }
   }
 
-  private onHello(sender: Uint8Array, content: Uint8Array): void {
-    if (content.length === 0) this.hasHeardOldServer = true;
-    else this.publish(KINDS.readsBatches, sender).catch(() => {});
+  private onHello(sender: Uint8Array): void {
+    this.publish(BATCH_READER.replyKind, sender).catch(() => {});
     this.tell([...this.deps.document.awareness.getStates().keys()]);
   }
 

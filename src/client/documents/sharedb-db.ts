@@ -8,6 +8,7 @@
 import { randomUUID } from "node:crypto";
 import { callbackify } from "node:util";
 import ShareDB from "sharedb";
+import { ClientBucket } from "../buckets/bucket.js";
 import type { Bucket, MurmurClient, RangeOptions } from "../client.js";
 import { MurmurError } from "../errors.js";
 import { bucketCheck, checkClient } from "./buckets.js";
@@ -86,8 +87,8 @@ export class MurmurShareDB extends ShareDB.DB {
     const { client, prefix = "", buckets: { heads = "heads", ops = "ops" } = {} } = options;
     this.client = client;
     this.prefix = prefix;
-    this.heads = client.bucket(heads);
-    this.ops = client.bucket(ops);
+    this.heads = withoutBigInts(client.bucket(heads));
+    this.ops = withoutBigInts(client.bucket(ops));
     this.onError = options.onError ?? warner();
     this.checkBuckets = bucketCheck(client, [
       { name: heads, type: "register", isAgreed: true },
@@ -253,6 +254,12 @@ export class MurmurShareDB extends ShareDB.DB {
     const index = Math.floor(v / OPS_PER_KEY);
     return this.prefix + JSON.stringify(index === 0 ? [collection, id] : [collection, id, index]);
   }
+}
+
+/** ShareDB's documents pass through `JSON.stringify`, so their large numbers stay numbers under `useBigInt` too. */
+function withoutBigInts(bucket: Bucket): Bucket {
+  if (!(bucket instanceof ClientBucket) || !bucket.shared.useBigInt) return bucket;
+  return new ClientBucket({ ...bucket.shared, useBigInt: false }, bucket.name, 0) as Bucket;
 }
 
 function sortOf(v: number): string {

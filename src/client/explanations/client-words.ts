@@ -1,7 +1,7 @@
 /**
  * Nodes give their remedies as commands of the CLI, and name the headers and parameters of HTTP. This table says the same
- * in calls and options. It lies in the client, so that it also serves for nodes of earlier releases. A command stays if
- * the client has no call for it, as for tokens and layouts. Nothing but a message depends on these sentences.
+ * in calls and options. A command stays if the client has no call for it, as for tokens and layouts. Nothing but a
+ * message depends on these sentences.
  */
 
 import { type Rewording, reworded } from "../../util/quoted-text.js";
@@ -21,9 +21,9 @@ export const WORDINGS: readonly Rewording[] = [
   [/\b(this|an|no) Idempotency-Key\b/, "$1 idempotencyKey"],
   [/the number of a Murmur-Fence header/, "the token of a lock"],
   [/^a write takes If-Match or If-None-Match/, "a write takes version or ifAbsent"],
-  [/^mend takes/, "readRepair takes"],
   [/ takes JSON: a text in double quotes, not "(.*)"$/, " takes a string, not $1"],
   [/delete the cells of this bucket page by page$/, "$&, with deleteAllCells()"],
+  [/with (return=minimal|the field return: minimal)$/, "with { return: 'minimal' }"],
   [/; after=start\b/, "; after: 'start'"],
   [/^the body: (?=unknown field|takes)/, "the argument: "],
 ];

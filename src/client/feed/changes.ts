@@ -15,7 +15,7 @@ import type { ClientDeps } from "../shared.js";
 import { closable } from "../time/closable.js";
 import { contentsOf, expiryOf, plainOf } from "../values/values.js";
 import { EarlyPage } from "./early-page.js";
-import { askForPage, throughOutages } from "./pages.js";
+import { askForPage, isOutage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
 export function changesOf<Value>(
@@ -53,7 +53,7 @@ async function* readChanges<Value>(
   options: ChangesOptions,
   firstPage: Promise<ChangePageResponse> | undefined,
 ): AsyncGenerator<Change<Value>, void, undefined> {
-  const { signal, reset, follow } = options;
+  const { signal, follow } = options;
   const growth = new PageGrowth(options.limit);
   const yielded = new YieldedStates();
   let after = options.after ?? "start";
@@ -63,7 +63,7 @@ async function* readChanges<Value>(
     try {
       page = await (early ?? throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, asked)));
     } catch (error) {
-      if (!isExpiry(error) || reset === false) throw error;
+      checkMayStartOver(error, options, early !== undefined);
       after = "start";
       continue;
     }
@@ -83,6 +83,14 @@ async function* readChanges<Value>(
     growth.onPage(page);
     after = next;
   }
+}
+
+/** Throws the error, unless the reader can make up for the changes that it has missed by listing all keys. */
+function checkMayStartOver(error: unknown, { reset, signal, onError }: ChangesOptions, isEarly: boolean): void {
+  if (reset === false) throw error;
+  // Without its early page, the reader has no cursor of the moment that it has asked for.
+  if (isEarly && isOutage(error, signal)) onError?.(error);
+  else if (!isExpiry(error)) throw error;
 }
 
 export function isExpiry(error: unknown): boolean {
@@ -106,7 +114,7 @@ function checkChangesOptions(options: ChangesOptions): void {
 
 /** A change as callers get it. `type` is that of the values, if they are counters, sets or maps. */
 export function changeOf<Value>(
-  { contexts }: ClientDeps,
+  { contexts, useBigInt }: ClientDeps,
   bucket: string,
   response: ChangeResponse,
   type: string | undefined,
@@ -117,8 +125,8 @@ export function changeOf<Value>(
   if (kind === "clear") return { kind, ...address, from: response.from, to: response.to };
   // A write that reacts to this change must get a later timestamp, as after a read.
   if (key64 === undefined) contexts.onSeen({ bucket, key, sort }, context);
-  if (kind === "delete") return { kind, ...address, context };
-  const contents = contentsOf<Value>(response);
+  if (kind === "delete") return { kind, ...address, context, ...(response.agreed && { version: undefined }) };
+  const contents = contentsOf<Value>(response, useBigInt);
   return {
     kind,
     ...address,

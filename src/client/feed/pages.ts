@@ -7,7 +7,7 @@ import type { EveryField } from "../../util/every-field.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { queryOf } from "../buckets/listing.js";
 import { warnOnce } from "../checks/option-checks.js";
-import { badResponse, errorOf, MurmurError } from "../errors.js";
+import { badResponse, MurmurError } from "../errors.js";
 import { askAny } from "../requests/cluster-call.js";
 import { isTransient } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
@@ -22,6 +22,7 @@ export async function askForPage(
   bucket: string,
   after: string,
   { prefix, key, limit = PAGE_CHANGES_MAX, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
+  headers: readonly string[] = [],
 ): Promise<ChangePageResponse> {
   const { world, nodeLimits } = shared;
   const waitMs = follow === false ? 0 : WAIT_MS;
@@ -37,10 +38,7 @@ export async function askForPage(
   const call = { method: "GET", path, fields: ["changes"], isWrite: false, isForFeed: true, waitsUntilMs } as const;
   // `throughOutages` does the waiting, and tells the reader of each failure.
   const bounds = { timeoutMs: timeoutMs + waitMs, signal, isPatient: false };
-  const { json, from } = await askAny(shared, call, bounds).catch((error) => {
-    if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
-    throw errorOf({ ...error, code: "no-feed", detail: `${error.node} has no feeds: it needs release 0.3.0 or later` });
-  });
+  const { json, from } = await askAny(shared, { ...call, headers }, bounds);
   const page = json as ChangePageResponse;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
   throw badResponse("a page of changes", from.url, false);
@@ -70,7 +68,7 @@ export async function throughOutages<Result>(
     try {
       return await request();
     } catch (error) {
-      if (!(error instanceof MurmurError) || error === signal?.reason || !isTransient(error)) throw error;
+      if (!isOutage(error, signal)) throw error;
       const isPatient = follow !== false && (knownNodes.isLearned || error.status !== undefined);
       if (!isPatient && tries >= IMPATIENT_TRIES && world.nowMs() >= startedMs + timeoutMs) throw error;
       if (onError !== undefined) onError(error);
@@ -78,6 +76,10 @@ export async function throughOutages<Result>(
     }
     await pause(world, outageMs(tries, world), signal);
   }
+}
+
+export function isOutage(error: unknown, signal: ChangesOptions["signal"]): error is MurmurError {
+  return error instanceof MurmurError && error !== signal?.reason && isTransient(error);
 }
 
 /** Tells of a long outage, for a reader that has no `onError`. */

@@ -11,6 +11,9 @@ import type { FeedReader, Watch } from "./watches.js";
 
 type Filter = Pick<ChangesOptions, "key" | "prefix">;
 
+/** Keeps the cursor valid when the filter grows. A new watch reads its key, and so needs no earlier change of it. */
+const GROWING = ["Murmur-Selection", "growing"];
+
 export class SharedReader implements FeedReader {
   isOver = false;
   /** By how much the clock of the node that has sent the last page is ahead of the client's monotonic one. */
@@ -79,7 +82,7 @@ export class SharedReader implements FeedReader {
       onError: (error: MurmurError) => this.onError(error, shared.world.nowMs() - startedMs),
     } as const;
     const page = await throughOutages(shared, bucket, options, () =>
-      askForPage(shared, bucket, cursor ?? "now", options),
+      askForPage(shared, bucket, cursor ?? "now", options, GROWING),
     );
     if (signal.aborted) return;
     this.cursor = page.next;

@@ -26,7 +26,7 @@ export interface ChangesOptions extends FollowOptions {
    * `now`, at the changes from the call of `changes` on. Default: `start`.
    */
   readonly after?: "start" | "now" | (string & {}) | undefined;
-  /** Yield only the changes of keys with this prefix. Use a cursor again only with the same prefix. */
+  /** Yield only the changes of keys with this prefix. A cursor expires if it is used with a wider selection. */
   readonly prefix?: string | undefined;
   /** Yield only the changes of this key, or of its cells. */
   readonly key?: string | undefined;
@@ -75,6 +75,8 @@ export interface DeleteChange extends ChangedKey {
   readonly value?: undefined;
   /** An opaque string, as from a read. */
   readonly context: string;
+  /** The version of a key without a value. Only buckets with `writes: agreed` have this field. */
+  readonly version?: undefined;
 }
 
 /** A range of a key's cells was cleared. Drop them all: those that are there nevertheless follow as `put`. */

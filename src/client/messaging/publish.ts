@@ -7,7 +7,6 @@ import { checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import { badRequest, promised } from "../errors.js";
 import { ClientErrors } from "../explanations/call-errors.js";
-import { type AttemptFailure, failureOfOldNode } from "../requests/attempt-failure.js";
 import { BULK_CALL, type ClientCall } from "../requests/client-call.js";
 import { parsedResponse } from "../requests/cluster-call.js";
 import { begin } from "../requests/operation.js";
@@ -17,11 +16,6 @@ import type { PublishOptions, PublishResult } from "./types.js";
 
 /** Other nodes are preferred for this time to one that reaches few others. */
 const CUT_OFF_REST_MS = 1000;
-
-/** The failure at a node that has no such routes. Another node may have been upgraded already. */
-export function tooOld(node: string): AttemptFailure {
-  return failureOfOldNode(node, `${node} does not know publish and subscribe: it needs release 0.2.0 or later`);
-}
 
 export function publish(
   deps: ClientDeps,
@@ -42,7 +36,6 @@ export function publish(
       const path = `/v1/publish?channel=${encodeURIComponent(channel)}`;
       const headers = ["Content-Type", "application/octet-stream", "Content-Length", String(body.length)];
       const take: ClientCall["take"] = (response, from) => {
-        if (response.status === 404) return tooOld(from.url);
         const json = response.status === 200 ? parsedResponse(response.body) : undefined;
         if (json === undefined || !("receivers" in json)) return false;
         const { receivers, unreached, cutOff } = json as PublishResult & { cutOff: boolean };

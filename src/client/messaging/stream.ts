@@ -11,9 +11,7 @@ import { OTHER_CLUSTER, ordinaryResponse } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
 import { failureOf } from "../requests/attempt-failure.js";
 import { parsedResponse } from "../requests/cluster-call.js";
-import { isForeignError } from "../requests/foreign-responses.js";
 import type { ClientDeps } from "../shared.js";
-import { tooOld } from "./publish.js";
 
 export interface Received {
   readonly channel: string;
@@ -108,12 +106,10 @@ export class Stream {
   private onNoStream(response: ReceivedResponse): void {
     if (this.isOver) return;
     const { endpoint } = this;
-    // A proxy that refuses `Expect` sends no problem.
     if (response.status === OTHER_CLUSTER) this.deps.knownNodes.ownCluster.onRefused(endpoint);
     else if (response.status < 300) endpoint.markDown();
     else endpoint.recordEnding(response);
-    const lacksRoute = response.status === 404 && !isForeignError(response);
-    this.end(errorOf(lacksRoute ? tooOld(endpoint.url) : failureOf(response, false, endpoint.url)));
+    this.end(errorOf(failureOf(response, false, endpoint.url)));
   }
 
   private onText(text: string): void {

@@ -6,7 +6,15 @@ import { TIMER_MS_MAX } from "../../util/text.js";
 import { checkedTimeout, checkKey } from "../checks/arguments.js";
 import { checkOptions } from "../checks/option-checks.js";
 import type { Endpoint } from "../connection/endpoint.js";
-import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutError } from "../errors.js";
+import {
+  badRequest,
+  closedError,
+  type ErrorFacts,
+  errorOf,
+  type MurmurError,
+  promised,
+  TimeoutError,
+} from "../errors.js";
 import { saysHealthy } from "../requests/foreign-responses.js";
 import { backoffMs } from "../requests/retry.js";
 import type { ClientDeps } from "../shared.js";
@@ -90,12 +98,6 @@ export class Subscriptions {
     this.advance();
   }
 
-  /** Moves all subscriptions to the cluster that the client has changed to. */
-  reopen(): void {
-    this.leave();
-    this.advance();
-  }
-
   private all(): Listening[] {
     return [...this.wanted.values()].flatMap((all) => [...all]);
   }
@@ -112,7 +114,7 @@ export class Subscriptions {
   private advance(): void {
     const { stream, wanted, effective, changing } = this;
     if (wanted.size === 0) return this.leave();
-    if (stream === undefined) return this.cancelWait === undefined ? this.open() : undefined;
+    if (stream === undefined) return this.cancelWait === undefined ? this.openAfterVote() : undefined;
     while (stream === this.stream && stream.id !== undefined && this.changesUnderWay < CHANGES_MAX) {
       const queries = this.takeDue();
       if (queries.length === 0) break;
@@ -198,8 +200,16 @@ export class Subscriptions {
     });
   }
 
+  private openAfterVote(): void {
+    const { ownCluster } = this.deps.knownNodes;
+    if (ownCluster.needsVote)
+      void this.afterChecks(ownCluster.voteWithin(this.deps.timeoutMs, false), () => this.open());
+    else this.open();
+  }
+
   private open(endpoint = this.deps.knownNodes.choose([], this.tried)): void {
-    if (endpoint === undefined) return void this.awaitMember();
+    if (endpoint === undefined)
+      return void this.afterChecks(this.deps.knownNodes.ownCluster.findMember(), () => this.advance());
     try {
       this.stream = new Stream(this.deps, endpoint, {
         onOpen: () => this.advance(),
@@ -213,16 +223,16 @@ export class Subscriptions {
     }
   }
 
-  private async awaitMember(): Promise<void> {
+  private async afterChecks(checks: Promise<ErrorFacts | undefined>, goOn: () => void): Promise<void> {
     // The checks run in the background, and there is no stream. So only this timer keeps the process alive.
     const cancel = this.deps.world.after(TIMER_MS_MAX, () => {});
     this.cancelWait?.();
     this.cancelWait = cancel;
-    const problem = await this.deps.knownNodes.ownCluster.findMember();
+    const problem = await checks;
     if (this.cancelWait !== cancel) return;
     cancel();
     this.cancelWait = undefined;
-    if (problem === undefined) this.advance();
+    if (problem === undefined) goOn();
     else this.onEnd(errorOf(problem));
   }
 

@@ -6,7 +6,7 @@
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { HttpOutcome } from "../connection/messages.js";
 import type { ErrorFacts } from "../errors.js";
-import { problemSubjectOf } from "./earlier-releases.js";
+import { problemSubjectOf } from "../problem-subjects.js";
 import { parsedProblem } from "./foreign-responses.js";
 
 export interface Failure {
@@ -22,6 +22,8 @@ export interface Failure {
   readonly isForeign?: boolean;
   /** The refusal holds for all attempts of the call, also for those that are still under way. */
   readonly isFinal?: boolean;
+  /** Set if the write needs a second round, whose timestamp must exceed this time. */
+  readonly aboveUs?: number | undefined;
 }
 
 export type FailureCode = ProblemCode | "connection";
@@ -53,8 +55,7 @@ export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string):
     const detail = `no answer from ${node}: ${reason}`;
     return { code: "connection", detail, mayHaveApplied: isWrite && wasSent, retryAfterMs: undefined, node };
   }
-  const failure = failureOfResponse(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
-  return outcome.refusesExpect ? { ...failure, isForeign: false, mayHaveApplied: false } : failure;
+  return failureOfResponse(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
 }
 
 export function failureOfResponse(
@@ -80,9 +81,15 @@ export function failureOfResponse(
     alive: problem.alive,
     mayHaveApplied: isWrite && (isForeign || mayHaveBeenApplied(status, code, problem.mayHaveApplied)),
     retryAfterMs: secondsMs(retryAfter),
+    aboveUs: aboveUsOf(problem),
     limits: typeof problem.limits === "object" && problem.limits !== null ? problem.limits : undefined,
     node,
   };
+}
+
+/** What the problem of a write, or an item of a batch, says about a second round. */
+export function aboveUsOf({ code, above }: { readonly code?: unknown; readonly above?: unknown }): number | undefined {
+  return code === "superseded" && typeof above === "number" ? above : undefined;
 }
 
 /** Describes a response without a node's problem. Most errors may come from the proxy of a node that is down. */
@@ -118,11 +125,6 @@ export function mayHaveBeenApplied(status: number, code: string | undefined, cla
 export function failureOfForeignJson(node: string, isWrite: boolean): AttemptFailure {
   const detail = `${node} answered 200 with JSON that is not a node's, so it is not a MurmurDB node`;
   return { code: "bad-answer", detail, isForeign: true, mayHaveApplied: isWrite, retryAfterMs: undefined, node };
-}
-
-/** The failure at a node whose release is too old for a request. It has done nothing, and another may be upgraded. */
-export function failureOfOldNode(node: string, detail: string): AttemptFailure {
-  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 
 const MS_PER_SECOND = 1000;

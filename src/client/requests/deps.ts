@@ -32,8 +32,6 @@ export interface Admission {
 
 export interface RequestDeps extends Admission {
   readonly knownNodes: KnownNodes;
-  /** By the origin of a node, the path that its address had. */
-  readonly droppedPaths: ReadonlyMap<string, string>;
   readonly learner: RingLearner;
   readonly limits: ClientLimits;
   readonly nodeLimits: NodeLimits;
@@ -59,6 +57,8 @@ export interface RequestDeps extends Admission {
   /** Called when a node has refused an attempt for its own load, and not for that of one key's replicas. */
   readonly onOverloaded?: () => void;
   readonly mayHedge: boolean;
+  /** Whether reads return every unsafe integer as a BigInt. */
+  readonly useBigInt: boolean;
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;
   readonly drain: Drain;

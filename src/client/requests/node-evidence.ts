@@ -40,6 +40,8 @@ export class NodeEvidence {
   onResult({ endpoint, startedMs }: InFlightRequest, tookMs: number): void {
     const { page } = this.policy;
     this.resultMs = tookMs;
+    const isHedgedPut = this.policy.work === "write" && isHedged(this.policy) && !this.hasLargeBody;
+    if (isHedgedPut) this.deps.knownNodes.onPut(tookMs);
     if (page !== undefined) this.deps.pageTimes.record(page, endpoint.lag, tookMs, startedMs + tookMs);
     this.onReachedNode(endpoint);
   }

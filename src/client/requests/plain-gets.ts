@@ -81,7 +81,7 @@ export class PlainGets {
     const { shared, name, policy } = bucket;
     const { knownNodes } = shared;
     // The shared timer goes by the usual time of a get.
-    if (policy.work === "untimed") return undefined;
+    if (policy.work === "untimed" || knownNodes.ownCluster.needsVote) return undefined;
     checkKey(key);
     const level = levelOfRequest(shared, name, "r", options);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
@@ -234,7 +234,7 @@ class PlainGet implements HttpRequest {
     endpoint.recordOutcome(startedMs, outcome);
     if (!explainsItsTime(outcome)) endpoint.lag.note(policy.work, endpoint.lastLatencyMs, endpoint.respondedAtMs);
     inSession?.onResponse(outcome);
-    const result = resultOf(outcome, endpoint.url);
+    const result = resultOf(outcome, endpoint.url, shared.useBigInt);
     shared.contexts.onSeen({ bucket: name, key: this.key, sort: undefined }, result.context);
     this.resolve?.(result);
     lineOf(policy, shared, false)?.onResult(endpoint.respondedAtMs);

@@ -2,15 +2,16 @@
  * The class behind `db.session()`. A session remembers what its calls have seen of each key (seen-keys.ts), and sends
  * that with its next request for the key (request.ts), so that no node responds with an older state.
  *
- * With `remember: 'all'`, it remembers reads and writes, and both default to the level ONE. With `remember: 'writes'`,
- * it remembers only writes, and makes them at a quorum. Any read at QUORUM then includes them, so such a session can
- * also offer listings, and fits into cookies (cookies.ts).
+ * Reads default to the level ONE, and writes to the level of their bucket. With `remember: 'all'`, it remembers both.
+ * With `remember: 'writes'`, it remembers only writes, and makes them at a quorum at least. Any read at QUORUM then
+ * includes them, so such a session can also offer listings, and fits into cookies (cookies.ts).
  */
 
 import { parseDurationMs } from "../../util/text.js";
 import { ClientBucket } from "../buckets/bucket.js";
 import { levelsOf } from "../checks/arguments.js";
 import { checkBucketOptions, checkOptions } from "../checks/option-checks.js";
+import { checkLocalLevel } from "../cluster/local-levels.js";
 import { BadRequestError, badRequest } from "../errors.js";
 import type { InSession } from "../requests/key-request.js";
 import type { ClientDeps } from "../shared.js";
@@ -21,7 +22,7 @@ import type { Consistency, SchemaOptions } from "../types/options.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { CookieOfWrites } from "./cookies.js";
-import { isQuorum, warnIfLowered } from "./levels.js";
+import { isQuorum, warnIfLowered, writeLevelOf } from "./levels.js";
 import { SessionRequest } from "./request.js";
 import { SESSION_TTL_MS, SeenKeys, type SessionKind } from "./seen-keys.js";
 import {
@@ -126,7 +127,7 @@ export class ClientSession implements WritesSession {
       const bucket: Bucket = new ClientBucket({ ...this.shared, levels }, name, 0);
       const { r, consistency } = Object(parameters.at(-1));
       const askedLevel = r ?? consistency ?? level;
-      if (askedLevel === undefined) warnIfLowered(this.shared, name, "read", "QUORUM");
+      if (askedLevel === undefined) warnIfLowered(this.shared, name, "QUORUM");
       return Reflect.apply(bucket[call], bucket, parameters);
     };
   }
@@ -135,18 +136,19 @@ export class ClientSession implements WritesSession {
   private readonly beginRequest = (address: Address, isWrite: boolean, askedLevel?: Consistency): InSession => {
     const { shared, remembersOnlyWrites } = this;
     const isQuorumWrite = isWrite && remembersOnlyWrites;
-    const level = askedLevel ?? (isQuorumWrite ? "QUORUM" : undefined);
-    if (isQuorumWrite && !isQuorum(level)) {
+    if (isQuorumWrite && !isQuorum(askedLevel ?? "QUORUM")) {
       throw badRequest(
-        `a session with remember: 'writes' writes at QUORUM, EACH_QUORUM or ALL, not at ${shown(level)}; leave the level out, or write through db.bucket`,
+        `a session with remember: 'writes' writes at QUORUM, EACH_QUORUM or ALL, not at ${shown(askedLevel)}; leave the level out, or write through db.bucket`,
       );
     }
 
+    const level = askedLevel ?? (isWrite ? writeLevelOf(shared, address.bucket, isQuorumWrite) : undefined);
+    if (isWrite) checkLocalLevel(shared, address.bucket, "write", level);
     const call = this.seenKeys.begin(address);
     return new SessionRequest(call, level, (seen, isAtQuorum, isReset) => {
       if (isWrite) {
         // A write may send only its own change. So a quorum has all that was seen only if it had the earlier state too.
-        call.onResponse(seen, isAtQuorum && call.isOnQuorum);
+        call.onResponse(seen, (isAtQuorum || isQuorumWrite) && call.isOnQuorum);
       } else if (!remembersOnlyWrites) {
         // A read repairs the replicas that it asks, so they have all that it returns.
         call.onResponse(seen, isAtQuorum);
@@ -156,8 +158,7 @@ export class ClientSession implements WritesSession {
       }
 
       if (isQuorumWrite) this.cookieOfWrites.onWritten(address);
-      if (askedLevel === undefined)
-        warnIfLowered(shared, address.bucket, isWrite ? "write" : "read", isQuorumWrite ? "QUORUM" : "ONE");
+      if (askedLevel === undefined && !isWrite) warnIfLowered(shared, address.bucket, "ONE");
       if (isReset) this.inContext?.(() => this.options.onReset?.({ ...address, sort: address.sort }));
     });
   };

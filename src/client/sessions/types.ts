@@ -51,10 +51,13 @@ export type WritesSessionBucket<Value = unknown, Input = Value> = Pick<
   keyof SessionBucket | (typeof LIST_CALLS)[number]
 >;
 
-/** Options of `db.session()`. The levels are the defaults of its calls. Default: those of the client, or else `ONE`. */
+/**
+ * Options of `db.session()`. The levels are the defaults of its calls. Default: those of the client, or else `ONE` for
+ * reads, and the bucket's level for writes.
+ */
 export interface SessionOptions extends LevelOptions {
   /**
-   * What the token holds. With `writes`, writes and lists use `QUORUM`, and no call needs more than a quorum.
+   * What the token holds. With `writes`, lists use `QUORUM`, writes use at least that, and no read needs more than a quorum.
    * Default: `all`, which has the reads too.
    */
   readonly remember?: "all" | "writes" | undefined;

@@ -7,15 +7,14 @@ import { utf8 } from "../../util/bytes.js";
 import { UNDER_WAY_MAX } from "../../util/request-frames.js";
 import { withFields } from "../../util/with-fields.js";
 import { SMALL_BATCH_ITEMS_MAX } from "../buckets/batch.js";
-import { withPathNote } from "../checks/addresses.js";
 import { checkFields, idempotencyKeyOf } from "../checks/arguments.js";
 import { clockMsOf } from "../cluster/cluster-clock.js";
 import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
-import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
+import { badRequest, MurmurError, promised } from "../errors.js";
 import { withSubject } from "../explanations/call-errors.js";
 import type { ClientCall } from "../requests/client-call.js";
-import { learnNow, parsedResponse, writeRefusalOfOldNode } from "../requests/cluster-call.js";
+import { learnNow, parsedResponse } from "../requests/cluster-call.js";
 import { begin, type CallBounds } from "../requests/operation.js";
 import type { ClientDeps } from "../shared.js";
 import { withRetries } from "../time/waiting.js";
@@ -160,7 +159,6 @@ async function beginningNow(shared: ClientDeps, bounds: CallBounds): Promise<Beg
   const knownUs = shared.clock.nowUs();
   if (knownUs !== undefined) return new Beginning(knownUs, shared.world.nowMs());
   const { clockMs } = await withRetries(shared.world, bounds.signal, () => learnNow(shared, bounds));
-  // Only nodes of release 0.1.0 do not tell their clock, and beside them every transaction is refused.
   return clockMs === undefined ? undefined : new Beginning(Math.floor(clockMs * US_PER_MS), shared.world.nowMs());
 }
 
@@ -187,15 +185,9 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
       const isSmall = keys.length <= SMALL_BATCH_ITEMS_MAX && shared.underWay.size <= FRAMED_CALLS_MAX;
       return { method: "POST", path: "/v1/transaction", headers: all, body: bytes, isSmall };
     };
-    // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
     const take: ClientCall["take"] = (received, { url: node }, mayHaveApplied) => {
       const { status, body: bytes } = received;
       if (!mayHaveApplied) beginning?.correct(clockMsOf(received), shared.world.nowMs());
-      if (status === 404) {
-        const detail = `${node} does not know transactions: upgrade all nodes to the release of this client`;
-        const facts = { code: "unavailable", detail, status, node, mayHaveApplied };
-        throw new UnavailableError(withPathNote(facts, received, shared.droppedPaths));
-      }
       const response: OutcomeResponse = parsedResponse(bytes) ?? {};
       if (sent.attempts === 1 && wasNotBegun(response)) {
         sent.attempts = 0;
@@ -210,7 +202,7 @@ function send(shared: ClientDeps, sent: Request, bounds: CallBounds): Promise<Ou
       }
       const isResult = isUnmet || (status === 200 && response.results?.length === resultCount);
       if (isResult) resolve(response);
-      return writeRefusalOfOldNode(received, node) ?? isResult;
+      return isResult;
     };
 
     const replicas = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];

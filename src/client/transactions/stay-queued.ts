@@ -35,7 +35,7 @@ export async function stayQueued(
 }
 
 /**
- * Any response ends the wait. A node of an earlier release refuses the field `onlyWait`, and so writes nothing either.
+ * Any response ends the wait.
  */
 function waitOnce(shared: ClientDeps, wait: Wait, bounds: CallBounds, ticket: CallTicket): Promise<void> {
   return promised((resolve, onFailed) => {

@@ -9,6 +9,7 @@ import { checkFields } from "../checks/arguments.js";
 import { type CallTicket, withTicket } from "../conditional/call-queue.js";
 import { WindowedCall } from "../conditional/call-window.js";
 import { coveringKeys, FunctionScope } from "../conditional/function-scope.js";
+import { namesExpiry, successorTtl } from "../conditional/successor-ttl.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { learnBuckets } from "../requests/cluster-call.js";
 import type { CallBounds } from "../requests/operation.js";
@@ -18,7 +19,7 @@ import { traceTransaction } from "../tracing/channels.js";
 import type { Bucket } from "../types/bucket-types.js";
 import type { KeyOrCell } from "../types/options.js";
 import { expiryAfter } from "../values/expiry.js";
-import { FunctionReads, withDraft } from "../values/function-reads.js";
+import { FunctionReads } from "../values/function-reads.js";
 import { described, shown } from "../values/json.js";
 import { SchemaBucket } from "../values/schema.js";
 import { expiryOf } from "../values/values.js";
@@ -99,9 +100,11 @@ class Run implements Transaction {
   private readonly asked = new Set<string>();
   /** Those of the fetched keys that the function has seen. */
   private readonly seen = new Map<string, Fetched>();
-  /** A write is a promise if an asynchronous schema validates it. */
+  /** The keys that a read has returned to the function, as they are stored or as the function has written them. */
+  private readonly returned = new Set<string>();
+  /** A write is a promise if an asynchronous schema validates it, or if its `ttl` depends on what was read. */
   private readonly writes = new Map<string, SentWrite | Promise<SentWrite>>();
-  private readonly values = new FunctionReads("tx.put");
+  private readonly values: FunctionReads;
   private moments = 0;
   private readsUnderWay = 0;
   private isOver = false;
@@ -115,6 +118,7 @@ class Run implements Transaction {
     private readonly windowed: WindowedCall,
     private readonly runsLeft: number,
   ) {
+    this.values = new FunctionReads("tx.put", shared.useBigInt);
     // The function must see its own write outside the transaction, also of a key that was fetched before it began.
     this.scope = new FunctionScope(shared, (covers) => {
       for (const [name, { address }] of this.fetched) {
@@ -154,7 +158,7 @@ class Run implements Transaction {
     this.isOver = true;
     if (ended.status === "rejected") return ended;
     await this.checkAwaited();
-    return (await this.refusalOfSchema()) ?? ended;
+    return (await this.refusalOfWrite()) ?? ended;
   }
 
   get<Value>(
@@ -199,9 +203,21 @@ class Run implements Transaction {
     const item = { ...options, ...address };
     this.values.checkNoSpread(value);
     const toJson = (valid: unknown, place = "") => this.values.jsonOf(valid, place, address.bucket, nameOf(address));
-    const encode = (valid: unknown) =>
-      encodeWrite(withFields(item, { value: withDraft(valid, value) }), "tx.put", toJson);
-    this.write(address, bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value));
+    const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put", toJson);
+    const write = bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value);
+    const isSuccessor = !namesExpiry(options) && this.returned.has(nameOf(address));
+    this.write(address, isSuccessor ? this.asSuccessor(address, write) : write);
+  }
+
+  /** Gives its `ttl` to a put that replaces what the function has read. */
+  private async asSuccessor(address: TransactionKey, given: SentWrite | Promise<SentWrite>): Promise<SentWrite> {
+    const name = nameOf(address);
+    const [earlier, write] = await Promise.all([this.writes.get(name), given]);
+    // A key that is new, or has got its bucket's ttl from an earlier put, gets that ttl.
+    if (earlier !== undefined && earlier.ttl === undefined) return write;
+    const { value, expiresAt } = earlier === undefined ? this.see(name) : await this.asStored(earlier);
+    if (value === undefined) return write;
+    return { ...write, ttl: await successorTtl(this.shared, "tx.put", address, expiresAt !== undefined, this.bounds) };
   }
 
   delete(bucket: string | Bucket, key: string, options: TransactionDeleteOptions = {}): void {
@@ -296,7 +312,10 @@ class Run implements Transaction {
     try {
       const own = Promise.all(ownWrites.map(async (write) => write && (await this.asStored(await write))));
       const [written] = await Promise.all([own, this.fetch(unwritten)]);
-      return addresses.map(nameOf).map((name, index) => decoded(written[index] ?? this.see(name), this.values, name));
+      return addresses.map(nameOf).map((name, index) => {
+        this.returned.add(name);
+        return decoded(written[index] ?? this.see(name), this.values, name);
+      });
     } finally {
       this.readsUnderWay--;
     }
@@ -338,8 +357,8 @@ class Run implements Transaction {
     }
   }
 
-  /** The refusal of an asynchronous schema counts as if the function had thrown it. */
-  private async refusalOfSchema(): Promise<PromiseRejectedResult | undefined> {
+  /** The later refusal of a put, as by an asynchronous schema, counts as if the function had thrown it. */
+  private async refusalOfWrite(): Promise<PromiseRejectedResult | undefined> {
     return (await Promise.allSettled(this.writes.values())).find((each) => each.status === "rejected");
   }
 

@@ -42,7 +42,7 @@ export interface BatchPut extends BatchRead, Expiring {
   readonly stamp?: number | undefined;
   /** Write only if the key has no value, as `create` does. Otherwise the result has the error `precondition-failed`. */
   readonly ifAbsent?: boolean | undefined;
-  /** Write only if the key still has this version, as for `put`. In an agreed bucket, undefined means that it has no value. */
+  /** Write only if the key still has this version, as for `put`. Undefined means that it has no value. */
   readonly version?: string | undefined;
   /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
   readonly ifVersion?: string | undefined;
@@ -103,8 +103,6 @@ export interface BatchOptions extends Pick<LevelOptions, "r" | "w"> {
   readonly hedge?: string | undefined;
   /** With `never`, the reads do not repair replicas that are behind. */
   readonly readRepair?: "never" | undefined;
-  /** @deprecated Use `readRepair`. This is its name in release 0.1.0. */
-  readonly mend?: "never" | undefined;
   /** With `never`, the reads return the siblings, even if a bucket has a merge function. */
   readonly merge?: "never" | undefined;
   /** A read of a key with more than one value fails with a SiblingsError. */

@@ -14,7 +14,6 @@ import type {
   Cell,
   CellPage,
   CellSelection,
-  ChangeOptions,
   ChangeResult,
   CompareOptions,
   CompareResult,
@@ -168,7 +167,8 @@ export interface Bucket<Value = unknown, Input = Value> {
    * After an error with `mayHaveApplied`, the increment may have counted or not. With an `idempotencyKey`, the client
    * repeats it in this case, and it counts once.
    */
-  add(key: string, by: number, options?: ChangeOptions): Promise<ChangeResult<number>>;
+  add(key: string, by: number, options?: WithValue): Promise<ChangeResult<number>>;
+  add(key: string, by: number, options: EditOptions): Promise<WriteResult>;
   /**
    * Adds to many counters in one call, which is much cheaper than one `add` for each. A key may come several times.
    *
@@ -178,6 +178,10 @@ export interface Bucket<Value = unknown, Input = Value> {
    * nothing was sent.
    */
   addMany(increments: Iterable<readonly [key: string, by: number]>, options?: AddManyOptions): Promise<AddResult[]>;
+  addMany(
+    increments: Iterable<readonly [key: string, by: number]>,
+    options: AddManyOptions<EditOptions["return"]>,
+  ): Promise<AddResult<unknown>[]>;
   /**
    * Adds one or more elements to a set. When another client removes the same element concurrently, the element stays.
    *
@@ -225,8 +229,8 @@ export interface Bucket<Value = unknown, Input = Value> {
    *
    *     for await (const key of users.eachKey()) console.log(key)
    *
-   * Redis' clients can write keys that are not text. This call leaves those out, and emits a warning of the process when
-   * it meets one. `keys` returns them in `keys64`.
+   * Redis' clients can write keys that are not text. This call and `entries` throw when they meet one.
+   * `keys` returns them in `keys64`.
    */
   eachKey(options?: KeysOptions & Paged): AsyncGenerator<string, void, undefined>;
   /**

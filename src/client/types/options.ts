@@ -36,7 +36,7 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly cluster?: string | undefined;
   /** The content of the cluster's `ca.crt` (PEM), for `https://`. Default: the certificate authorities of the system. */
   readonly ca?: string | Uint8Array | undefined;
-  /** Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Default: all. */
+  /** Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Local levels need it in a cluster of several. */
   readonly datacenter?: string | undefined;
   /** The access token, or a function that returns the current one. The function is called for each request. */
   readonly token?: string | (() => string | undefined) | undefined;
@@ -48,7 +48,7 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly priority?: "normal" | "background" | undefined;
   /** Milliseconds for a whole call, retries included. Default: 2000, or 10000 with the priority `background`. */
   readonly timeoutMs?: number | undefined;
-  /** With `never`, the client sends no hedged reads: it does not ask a second node when the first is slow. */
+  /** With `never`, the client sends no hedged reads or writes: it does not ask a second node when the first is slow. */
   readonly hedge?: "never" | undefined;
   /**
    * Collect increments of a counter for this many milliseconds, and send only their sum. Default: 0, send each at once.
@@ -58,6 +58,8 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly limits?: { readonly [Name in keyof ClientLimits]?: number | undefined } | undefined;
   /** Send requests to `nodes` alone, and to no address that they name, which admin ports require. */
   readonly onlyGivenNodes?: boolean | undefined;
+  /** Read every integer beyond ±(2^53-1) as a BigInt, and not only those whose digits a number would change. */
+  readonly useBigInt?: boolean | undefined;
   /** @internal For the command `murmur`: further headers of each request to the node at this address. */
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
   /** @internal For the command `murmur`: called when a node has let a batch wait. */
@@ -84,11 +86,11 @@ export interface CloseOptions {
 export interface ClientStats {
   /** Reads that the client sent to a further node, because the first was slow. Hedges of nodes are in `replicas`. */
   readonly hedgesSent: number;
-  /** How many of these hedged reads gave the result. */
+  /** How many of these hedges gave the result. */
   readonly hedgesWon: number;
-  /** Reads whose hedge was due, and was held back because the budget for hedges was spent. */
+  /** Calls whose hedge was due, and was held back because the budget for hedges was spent. */
   readonly hedgesWithoutBudget: number;
-  /** Reads whose hedge was due, and was held back because all other nodes were late or down too. */
+  /** Calls whose hedge was due, and was held back because all other nodes were late or down too. */
   readonly hedgesWithoutSpare: number;
   /** Requests that the client sent again: after a failure, or because a node seemed lost. */
   readonly retries: number;
@@ -162,8 +164,6 @@ export interface GetOptions extends CellOptions {
   readonly hedge?: string | undefined;
   /** With `never`, this read does not repair replicas that are behind. */
   readonly readRepair?: "never" | undefined;
-  /** @deprecated Use `readRepair`. This is its name in release 0.1.0. */
-  readonly mend?: "never" | undefined;
   /** With `never`, the read returns the siblings, even if the bucket has a merge function. */
   readonly merge?: "never" | undefined;
   /** Reject with a SiblingsError when the key has more than one value. */
@@ -189,6 +189,8 @@ export type ForEachKey<Keys extends KeyList, Result> = { -readonly [At in keyof 
 
 /** Options of `delete`. */
 export interface DeleteOptions extends CellOptions {
+  /** With `never`, the client does not send this write of a register to a second node when the first is slow. */
+  readonly hedge?: "never" | undefined;
   /** The `context` of an earlier response: this write replaces what that response has seen. */
   readonly context?: string | undefined;
   /**
@@ -207,8 +209,8 @@ export interface DeleteOptions extends CellOptions {
    * Write only if the key still has this version: the `version` of a read, the `context` of a write, or an ETag. Otherwise
    * the call rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
    *
-   * In such a bucket, `version: undefined` is the version of a key without a value: the write is made only if it still
-   * has none. To write without a condition, leave `version` out.
+   * `version: undefined` is the version of a key without a value: the write is made only if it still has none.
+   * To write without a condition, leave `version` out.
    */
   readonly version?: string | undefined;
   /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
@@ -337,11 +339,11 @@ export interface ChangeOptions extends CellOptions {
   readonly idempotencyKey?: string | true | undefined;
 }
 
-/** Options of a change of a set or a map. */
+/** Options of a change of a counter, a set or a map. */
 export interface EditOptions<Return = "minimal" | "representation"> extends ChangeOptions {
   /**
-   * With `minimal`, the result has a `context` but no `value`. That saves most of the work if the set or map is large.
-   * Default: `representation`.
+   * With `minimal`, the result has a `context` but no `value`. That saves most of the work if the set or map is large,
+   * and the token needs no role `read`. Default: `representation`.
    */
   readonly return?: Return | undefined;
 }
@@ -356,7 +358,9 @@ export interface ChangeResult<Value> extends WriteResult {
 }
 
 /** Options of `addMany`. */
-export interface AddManyOptions extends CallOptions {
+export interface AddManyOptions<Return = "representation"> extends CallOptions {
+  /** With `minimal`, the results have no values, and the token needs no role `read`. Default: `representation`. */
+  readonly return?: Return | undefined;
   /** The idempotency key of the whole call, or `true` for a random one. The same increments with the same key count once. */
   readonly idempotencyKey?: string | true | undefined;
 }
@@ -371,7 +375,7 @@ export interface BatchFailed {
 }
 
 /** The result of one increment of `addMany`. `value` is the counter after all increments of its key. */
-export type AddResult = ({ readonly ok: true } & ChangeResult<number>) | BatchFailed;
+export type AddResult<Counted = ChangeResult<number>> = ({ readonly ok: true } & Counted) | BatchFailed;
 
 /** The result of `count`, `elements` and `fields`. */
 export interface ReadResult<Value> extends InSessionResult {
@@ -464,7 +468,7 @@ export interface GetResult<Value = unknown> extends InSessionResult {
   /** Opaque text. Give it to a later write that should replace what was read here. */
   readonly context: string;
   /** The version to give to `compareAndSet`, in buckets with `writes: agreed`. Undefined when the key does not exist. */
-  readonly version?: string;
+  readonly version?: string | undefined;
   /** When the value expires, or the last of its siblings. Undefined if it does not. */
   readonly expiresAt?: Date;
   /** When `value` was written, if a `get` has `written: true`. Siblings have their own times, and a merged value has none. */

@@ -1,36 +1,33 @@
 /**
  * The values that one run of the function of an `update` or a transaction has read. What it writes keeps the digits of
- * their numbers, and is refused if it is the spread of their bytes or text.
+ * their long fractions, and is refused if it is the spread of their bytes or text.
  */
 import { utf8 } from "../../util/bytes.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
-import { KeptDigits, lostDigitsText } from "../../util/kept-digits/kept-digits.js";
+import { LongFractions, UncertainFraction } from "../../util/long-fractions.js";
 import { type ReadValue, spreadRefusal } from "../../util/spread.js";
-import { warnOnce } from "../checks/option-checks.js";
 import { badRequest } from "../errors.js";
 import { jsonOf } from "./json.js";
 import { decodeValue, type Encoded, encodeValue, inUtf8, isBytes } from "./values.js";
 
-/** The values that functions have given to schemas, by the outputs of these. */
-const drafts = new WeakMap<object, unknown>();
-
-/** Returns the output of a schema, and notes its input. That still has the objects which the function has read. */
-export function withDraft<Valid>(valid: Valid, draft: unknown): Valid {
-  if (typeof valid === "object" && valid !== null && valid !== draft) drafts.set(valid, draft);
-  return valid;
-}
-
 export class FunctionReads {
-  private readonly digits = new KeptDigits();
+  private readonly fractions: LongFractions;
   /** The values that were read as bytes or text, by their keys. */
   private readonly unparsed = new Map<string, ReadValue>();
 
   /** `call` begins the messages. */
-  constructor(private readonly call: "update" | "tx.put") {}
+  constructor(
+    private readonly call: "update" | "tx.put",
+    private readonly useBigInt: boolean,
+  ) {
+    this.fractions = new LongFractions(useBigInt);
+  }
 
   /** Decodes a value for the function. `key` is any text that tells its key from the others of the run. */
   decode(bytes: Uint8Array, contentType: string, key = ""): unknown {
-    const value = decodeValue(bytes, contentType, (json, parsed) => this.digits.onRead(json, parsed, key));
+    const value = decodeValue(bytes, contentType, this.useBigInt, (json, parsed) =>
+      this.fractions.onRead(json, parsed, key),
+    );
     if (typeof value === "string" || isBytes(value)) this.unparsed.set(key, { value, contentType });
     return value;
   }
@@ -43,11 +40,12 @@ export class FunctionReads {
 
   /** As `jsonOf`, with the digits that were read. */
   jsonOf(value: unknown, place: string, bucket: string, key = ""): string {
-    const { json, lost } = this.digits.restore(value, jsonOf(value, place), key, drafts.get(value as object));
-    if (lost !== undefined) {
-      warnOnce(`${this.call} in the bucket ${bucket} has rounded a number`, () => `: ${lostDigitsText(lost)}`);
+    try {
+      return this.fractions.restore(value, jsonOf(value, place), key);
+    } catch (error) {
+      if (!(error instanceof UncertainFraction)) throw error;
+      throw badRequest(`${this.call} in the bucket ${bucket}: ${error.message}`);
     }
-    return json;
   }
 
   /** Encodes what an `update` writes. Without a `given` content type, a value of the same kind keeps the former one. */

@@ -8,7 +8,8 @@
  *
  * Looking through a value costs a fraction of `JSON.stringify`: 0.3 µs for an object of ten fields.
  */
-import { warnOnce } from "../checks/option-checks.js";
+import { stringifyWithBigInts } from "../../util/big-integers.js";
+import { isPlain } from "../../util/json-value.js";
 import { badRequest } from "../errors.js";
 
 /**
@@ -19,7 +20,7 @@ export function jsonOf(value: unknown, what = "value"): string {
   let json: string | undefined;
   let loss: string | undefined;
   try {
-    json = JSON.stringify(value);
+    json = stringifyWithBigInts(value);
     loss = lossIn(value);
   } catch (error) {
     throw badRequest(complaintOf(value, what, error as Error));
@@ -30,7 +31,10 @@ export function jsonOf(value: unknown, what = "value"): string {
   return json;
 }
 
-/** Why `JSON.stringify` has thrown: a circular reference, a BigInt, too many levels, or an error in the user's code. */
+/** The RangeError of a full stack has no code, and only its message tells it from that of a text that is too long. */
+const STACK_OVERFLOW = /^Maximum call stack size exceeded/;
+
+/** Why `JSON.stringify` has thrown: a circular reference, too many levels, or an error in the user's code. */
 function complaintOf(value: unknown, what: string, error: Error): string {
   try {
     const loss = lossIn(value, []);
@@ -38,6 +42,8 @@ function complaintOf(value: unknown, what: string, error: Error): string {
   } catch {
     // A getter that throws, or too many levels to look through.
   }
+  if (STACK_OVERFLOW.test(error.message))
+    return `${what} is nested too deeply to be written as JSON; flatten it, or split it over several keys`;
   return `${what} cannot be written as JSON: ${error.message}`;
 }
 
@@ -57,8 +63,6 @@ function lossIn(value: unknown, above?: object[]): string | undefined {
       return Number.isFinite(value) ? undefined : ` is ${value}, which JSON cannot keep; ${INSTEAD}`;
     case "object":
       return value === null ? undefined : lossInObject(value, above);
-    case "bigint":
-      return hasToJson(value) ? undefined : ` is a BigInt, which JSON cannot keep; put it as a string`;
     case "symbol":
       return ` is a symbol, which JSON cannot keep; ${INSTEAD}`;
     default:
@@ -99,18 +103,20 @@ function lossInFields(object: object, above?: object[]): string | undefined {
   return undefined;
 }
 
-/** The place and class of the first part that is stored, but read back as something else: `.at is of the class Date`. */
-export function instanceIn(value: unknown, seen = new Set<object>()): string | undefined {
-  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) return undefined;
-  seen.add(value);
-  // The plain objects of another realm have another prototype, which is also the last one.
-  const isPlain = Array.isArray(value) || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
-  if (!isPlain) return ` is of the class ${value.constructor?.name}`;
-  for (const [name, inner] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
-    const found = instanceIn(inner, seen);
-    if (found !== undefined) return stepTo(name) + found;
+/** The place and class of an outermost part that is stored, but read back as something else: `.at is of the class Date`. */
+export function instanceIn(value: unknown): string | undefined {
+  const places = new Map<object, string>(isContainer(value) ? [[value, ""]] : []);
+  for (const [part, place] of places) {
+    if (!Array.isArray(part) && !isPlain(part)) return `${place} is of the class ${part.constructor?.name}`;
+    for (const [name, inner] of Array.isArray(part) ? part.entries() : Object.entries(part)) {
+      if (isContainer(inner) && !places.has(inner)) places.set(inner, place + stepTo(name));
+    }
   }
   return undefined;
+}
+
+function isContainer(value: unknown): value is object {
+  return typeof value === "object" && value !== null && !ArrayBuffer.isView(value);
 }
 
 /** A field or an index as a part of a place: `.price`, `["list price"]` or `[0]`. */
@@ -125,6 +131,7 @@ const SECRET_FIELD = /token|passw|secret|authorization|cookie|api_?key/i;
 export function shown(value: unknown): string {
   // JSON would show NaN as null.
   if (typeof value === "number") return String(value);
+  if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "function" || typeof value === "symbol") return nameOf(value);
   try {
     const json = String(JSON.stringify(value, (name, field) => (SECRET_FIELD.test(name) ? "***" : field)));
@@ -149,35 +156,31 @@ function lossInDate(value: object): string | undefined {
 
 /** Refuses objects whose content is not in their fields, such as a Map. Other instances are stored by their fields. */
 function lossInClass(value: object): string | undefined {
+  if (Symbol.asyncIterator in value) return STREAM;
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Object.prototype || prototype === null) return undefined;
   const kind = kindOf(value);
   if (kind === "Number") return lossIn(Number(value));
-  // The plain objects of another realm have another prototype, which is also the last one.
-  if (kind === "Object" && Object.getPrototypeOf(prototype) !== null) warnIfEmpty(value);
-  if (kind === "Object" && Symbol.asyncIterator in value) warnOfStream(value);
-  const isEmptied = !EXPRESSED.has(kind) && Object.keys(value).length === 0;
+  if (kind === "Object") return isPlain(value) ? undefined : lossInInstance(value);
+  const isEmptied = !EXPRESSED.has(kind) && !hasKeptField(value);
   return isEmptied || kind === "Error" ? refusal(value, REMEDIES[kind] ?? "put its content") : undefined;
 }
 
-/** Private fields cannot be seen, and an instance may really be empty. So this is no refusal. */
-function warnIfEmpty(instance: object): void {
-  if (Object.keys(instance).length > 0) return;
-  warnOnce(
-    `an instance of the class ${instance.constructor?.name} has no public fields, and is stored as {}`,
-    () => ": JSON keeps neither #private fields nor getters; give the class a method toJSON",
-  );
+function lossInInstance(instance: object): string | undefined {
+  const { pipe, on } = instance as Readonly<Record<string, unknown>>;
+  if (typeof pipe === "function" && typeof on === "function") return STREAM;
+  if (hasKeptField(instance)) return undefined;
+  return ` is an instance of the class ${instance.constructor?.name} without public fields, which JSON would store as {}: it keeps neither #private fields nor getters; give the class a method toJSON, or put a plain object`;
 }
 
-/** An instance of the application's own class may be iterable and have its content in fields. So this is no refusal. */
-function warnOfStream(instance: object): void {
-  warnOnce(
-    `an instance of the class ${instance.constructor?.name} is a stream, and is stored as its inner fields`,
-    () => ": JSON keeps nothing of what it yields; read it first, as with buffer(stream) of node:stream/consumers",
-  );
+function hasKeptField(object: object): boolean {
+  return Object.values(object).some((field) => field !== undefined && typeof field !== "function");
 }
 
-const EXPRESSED: ReadonlySet<string> = new Set(["Object", "String", "Boolean"]);
+const STREAM =
+  " is a stream, of whose content JSON keeps nothing; read it first, as with buffer(stream) of node:stream/consumers";
+
+const EXPRESSED: ReadonlySet<string> = new Set(["String", "Boolean"]);
 
 const REMEDIES: Readonly<Record<string, string>> = {
   Map: "put Object.fromEntries(map)",
@@ -203,6 +206,6 @@ function nameOf(value: unknown): string {
   return value === undefined ? "undefined" : `a ${typeof value}`;
 }
 
-function hasToJson(value: object | bigint): boolean {
+function hasToJson(value: object): boolean {
   return typeof (value as { readonly toJSON?: unknown }).toJSON === "function";
 }

@@ -20,7 +20,6 @@ import type {
   UpdateOptions,
   WriteResult,
 } from "../types/options.js";
-import { withDraft } from "./function-reads.js";
 import { instanceIn, shown, stepTo } from "./json.js";
 
 /** A long list may have an issue for each element. The message names the first ones, and the error's `cause` has all. */
@@ -100,7 +99,7 @@ export class SchemaBucket extends ClientBucket {
       const next = await change(value);
       // The update refuses a spread. The schema might strip its fields, and so hide that the value is lost.
       if (next === undefined || isSpreadOf(next, value)) return next;
-      return await this.withValid(key, next, (valid) => withDraft(valid as Value, next));
+      return await this.withValid(key, next, (valid) => valid as Value);
     };
     return super.update(key, validChange, options);
   }

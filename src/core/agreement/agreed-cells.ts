@@ -7,6 +7,7 @@
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
+import { append, minOf } from "../../util/long-lists.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
 import { agreed } from "../crdt/agreement/agreed.js";
@@ -149,11 +150,10 @@ export class AgreedCells {
     const parked = slot === undefined ? undefined : new Set(parkedAmong(inTime, slot, nowMs));
     const ready = parked === undefined ? inTime : inTime.filter((one) => !parked.has(one));
     const batch = ready.splice(0, BATCH_MAX);
-    if (parked !== undefined) ready.push(...parked);
+    if (parked !== undefined) append(ready, parked);
     if (batch.length + ready.length === 0) this.queues.delete(name);
     else this.queues.set(name, ready);
-    if (batch.length === 0 && ready.length > 0)
-      this.park(name, storageKey, Math.min(...ready.map(parkedUntilMs)) - nowMs);
+    if (batch.length === 0 && ready.length > 0) this.park(name, storageKey, minOf(ready.map(parkedUntilMs)) - nowMs);
     for (const { untilMs, reply } of queue) {
       if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
     }

@@ -3,9 +3,9 @@
  */
 
 import type { Agreement, CoordinatorDeps } from "../coordinator/deps.js";
-import type { NodeId } from "../ports.js";
 import type { LastProposers } from "./last-proposers.js";
 import type { BackupHold } from "./transactions/backup-hold.js";
+import type { FirstKeyLooks } from "./transactions/lock-passing.js";
 
 /** A node has one of these, which all its coordinators share. They know only the methods of `Agreement`. */
 export interface NodeAgreement extends Agreement {
@@ -13,10 +13,7 @@ export interface NodeAgreement extends Agreement {
   readonly backupHold: BackupHold;
   /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
   readonly completing: Set<string>;
-  /** Whether a node is of a release without consensus, which takes agreed buckets for ordinary ones. */
-  readonly isBeforeAgreement: (node: NodeId) => boolean;
-  /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
-  readonly expiryRefusal: () => string | undefined;
+  readonly firstKeyLooks: FirstKeyLooks;
 }
 
 export interface AgreedDeps extends CoordinatorDeps {

@@ -24,7 +24,7 @@
 import { unreachable } from "../../util/assert.js";
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { StepSize } from "../jobs/step-size.js";
-import { type Ability, type Cancel, type NodeId, StorageDamage } from "../ports.js";
+import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncDeps } from "../repair/blocks.js";
 import {
@@ -61,8 +61,8 @@ export interface JoinDeps
   readonly acceptor: Acceptor;
   readonly acceptorStatus: AcceptorStatus;
   readonly antiEntropy: Pick<AntiEntropy, "run">;
-  /** See `Peers.can`. */
-  readonly can: (node: NodeId, ability: Ability) => boolean;
+  /** See `Peers.isConnected`. */
+  readonly isConnected: (node: NodeId) => boolean;
   /** Whether this store is the first one of its node, as far as the peers that are up remember. */
   readonly isFirstStore: () => boolean;
 }
@@ -338,9 +338,9 @@ export class AgreementJoin {
   }
 
   private askNext(): void {
-    const { isAlive, can } = this.deps;
+    const { isAlive, isConnected } = this.deps;
     const inOrder = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
-    const node = inOrder.find((other) => !this.synced.has(other) && isAlive(other) && can(other, "agreement"));
+    const node = inOrder.find((other) => !this.synced.has(other) && isAlive(other) && isConnected(other));
     if (node === undefined) return;
     this.asked.delete(node);
     this.asked.add(node);

@@ -34,7 +34,7 @@ import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreement/ag
 import { isDue } from "../crdt/agreement/agreed-expiry.js";
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/agreement/slot.js";
 import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
-import type { Stamp } from "../crdt/stamp.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import { bucketIn } from "../replica/storage-keys.js";
 import { versionsAboveUs } from "../ring/generations.js";
@@ -44,10 +44,11 @@ import { reasonOf, responseIn } from "./acceptor-replies.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import type { AgreedDeps, NodeAgreement } from "./agreed-deps.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
-import { ForwardedProposal, type ProposalEnd, READING, withAbleReplicas } from "./forwarded-proposal.js";
+import { ForwardedProposal, type ProposalEnd, READING, withConnectedReplicas } from "./forwarded-proposal.js";
 import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
-import { finish, SlotWaiter } from "./transactions/transaction-finish.js";
+import { isWorthPassing } from "./transactions/lock-passing.js";
+import { finish, resolve, SlotWaiter } from "./transactions/transaction-finish.js";
 
 /** Reads a cell as its proposer. That decides a state which is only accepted, and the expiry of a value that is due. */
 export function proposeRead(
@@ -101,14 +102,16 @@ function beginsAgreedRead(deps: AgreedDeps, request: ReadRequest, done: (outcome
   return true;
 }
 
-/** Where a cell lies. Replicas that are not connected, or run an earlier release, count as down. */
+/** Where a cell lies. Replicas that are not connected count as down. */
 function locateAgreed(deps: AgreedDeps, address: Parameters<typeof locate>[1]): RecordLocation {
-  return withAbleReplicas(deps, locate(deps, address));
+  return withConnectedReplicas(deps, locate(deps, address));
 }
 
 interface AgreedReadRequest extends Omit<ReadRequest, "readRepair"> {
   /** The wait of a read that has met a lock. */
   readonly waiter?: SlotWaiter;
+  /** The attempt that had not taken effect at a moment of this read: see transactions/lock-passing.ts. */
+  readonly passes?: Stamp;
 }
 
 /** Makes a linearizable read. The plan must require at least a majority of all replicas. */
@@ -164,7 +167,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
    * Plans the read again. With more replicas than before, a level such as TWO may be no majority any more, and becomes
    * QUORUM.
    */
-  protected beginAgain(again: RestartOptions & Pick<AgreedReadRequest, "waiter">): void {
+  protected beginAgain(again: RestartOptions & Pick<AgreedReadRequest, "waiter" | "passes">): void {
     const { deps, request } = this;
     const place = locateAgreed(deps, request);
     const asked = planFor(request.level, place.replicas, hereOf(deps));
@@ -205,9 +208,31 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     }).begin();
   }
 
+  private pass(lock: Lock): void {
+    const { deps } = this;
+    const { attempt } = lock;
+    this.dropReplies();
+    const time = new RequestTime(deps.clock, this.calls.remainingMs);
+    deps.agreement.firstKeyLooks.look(deps, lock, time, (progress) => {
+      // With no time left, the wait fails at once, and aborts nothing.
+      const mayLookAgain = progress === "late" && time.remainingMs > 2;
+      if (mayLookAgain) return this.beginAgain({ timeoutMs: time.remainingMs });
+      if (progress === "unknown" || progress === "late") return this.waitWithin(time, lock);
+      if (progress === "open") return this.beginAgain({ timeoutMs: time.remainingMs, passes: attempt });
+      // The coordinator may have hundreds of other locks to resolve first.
+      resolve(deps, { storageKeys: [this.place.storageKey], attempt, isCommitted: true }, time, (failure) => {
+        if (failure === undefined) this.beginAgain({ timeoutMs: time.remainingMs });
+        else this.done({ ok: false, failure: { ...failure, mayHaveApplied: false } });
+      });
+    });
+  }
+
   private waitFor(lock: Lock): void {
     this.dropReplies();
-    const time = new RequestTime(this.deps.clock, this.calls.remainingMs);
+    this.waitWithin(new RequestTime(this.deps.clock, this.calls.remainingMs), lock);
+  }
+
+  private waitWithin(time: RequestTime, lock: Lock): void {
     const waiter = this.request.waiter ?? new SlotWaiter(this.deps, this.place.storageKey, time);
     waiter.wait(lock, (failure) => {
       if (failure === undefined) this.beginAgain({ timeoutMs: time.remainingMs, waiter });
@@ -218,10 +243,13 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   private respondWith(state: Agreed | undefined): void {
     const slot = state?.slot;
     // A lock without a change matters only if it holds up an expiry.
-    const mayBeOutdated = hasWaitingChange(slot) || isDue(state, this.deps.hybridClock.nowMs());
+    const isExpiring = isDue(state, this.deps.hybridClock.nowMs());
+    const mayBeOutdated = hasWaitingChange(slot) || isExpiring;
     // Another lock than the one that was met has come during this read, so the value below it is new enough.
-    if (slot?.kind === "lock" && mayBeOutdated && this.request.waiter?.isWaitingFor(slot) !== false)
-      return this.waitFor(slot);
+    if (slot?.kind === "lock" && mayBeOutdated && this.request.waiter?.isWaitingFor(slot) !== false) {
+      if (isExpiring || !isWorthPassing(this.deps, slot)) return this.waitFor(slot);
+      if (compareStamps(slot.attempt, this.request.passes ?? NO_VERSION) !== 0) return this.pass(slot);
+    }
     this.succeed(state, 0);
   }
 
@@ -245,12 +273,7 @@ export function writeAgreed(deps: AgreedDeps, request: WriteRequest, done: (outc
   }
   if (request.id === undefined && request.attempt?.repeatedMs !== undefined)
     return refuse({ ...failureBeforeSending("timeout", level, UNSURE), mayHaveApplied: true });
-  const located = locate(deps, request);
-  const place = withAbleReplicas(deps, located);
-  const old = located.replicas.filter(({ node, alive }) => alive && deps.agreement.isBeforeAgreement(node));
-  if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, earlierReleaseText(old)));
-  const tooEarly = op.kind === "put" && op.expiresAtMs !== undefined ? deps.agreement.expiryRefusal() : undefined;
-  if (tooEarly !== undefined) return refuse(failureBeforeSending("unavailable", level, tooEarly));
+  const place = withConnectedReplicas(deps, locate(deps, request));
   const plan = planFor("QUORUM", place.replicas, hereOf(deps), place.otherLayoutReplicas);
   const badLevel = levelRefusal(deps, request, place.replicas);
   if (badLevel !== undefined) return refuse(failureBeforeSending("bad-level", level, badLevel));
@@ -268,11 +291,6 @@ export function writeAgreed(deps: AgreedDeps, request: WriteRequest, done: (outc
   const begin = () => write.send(Math.max(highestTimeUs(request.context), droppedUs));
   if (isConditional && deps.lostData.covers(() => place.storageKey)) write.ifKnown(begin);
   else begin();
-}
-
-function earlierReleaseText(old: readonly ReplicaNode[]): string {
-  const names = old.map(({ node }) => node).join(", ");
-  return `${names} cannot take part in consensus yet: it runs an earlier release and has to be updated, or has just started`;
 }
 
 /** Why a write may not have its level, if so: a majority of all replicas decides, and no other number. */

@@ -15,10 +15,7 @@ interface ConsensusDeps extends AgreedDeps {
 
 export function consensusDepsOf(core: DynamoCore, agreement: NodeAgreement): ConsensusDeps {
   const { single } = core.coordinators;
-  const { call, topologyVersionOf: stepOf } = new RoundBatcher({
-    ...single,
-    shortensReplies: (node) => core.network.peers.can(node, "gathered-rounds"),
-  });
-  const idPages = new IdPages({ ...single, mayCut: () => core.memberAbilities.lacking("id-pages").length === 0 });
+  const { call, topologyVersionOf: stepOf } = new RoundBatcher(single);
+  const idPages = new IdPages(single);
   return { ...single, agreement, idPages, call, topologyVersionOf: stepOf, responseTimes: new ResponseTimes() };
 }

@@ -9,7 +9,6 @@
 import type { Agreed } from "../crdt/agreement/agreed.js";
 import { isDue } from "../crdt/agreement/agreed-expiry.js";
 import type { Stamp } from "../crdt/stamp.js";
-import type { NodeId } from "../ports.js";
 import { type JudgingContext, written } from "./agreed-rules.js";
 
 /**
@@ -27,10 +26,4 @@ export function expireIfDue(state: Agreed | undefined, { nowMs, ballot }: Judgin
  */
 function versionAfter({ timeUs }: Stamp): Stamp {
   return { timeUs: timeUs + 1, actor: 0n };
-}
-
-/** Why no agreed value may get a `ttl` yet, if so. The members in `lacking` could not read it, or would drop it. */
-export function expiryRefusalFor(lacking: readonly NodeId[]): string | undefined {
-  if (lacking.length === 0) return undefined;
-  return `values of agreed buckets can have a ttl only when all members know how: update or start ${lacking.join(", ")}`;
 }

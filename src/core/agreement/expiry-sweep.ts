@@ -41,7 +41,7 @@ export class ExpirySweep implements Job {
   }
 
   start(): void {
-    this.job.start(this.deps.limits.reapIntervalMs);
+    this.job.start(this.deps.limits.tombstoneCollectionIntervalMs);
   }
 
   nextReads(): Read[] {
@@ -53,7 +53,7 @@ export class ExpirySweep implements Job {
     if (this.pass === undefined) {
       const { from, to } = schedule.dueBounds("expiry", EXPIRY_LANE, hybridClock.nowMs());
       this.width = WIDTH_MIN;
-      return step.end(this.readEntries(from, to) ? busy() : done(limits.reapIntervalMs));
+      return step.end(this.readEntries(from, to) ? busy() : done(limits.tombstoneCollectionIntervalMs));
     }
     const { entries, to } = this.pass;
     const isCurrent = entries.map((entry) =>
@@ -68,7 +68,11 @@ export class ExpirySweep implements Job {
       const hasFailed = results.length > 0 && !results.includes(true);
       this.width = hasFailed ? WIDTH_MIN : this.width + WIDTH_GROWTH;
       const hasMore = this.readEntries(positionAfter((entries.at(-1) as ScheduleEntry).key), to);
-      step.end(hasMore ? busy(hasFailed ? limits.reapIntervalMs : 0) : done(limits.reapIntervalMs));
+      step.end(
+        hasMore
+          ? busy(hasFailed ? limits.tombstoneCollectionIntervalMs : 0)
+          : done(limits.tombstoneCollectionIntervalMs),
+      );
     });
   }
 

@@ -28,14 +28,10 @@ const IDS_MAX = 1_000_000;
 const CUT_SHARE_MAX = 0.75;
 const SWEEP_INTERVAL_MS = 1000;
 
-export interface IdPagesDeps
-  extends Pick<
-    ProposalDeps,
-    "self" | "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "can"
-  > {
-  /** Whether all members can read pages. */
-  readonly mayCut: () => boolean;
-}
+export type IdPagesDeps = Pick<
+  ProposalDeps,
+  "self" | "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "isConnected"
+>;
 
 interface Cell {
   readonly index: PageIndex;
@@ -65,11 +61,9 @@ export class IdPages {
 
   /** Reads the missing pages, from this node if it has them. They are sure to stay in memory only during `done`. */
   load(storageKey: Uint8Array, names: Uint8Array, timeoutMs: number, done: (hasAll: boolean) => void): void {
-    const { self, ring, can, hybridClock, meter } = this.deps;
+    const { self, ring, isConnected, hybridClock, meter } = this.deps;
     const cell = this.cellOf(storageKey) ?? { index: new PageIndex() };
-    const others = allOf(acceptorsOf(ring, storageKey).acceptSets).filter(
-      (node) => node !== self && can(node, "agreement"),
-    );
+    const others = allOf(acceptorsOf(ring, storageKey).acceptSets).filter((node) => node !== self && isConnected(node));
     const end = (hasAll: boolean): void => {
       if (!hasAll) meter.count("murmur_id_pages_total", { event: "missed" });
       this.keep(storageKey, cell);
@@ -86,9 +80,9 @@ export class IdPages {
 
   /** Stores the older ids of a decided state as a page, if they are enough. No request waits for that. */
   onDecided(storageKey: Uint8Array, decided: Agreed): void {
-    const { limits, hybridClock, mayCut } = this.deps;
+    const { limits, hybridClock } = this.deps;
     if (this.cells.size > 0) this.sweep();
-    if (!hasIdsForPage(decided, limits) || this.weight >= this.idsMax * CUT_SHARE_MAX || !mayCut()) return;
+    if (!hasIdsForPage(decided, limits) || this.weight >= this.idsMax * CUT_SHARE_MAX) return;
     const cell: Cell = this.cellOf(storageKey) ?? { index: new PageIndex() };
     if (cell.next !== undefined) return;
     const next = { ...cutOf(decided, hybridClock.nowMs(), limits), isStored: false };
@@ -125,7 +119,7 @@ export class IdPages {
 
   /** Writes a page as a write at QUORUM is written. `done` is called once. */
   private store(storageKey: Uint8Array, { name, page }: Cut, done: (isStored: boolean) => void): void {
-    const { call, ring, limits, entryAges, can, meter } = this.deps;
+    const { call, ring, limits, entryAges, isConnected, meter } = this.deps;
     const entries = [
       { storageKey: storageKeyOfPage(storageKey, name), state: agreed.encode(page), createdAtUs: entryAges.nowUs() },
     ];
@@ -143,8 +137,8 @@ export class IdPages {
         }
         onEnd(undefined);
       });
-    const able = allOf(acceptSets).filter((node) => can(node, "agreement"));
-    each(able, storeAt, () => isStored || done(false));
+    const connected = allOf(acceptSets).filter((node) => isConnected(node));
+    each(connected, storeAt, () => isStored || done(false));
   }
 
   /** Asks all these nodes at once, and goes on as soon as one has some of the pages. */

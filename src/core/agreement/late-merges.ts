@@ -18,7 +18,7 @@ const LATE_MS_MAX = 10;
 export interface LateMergesDeps {
   readonly call: RpcCall;
   readonly clock: Pick<Clock, "after">;
-  readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "requestDeadlineMs">;
+  readonly limits: Pick<Limits, "peerBatchItemsMax" | "peerBatchBytesMax" | "requestDeadlineMs">;
 }
 
 /** The next message to one replica. */
@@ -51,7 +51,7 @@ export function withLateMerges({ call, clock, limits }: LateMergesDeps): RpcCall
     const former = byOwner.get(to);
     const isFull =
       former !== undefined &&
-      (former.entries.size >= limits.gatherItemsMax || former.bytes + bytes > limits.gatherBytesMax);
+      (former.entries.size >= limits.peerBatchItemsMax || former.bytes + bytes > limits.peerBatchBytesMax);
     if (isFull) send(to, former);
     const waiting = byOwner.get(to) ?? begin(to);
     waiting.entries.set(bytesToMapKey(entry.storageKey), entry);

@@ -3,6 +3,7 @@
  */
 
 import { bytesToMapKey, copyOf, equalBytes, NO_BYTES, wordAt } from "../../util/bytes.js";
+import { append } from "../../util/long-lists.js";
 import type { Agreed } from "../crdt/agreement/agreed.js";
 import { namesIn, neededUntilMs } from "../crdt/agreement/id-page.js";
 import { KNOWN_CHANGE_BYTES, type KnownChanges, NO_CHANGES } from "../crdt/agreement/known-changes.js";
@@ -55,7 +56,7 @@ export class PageIndex {
       seen.add(key);
       const page = this.pages.get(key)?.page;
       if (page === undefined) missing.push(name);
-      else open.push(...namesIn(page.pages, nowMs));
+      else append(open, namesIn(page.pages, nowMs));
     }
     if (missing.length === 0) this.complete = { names: copyOf(names), atMs: nowMs };
     return missing;

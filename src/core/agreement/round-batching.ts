@@ -16,10 +16,8 @@ const WRONG_LAYOUT: Refused = { kind: "refused", reason: "wrong-layout" };
 
 interface RoundBatcherDeps extends Pick<CoordinatorDeps, "call" | "topologyVersionOf"> {
   readonly clock: Pick<Clock, "after">;
-  readonly limits: Pick<Limits, "gatherItemsMax">;
+  readonly limits: Pick<Limits, "peerBatchItemsMax">;
   readonly ring: { readonly topologyVersion: number };
-  /** Whether a node leaves out the responses to a `prepare` that would make its reply too large. */
-  readonly shortensReplies: (node: NodeId) => boolean;
 }
 
 /** The call of one round, which is about one cell. */
@@ -48,8 +46,7 @@ export class RoundBatcher {
 
   readonly call: RpcCall = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
-    const isBatched = asked.kind === "accept" || (asked.kind === "prepare" && this.deps.shortensReplies(to));
-    if (!isBatched) return this.deps.call(to, request, timeoutMs, onReply);
+    if (asked.kind !== "accept" && asked.kind !== "prepare") return this.deps.call(to, request, timeoutMs, onReply);
     this.add(to, { request: asked, timeoutMs, onReply: onReply as Item["onReply"] });
     return ignore;
   };
@@ -67,7 +64,7 @@ export class RoundBatcher {
     const last = this.waiting.findLast((each) => each.to === to && each.purpose === purpose);
     if (
       last?.topologyVersion === ring.topologyVersion &&
-      last.items.length < limits.gatherItemsMax &&
+      last.items.length < limits.peerBatchItemsMax &&
       last.bytes + bytes <= MESSAGE_BYTES_MAX
     ) {
       last.items.push(item);

@@ -3,20 +3,19 @@
  */
 
 import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
-import type { Peers } from "../membership/peers.js";
 import { AgreedCells } from "./agreed-cells.js";
 import type { NodeAgreement } from "./agreed-deps.js";
 import { AGREEMENT, proposeRead, settle } from "./agreement.js";
 import { AgreementJoin } from "./agreement-join.js";
 import { AgreementUpkeep } from "./agreement-upkeep.js";
 import { consensusDepsOf } from "./consensus-deps.js";
-import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { LastProposers } from "./last-proposers.js";
 import { withLateMerges } from "./late-merges.js";
 import { Tickets } from "./tickets/tickets.js";
 import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
+import { FirstKeyLooks } from "./transactions/lock-passing.js";
 import { versionIn } from "./transactions/own-records.js";
 import { Transactions } from "./transactions/transactions.js";
 
@@ -26,7 +25,7 @@ import { Transactions } from "./transactions/transactions.js";
  */
 const SETTLE_TIMEOUTS = 5;
 
-export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "backupHold" | "expiryRefusal"> {
+export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "backupHold"> {
   readonly agreedCells: AgreedCells;
   readonly transactions: Transactions;
   readonly tickets: Tickets;
@@ -37,21 +36,18 @@ export interface AgreementDeps extends Pick<NodeAgreement, "lastProposers" | "ba
 }
 
 /** This is made before the coordinators, which carry it, and all the rest of agreement after them. */
-export function nodeAgreementOf(node: NodeBasics, peers: Pick<Peers, "hasHad">): NodeAgreement {
-  const { self, ring, isAlive, world, config, memberAbilities } = node;
-  const doAllFollow = () => memberAbilities.lacking("last-proposer").length === 0;
+export function nodeAgreementOf({ self, ring, isAlive, world, config }: NodeBasics): NodeAgreement {
   return {
     ...AGREEMENT,
-    lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock, doAllFollow }),
+    lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock }),
     backupHold: new BackupHold(world.clock, config.archive !== undefined),
     completing: new Set(),
-    isBeforeAgreement: (peer) => !peers.hasHad(peer, "agreement"),
-    expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
+    firstKeyLooks: new FirstKeyLooks(),
   };
 }
 
 export function openAgreement(core: DynamoCore, agreement: NodeAgreement): AgreementDeps {
-  const { backupHold, lastProposers, expiryRefusal } = agreement;
+  const { backupHold, lastProposers } = agreement;
   const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
   const single = consensusDepsOf(core, agreement);
@@ -68,13 +64,13 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
     readiness,
     acceptorStatus,
     isAlive,
-    can: single.can,
+    isConnected: single.isConnected,
     isFirstStore: () => incarnation.isFirstStore,
     isConfirmed: () => network.peers.isConfirmed,
     settle: (storageKey: Uint8Array, onEnd: () => void) =>
       settle(single, agreedCells, storageKey, SETTLE_TIMEOUTS * limits.requestDeadlineMs, onEnd),
   };
-  const tickets = new Tickets(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
+  const tickets = new Tickets(single, { rpc: network.rpc, others, isConnected: single.isConnected });
   const versionHere = (storageKey: Uint8Array) => versionIn(world.storage, storageKey);
   const closedBuckets = new ClosedBuckets(background);
   core.derived.add(closedBuckets);
@@ -83,11 +79,8 @@ export function openAgreement(core: DynamoCore, agreement: NodeAgreement): Agree
     closedBuckets,
     lastProposers,
     tickets,
-    transactions: new Transactions({ ...single, tickets, versionHere }, () =>
-      core.memberAbilities.lacking("transactions"),
-    ),
+    transactions: new Transactions({ ...single, tickets, versionHere }),
     backupHold,
-    expiryRefusal,
     join: new AgreementJoin(background, others, () => hybridClock.actor, hasAgreedBuckets),
     upkeep: new AgreementUpkeep(background, hasAgreedBuckets),
     expirySweep: new ExpirySweep({

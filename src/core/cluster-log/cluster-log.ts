@@ -8,7 +8,6 @@
 import { jitter } from "../../util/seeded-random.js";
 import { declarationsOf } from "../config/bucket-features.js";
 import type { Limits } from "../config/limits.js";
-import type { MemberAbilities } from "../membership/member-abilities.js";
 import type { Cancel, NodeId, World } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
 import { firstTopology, type Progress } from "../ring/topology.js";
@@ -42,7 +41,6 @@ import {
 } from "./questions.js";
 import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
-import { releaseRefusal } from "./release-refusal.js";
 import { type ClusterState, type Command, commandRefusal, type Decision, isLater, positionOf } from "./state.js";
 import { foundersOf, nextVoterChange } from "./voters.js";
 
@@ -51,7 +49,6 @@ export interface ClusterLogDeps {
   readonly limits: Limits;
   readonly self: NodeId;
   readonly rpc: Pick<Rpc, "call" | "tell">;
-  readonly memberAbilities: Pick<MemberAbilities, "lacking">;
   /** The layout with which the cluster was created. */
   readonly first: Layout;
   /** The record by which this node has started. */
@@ -159,7 +156,7 @@ export class ClusterLog {
     const nodes = this.nodes();
     const absent = this.deps.first.members.flatMap(({ id }) => (nodes.includes(id) ? [] : id));
     if (absent.length === 0) return BEING_FOUNDED;
-    return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
+    return `the cluster gets its log when all members are up: start ${absent.join(", ")}`;
   }
 
   /** A node obeys a state only once it is stored, and peers refuse a topology version that is too old. */
@@ -168,16 +165,6 @@ export class ClusterLog {
     const unstored = this.driver.unstoredState(Math.max(limits.requestDeadlineMs, limits.peerSilenceMsMax));
     if (unstored === undefined || unstored.topology.step <= (this.state?.topology.step ?? 0)) return undefined;
     return `the disk of ${self} does not store the latest change of the layout or the buckets: ${ASK_ANOTHER_NODE}`;
-  }
-
-  /** Why no feed or index can be made now, or undefined if one can. */
-  get alterRefusal(): string | undefined {
-    return this.releaseRefusal({ kind: "alter", changes: [] });
-  }
-
-  releaseRefusal(command: Command): string | undefined {
-    if (this.state === undefined) return command.kind === "alter" ? this.whyNoState : undefined;
-    return releaseRefusal({ ...this.deps, topology: this.state.topology, up: this.nodes() }, command);
   }
 
   /** Runs the timers that are due, and schedules the next tick. */
@@ -286,7 +273,7 @@ export class ClusterLog {
 
   /** Fetches the state of a peer that may have a later one. That needs no leader. */
   private fetch(from: NodeId): void {
-    if (this.isFetching || !this.runsClusterLog(from)) return;
+    if (this.isFetching || !this.isConnected(from)) return;
     this.isFetching = true;
     this.askState(from, "state", () => {
       this.isFetching = false;
@@ -340,21 +327,14 @@ export class ClusterLog {
     isWanted = () => true,
   ): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
-    const refusal = this.releaseRefusal(command);
-    if (refusal !== undefined) return done({ kind: "refused", message: refusal });
     const decision: Decision = { ...command, ...this.attribution(by), after, id: this.deps.world.random.u32() };
     const attempt = () => {
       const outcome = this.outcomeOf(decision);
       if (outcome !== undefined) done(outcome);
-      else if (this.leader !== undefined && this.oldReleases().length === 0 && isWanted())
-        this.tell(this.leader, decision);
+      else if (this.leader !== undefined && isWanted()) this.tell(this.leader, decision);
       return outcome !== undefined;
     };
-    this.wait(attempt, () => {
-      const old = this.oldReleases().join(", ");
-      const message = `an earlier release runs on ${old}: upgrade it first`;
-      done(old === "" ? { kind: "no-majority" } : { kind: "refused", message });
-    });
+    this.wait(attempt, () => done({ kind: "no-majority" }));
   }
 
   read(done: (state: ClusterState | undefined) => void): void {
@@ -378,13 +358,12 @@ export class ClusterLog {
 
   /** Asks all nodes that are up, including this one, for their reports. Those that do not respond are left out. */
   collectReports(withFacts: boolean, done: (reports: ProgressReports) => void, buckets?: readonly string[]): void {
-    const { rpc, limits, self, world } = this.deps;
+    const { rpc, limits } = this.deps;
     const nodes = this.nodes();
     const reports = new Map<NodeId, ProgressReport>();
     let left = nodes.length;
     for (const node of nodes) {
-      const asked = node === self || world.transport.can?.(node, "holdings") ? buckets : undefined;
-      ask(rpc, node, { kind: "report", withFacts, buckets: asked }, limits.peerSilenceMsMax, (response) => {
+      ask(rpc, node, { kind: "report", withFacts, buckets }, limits.peerSilenceMsMax, (response) => {
         if (response?.report !== undefined) reports.set(node, response.report);
         if (--left === 0) done(reports);
       });
@@ -434,14 +413,6 @@ export class ClusterLog {
     }
     const message = commandRefusal(state, decision);
     return message === undefined ? undefined : { kind: "refused", message };
-  }
-
-  /**
-   * The peers whose release has no cluster log. Until the first change a member can go back to such a release, which
-   * would never learn of a change.
-   */
-  private oldReleases(): NodeId[] {
-    return this.state?.topology.step === 1 ? this.deps.peers().filter((node) => !this.runsClusterLog(node)) : [];
   }
 
   private wait(attempt: () => boolean, giveUp: () => void): void {
@@ -498,7 +469,7 @@ export class ClusterLog {
     const phaseMs = this.deps.world.clock.nowMs() - this.conversionPhase.sinceMs;
     const command =
       nextConvertCommand(state, reports, phaseMs) ?? nextCommand(state, reports) ?? declaredCommand(state, reports);
-    if (command === undefined || (command.kind === "alter" && this.alterRefusal !== undefined)) return;
+    if (command === undefined) return;
     this.driver.step({ kind: "propose", command: { ...command, ...this.attribution(), after: state.revision } });
   }
 
@@ -596,15 +567,15 @@ export class ClusterLog {
   }
 
   private tell(to: NodeId, told: Told): void {
-    if (this.runsClusterLog(to)) this.deps.rpc.tell(to, { kind: "log-tell", body: encodeTold(told) });
+    if (this.isConnected(to)) this.deps.rpc.tell(to, { kind: "log-tell", body: encodeTold(told) });
   }
 
   private nodes(): NodeId[] {
-    return [this.deps.self, ...this.deps.peers().filter((node) => this.runsClusterLog(node))];
+    return [this.deps.self, ...this.deps.peers().filter((node) => this.isConnected(node))];
   }
 
-  private runsClusterLog(node: NodeId): boolean {
-    return node === this.deps.self || this.deps.world.transport.can?.(node, "log") === true;
+  private isConnected(node: NodeId): boolean {
+    return node === this.deps.self || this.deps.world.transport.isConnected(node);
   }
 
   private attribution(by = this.deps.self): { by: string; atMs: number } {

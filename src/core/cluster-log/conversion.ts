@@ -16,7 +16,6 @@ import type { Conversion, Topology } from "../ring/topology.js";
 import type { Awaited, ProgressReports } from "./next-command.js";
 import type { ClusterState, LoggedBucket } from "./state.js";
 
-/** Only nodes with the ability `conversion` know this command. */
 export type ConvertCommand = { readonly kind: "convert"; readonly name: string } & (
   | {
       readonly to: "prepare" | "switch";

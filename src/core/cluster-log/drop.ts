@@ -11,7 +11,6 @@ import { altered, type FeatureChange } from "./alter.js";
 import type { ProgressReport } from "./next-command.js";
 import type { ClusterState } from "./state.js";
 
-/** Only nodes with the ability `drop` know these. */
 export type DropCommand =
   | {
       readonly kind: "drop-bucket";
@@ -21,8 +20,7 @@ export type DropCommand =
       /** Whether the cluster file has the bucket, so that it keeps its placement, and the features that the file asks for. */
       readonly isDeclared: boolean;
       /**
-       * The bucket keeps its settings and all its features. Releases before 0.8.0 would ignore this, and no ability keeps
-       * them out. So only the reset of a test cluster may set it, whose nodes all run the same release.
+       * The bucket keeps its settings and all its features. Only the reset of a test cluster sets it.
        */
       readonly onlyEmpties?: true;
     }

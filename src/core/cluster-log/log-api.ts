@@ -32,10 +32,6 @@ export interface ClusterLogApi {
   readonly whyNoState: string;
   /** Why this node stays behind the cluster's topology, as a sentence; undefined unless its disk keeps it there. */
   readonly whyOutdated: string | undefined;
-  /** Why no feed or index can be made now, as a sentence; undefined if one can. */
-  readonly alterRefusal: string | undefined;
-  /** Why the releases of the nodes do not allow this command now, as a sentence; undefined if they do. */
-  releaseRefusal(command: Command): string | undefined;
   readonly leader: NodeId | undefined;
   readonly voters: readonly VoterId[];
   /** The latest entries, the oldest first. */

@@ -47,9 +47,7 @@ export function readVoterRecord(storage: Storage): VoterRecord | undefined {
 }
 
 export function putStateRecord(record: StateRecord): Write {
-  // Earlier releases know only the first topology version, and would serve records of which they are no replicas.
-  const format = record.state.topology.step > 1 ? 2 : undefined;
-  return { key: STATE_KEY, value: encode(record), mustSync: true, format };
+  return { key: STATE_KEY, value: encode(record), mustSync: true };
 }
 
 export function putVoterRecord(record: VoterRecord): Write {

@@ -3,7 +3,6 @@
  * the cluster log decides which there are (cluster-log/alter.ts). A cluster file only declares which it wants.
  */
 import type { BucketConfig } from "./cluster.js";
-import { isOnArray, isTyped } from "./index-definition.js";
 
 interface Feature {
   /** The number under which nodes store the feature's entries. No other feed or index of the cluster ever gets it. */
@@ -32,16 +31,6 @@ export interface BucketFeatures {
 export type Features = ReadonlyMap<string, BucketFeatures>;
 
 export const NO_FEATURES: Features = new Map();
-
-/** The kinds of indexes for which a node without the ability would keep no entries. */
-export const INDEX_KINDS = [
-  { ability: "array-indexes", includes: isOnArray, name: "an index on an array" },
-  { ability: "typed-indexes", includes: isTyped, name: "an index of a table" },
-] as const;
-
-export function indexKindsIn(features: Features = NO_FEATURES): (typeof INDEX_KINDS)[number][] {
-  return INDEX_KINDS.filter(({ includes }) => [...features.values()].some(({ indexes }) => indexes.some(includes)));
-}
 
 /** What one cluster file says about feeds and indexes, by bucket. A bucket of which it says nothing has no entry. */
 export type Declarations = ReadonlyMap<string, Pick<BucketConfig, "feed" | "indexes">>;

@@ -1,6 +1,5 @@
 /**
- * The limits between nodes, and between a node and its disk. limits.ts joins them with all others, and
- * limit-aliases.ts has plain names for some of them.
+ * The limits between nodes, and between a node and its disk. limits.ts joins them with all others.
  */
 import { HOUR_MS, KIB, type Limit, limit, MIB, MINUTE_MS, SECOND_MS } from "./limit.js";
 
@@ -161,7 +160,7 @@ export const CORE_LIMITS = {
     "how far clocks may differ: timestamps further ahead do not advance a node's clock, and a node whose clock is this far off the median of its peers stops coordinating requests",
   ),
 
-  carrierAgeMaxMs: limit(
+  writeAgeMsMax: limit(
     180 * MINUTE_MS,
     30,
     60_000 * MINUTE_MS,
@@ -169,13 +168,13 @@ export const CORE_LIMITS = {
   ),
 
   // Tombstone collection.
-  reapIntervalMs: limit(
+  tombstoneCollectionIntervalMs: limit(
     SECOND_MS,
     10,
     60 * MINUTE_MS,
     "how often a node looks for tombstones and expired values that have become due; while any are left, it continues sooner",
   ),
-  reapRowsMax: limit(
+  collectedTombstonesMax: limit(
     1_600_000,
     16,
     100_000_000,
@@ -283,13 +282,13 @@ export const CORE_LIMITS = {
     MINUTE_MS,
     "how often a slow replica that reads avoid still gets a read, to see whether it is fast again",
   ),
-  overwriteItemsMax: limit(
+  lostUpdatesMax: limit(
     1000,
     0,
     100_000,
     "how many lost updates a node keeps for `murmur conflicts`; it also keeps this many overwrites that had no context",
   ),
-  mendSpareAfterMs: limit(
+  readRepairSpareAfterMs: limit(
     50,
     1,
     MINUTE_MS,
@@ -398,20 +397,20 @@ export const CORE_LIMITS = {
     "the maximum number of undeclared buckets whose names a node records; further ones work, but are not listed",
   ),
   listedBucketsMax: limit(1000, 1, 10_000, "the maximum number of stored buckets that a node lists in a report"),
-  healRowsPendingMax: limit(
+  recordRepairsPendingMax: limit(
     1024,
     1,
     100_000,
     "the maximum number of corrupt records that wait to be repaired; further ones are repaired when they are read again",
   ),
   // A record that the disk cannot store fails the whole group commit, so it is not tried again at once.
-  healRetryMs: limit(
+  recordRepairRetryMs: limit(
     SECOND_MS,
     1,
     HOUR_MS,
     "the wait after the disk has failed to store a repaired record; it doubles with each further failure",
   ),
-  healRetryMsMax: limit(
+  recordRepairRetryMsMax: limit(
     10 * MINUTE_MS,
     1,
     24 * HOUR_MS,
@@ -429,7 +428,7 @@ export const CORE_LIMITS = {
     64 * MIB,
     "the maximum number of bytes of values that the scrubber checks in one step; 1 MiB takes about two milliseconds",
   ),
-  salvageIntervalMs: limit(
+  storeRebuildIntervalMs: limit(
     HOUR_MS,
     SECOND_MS,
     7 * 24 * HOUR_MS,
@@ -454,26 +453,26 @@ export const CORE_LIMITS = {
     4_194_304,
     "the maximum number of leaves of a node's Merkle trees, at 20 bytes of memory each",
   ),
-  treeNoteIntervalMs: limit(
+  treeSaveIntervalMs: limit(
     10 * MINUTE_MS,
     SECOND_MS,
     24 * 60 * MINUTE_MS,
     "the longest time between two saves of changed Merkle trees; after a crash, a node replays the changes since the last save",
   ),
-  upkeepIdlePercent: limit(
+  backgroundIdlePercent: limit(
     50,
     1,
     100,
     "the share of the event loop's time for background jobs while the cluster has no clients",
   ),
-  upkeepBusyPercent: limit(
+  backgroundBusyPercent: limit(
     25,
     1,
     100,
     "the share of the event loop's time for background jobs while this node or a peer has recently served normal requests",
   ),
-  upkeepLagMs: limit(10, 1, MINUTE_MS, "the lag of the event loop above which background work gets less time"),
-  upkeepRestMsMax: limit(250, 1, MINUTE_MS, "the longest pause of background work"),
+  backgroundLagMs: limit(10, 1, MINUTE_MS, "the lag of the event loop above which background work gets less time"),
+  backgroundPauseMsMax: limit(250, 1, MINUTE_MS, "the longest pause of background work"),
   syncRetryMs: limit(
     100,
     10,

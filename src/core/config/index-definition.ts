@@ -13,8 +13,8 @@ import type { BucketConfig } from "./cluster.js";
 export const INDEXES_MAX = 8;
 /** The most fields of one index. */
 export const INDEX_FIELDS_MAX = 4;
-/** The most elements of an indexed array. Stored entries depend on it, so all nodes and releases must have the same. */
-export const INDEX_ELEMENTS_MAX = 256;
+/** The most elements of an indexed array in a write. Longer arrays that are stored all the same are indexed too. */
+export const INDEX_ELEMENTS_MAX = 10_000;
 const FIELD_BYTES_MAX = 128;
 
 export const INDEX_NAME = /^[A-Za-z][A-Za-z0-9_-]{0,63}$/;
@@ -63,7 +63,7 @@ export function fieldName({ path, inElement }: IndexField): string {
   return path.join(".") + (inElement === undefined ? "" : [EACH, ...inElement].join("."));
 }
 
-/** Whether an index has an entry for each element of an array. Releases before 0.4.0 refuse to create such an index. */
+/** Whether an index has an entry for each element of an array. */
 export function isOnArray({ fields }: { readonly fields: readonly string[] }): boolean {
   return fields.some((field) => field.includes(EACH) && !TYPED_FIELD.test(field));
 }

@@ -4,9 +4,6 @@
  * Every queue, cache and message has a limit with a name, a unit and a reason. `cluster.yaml` can set each of them by
  * its name under `limits:`. A full queue refuses early and never grows. The reasons are in docs/reference/limits.md,
  * which is made from `LIMITS`, and in the messages about wrong values.
- *
- * The names are released and stay. Some have words that the code no longer uses, and limit-aliases.ts gives those
- * limits plain names.
  */
 
 import { CORE_LIMITS } from "./core-limits.js";
@@ -74,13 +71,13 @@ const EDGE_LIMITS = {
     256,
     "the maximum number of separate cleared ranges of one key of a row bucket, until they are collected like tombstones",
   ),
-  mintRepeatAfterMs: limit(
+  updateRetryAfterMs: limit(
     200,
     1,
     MINUTE_MS,
     "how long a coordinator waits for a replica before it also sends a write with an idempotency key to the next one",
   ),
-  mintReadMs: limit(
+  firstUpdateReadMs: limit(
     200,
     1,
     MINUTE_MS,
@@ -134,8 +131,8 @@ const EDGE_LIMITS = {
     10_000,
     "the maximum number of items of a batch that start at once; other requests are served before the next items start",
   ),
-  gatherItemsMax: limit(128, 1, 10_000, "the maximum number of items of a batch in one message to a peer"),
-  gatherBytesMax: limit(
+  peerBatchItemsMax: limit(128, 1, 10_000, "the maximum number of items of a batch in one message to a peer"),
+  peerBatchBytesMax: limit(
     MIB,
     64 * KIB,
     16 * MIB,
@@ -200,7 +197,7 @@ const EDGE_LIMITS = {
     128 * MIB,
     MIB,
     4096 * MIB,
-    "the total size of request bodies that are being received or stored; further ones get 503 overloaded",
+    "the total size of request bodies and Redis commands that are being received, queued or stored; further ones get 503 overloaded, or TRYAGAIN",
   ),
   readBytesPendingMax: limit(
     128 * MIB,
@@ -326,7 +323,7 @@ const RELAY_LIMITS = {
     MINUTE_MS,
     "the minimum time that a coordinator waits for a relay in another datacenter before it sends a write to the replicas there directly",
   ),
-  relayRestMs: limit(
+  relayBackoffMs: limit(
     2 * SECOND_MS,
     1,
     10 * MINUTE_MS,
@@ -358,7 +355,7 @@ const PUBSUB_LIMITS = {
     4 * MIB,
     64 * KIB,
     256 * MIB,
-    "the total size of messages that wait for one subscriber; further ones are dropped",
+    "the total size of messages that wait for one subscriber; further ones are dropped, and a Redis client that has stalled is disconnected",
   ),
   subscriberHeartbeatMs: limit(
     SECOND_MS,
@@ -401,3 +398,9 @@ export type Level = (typeof LEVEL_NAMES)[number] | number;
 
 /** The levels that a read may have: all but ANY, because a hint cannot serve a read. */
 export const READ_LEVEL_NAMES: readonly (typeof LEVEL_NAMES)[number][] = LEVEL_NAMES.filter((name) => name !== "ANY");
+
+/** The refusal of a name that is no limit. It guesses no name, because a similar one is often another limit. */
+export function unknownLimitText(name: string): string {
+  const renamed = 'if it was renamed, the table "Renamed limits" in CHANGELOG.md has its new name';
+  return `expected the name of a limit, found "${name}"; ${renamed}, and docs/reference/limits.md lists the limits`;
+}

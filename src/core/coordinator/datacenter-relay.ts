@@ -171,7 +171,7 @@ interface RelayHost {
   readonly random: Random;
   readonly limits: Pick<
     Limits,
-    "hedgeTokensMax" | "latencyHalfLifeMs" | "relayPeersMin" | "relayPatienceMsMin" | "relayRestMs"
+    "hedgeTokensMax" | "latencyHalfLifeMs" | "relayPeersMin" | "relayPatienceMsMin" | "relayBackoffMs"
   >;
   readonly ring: { datacenterOf(node: NodeId): string };
   readonly isAlive: (node: NodeId) => boolean;
@@ -293,7 +293,7 @@ class Relays {
       timeoutMs * PATIENCE_OF_TIMEOUT,
       Math.max(limits.relayPatienceMsMin, PATIENCE_FACTOR * usualMs),
     );
-    const avoidRelay = () => this.avoidedUntilMs.set(relay, clock.nowMs() + limits.relayRestMs);
+    const avoidRelay = () => this.avoidedUntilMs.set(relay, clock.nowMs() + limits.relayBackoffMs);
     const onRelayed = (wasLate: boolean) => this.onRelayed(relay, wasLate);
     new RelayedWrite(
       { budget, clock, meter, rpc: this.rpc, quantiles, avoidRelay, onRelayed },

@@ -14,6 +14,7 @@ import { timeLeftMs } from "../../util/request-time.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import { converted } from "../crdt/agreement/converted.js";
+import { hasExpiry } from "../crdt/lattice.js";
 import { StateInBytes } from "../crdt/packed/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
@@ -27,6 +28,7 @@ import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./requests.js";
 import { DATA_LOST_DETAIL, failureBeforeSending, refusalToBegin } from "./requests.js";
+import { untrustedClockFailure } from "./untrusted-clock.js";
 
 /** The merged state of a key, from the replicas that responded. */
 export type StateOutcome = (Repaired & MergedState) | Failed;
@@ -93,6 +95,9 @@ export function outcomeOf(deps: CoordinatorDeps, request: ReadRequest, found: Fo
   if (state === lattice.bottom && deps.lostData.covers(() => storageKeyOf(deps, request))) {
     return { ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } };
   }
+
+  if (deps.entryAges.isClockOff && hasExpiry(lattice, state))
+    return { ok: false, failure: untrustedClockFailure(request.level) };
 
   const viewOf = (request.isInParts === true && lattice.viewInParts) || lattice.view;
   return { ok: true, view: viewOf(state, deps.hybridClock.nowMs()), replicas, repaired };

@@ -180,14 +180,12 @@ export class UpdatePath {
     // The replica has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.deps.isAlive(replica) && !this.deps.isDraining?.(replica)) return this.askNext(change);
     const { further, followers } = this.request;
-    // An earlier release cannot read a message with further changes.
-    if (further !== undefined && !this.deps.can(replica, "further-changes")) return this.askNext(change);
     this.undecided.add(replica);
     this.calls.ask(replica, "first", { kind: "update", changes: [change], further }, (reply) =>
       this.onReply(replica, change, reply),
     );
     if (replica === this.deps.self || bytesOfKeyChange(change) <= IN_ORDER_BYTES_MAX) followers?.onAsked();
-    if (this.isRepeatable) this.calls.after(this.deps.limits.mintRepeatAfterMs, () => this.onSilence(replica, change));
+    if (this.isRepeatable) this.calls.after(this.deps.limits.updateRetryAfterMs, () => this.onSilence(replica, change));
     if (change.op.kind === "edit-redis") this.watch(replica);
   }
 
@@ -195,9 +193,9 @@ export class UpdatePath {
    * Gives up on a replica whose connection has ended: replies to Redis' clients keep their order, so one holds up all.
    */
   private watch(replica: NodeId): void {
-    this.calls.after(this.deps.limits.mintRepeatAfterMs, () => {
+    this.calls.after(this.deps.limits.updateRetryAfterMs, () => {
       if (this.isUpdated || !this.undecided.has(replica)) return;
-      if (this.deps.can(replica, "redis")) this.watch(replica);
+      if (this.deps.isConnected(replica)) this.watch(replica);
       else this.host.onNotUpdated("timeout", `${replica} went down with this change`);
     });
   }
@@ -280,7 +278,7 @@ const IN_ORDER_BYTES_MAX = 60 * 1024;
 const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
 /** A read that a change can do without gets this share of its time. */
 const OPTIONAL_READ_SHARE = 0.25;
-/** A key's first change waits for this share of `mintReadMs` for a replica that lags. */
+/** A key's first change waits for this share of `firstUpdateReadMs` for a replica that lags. */
 const LAGGING_READ_SHARE = 0.1;
 
 /** The replicas that may make a change, in the order in which they are asked. */
@@ -307,7 +305,7 @@ function candidatesFor(deps: CoordinatorDeps, { op, level }: WriteRequest, repli
 function replicasForRedis(deps: CoordinatorDeps, replicas: readonly ReplicaNode[]): readonly ReplicaNode[] {
   const here = hereOf(deps);
   const distance = ({ datacenter }: ReplicaNode) => (datacenter === here.datacenter ? 0 : 1);
-  return replicas.filter(({ node }) => deps.can(node, "redis")).sort((a, b) => distance(a) - distance(b));
+  return replicas.filter(({ node }) => deps.isConnected(node)).sort((a, b) => distance(a) - distance(b));
 }
 
 const OUTDATED =
@@ -339,8 +337,8 @@ interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
  * it has the same actor. So all other replicas that are up are asked. A write that a majority acknowledged is at one of
  * them at least, but nobody knows at which; a majority that includes the replica without the record may miss it.
  *
- * A silent replica must not block new keys for long. After `mintReadMs` a majority, with the replica itself, is enough.
- * At levels below a majority no response is needed then: a replica that is cut off still takes writes at ONE.
+ * A silent replica must not block new keys for long. After `firstUpdateReadMs` a majority, with the replica itself, is
+ * enough. At levels below a majority no response is needed then: a replica that is cut off still takes writes at ONE.
  * A replica that is known to lag gets only a short wait, which is enough if just its writes are slow.
  */
 class OtherReplicas {
@@ -350,7 +348,7 @@ class OtherReplicas {
   /** How many ready replicas have responded. */
   private responded = 0;
   private isBusy = false;
-  /** Whether all other replicas are still awaited, as they are until `mintReadMs` have passed. */
+  /** Whether all other replicas are still awaited, as they are until `firstUpdateReadMs` have passed. */
   private awaitsAll = true;
   private awaitsLagging = true;
   private isDone = false;
@@ -372,11 +370,11 @@ class OtherReplicas {
     for (const node of [...this.awaited]) {
       calls.send(node, { kind: "read", storageKeys: [request.storageKey] }, (reply) => this.onResponse(node, reply));
     }
-    calls.after(deps.limits.mintReadMs * LAGGING_READ_SHARE, () => {
+    calls.after(deps.limits.firstUpdateReadMs * LAGGING_READ_SHARE, () => {
       this.awaitsLagging = false;
       this.decide();
     });
-    calls.after(deps.limits.mintReadMs, () => {
+    calls.after(deps.limits.firstUpdateReadMs, () => {
       this.awaitsAll = false;
       this.decide();
     });

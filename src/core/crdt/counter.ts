@@ -122,10 +122,6 @@ export function withSums(pending: Pending, folded: Pending, { upToUs, repeats }:
   );
 }
 
-export function amountsUpTo(pending: Pending, upToUs: number): bigint[] {
-  return pendingUpTo(pending, upToUs).map(({ by }) => by);
-}
-
 /**
  * Chooses between two increments with the same dot. They differ only in damaged or hand-made states, and all replicas
  * must choose the same one even then.
@@ -227,7 +223,8 @@ export function refusalOfAdd(shards: Shards, { actor }: Stamp, by: number, elsew
   // Concurrent increments may have led beyond the bound. Then a change that leads back is allowed.
   const isOut = magnitude(after) > VALUE_MAX && magnitude(after) > magnitude(before);
   if (!isOut && BigInt.asIntN(64, sum) === sum) return undefined;
-  const detail = `the counter is ${before}: adding ${by} exceeds its range, from -(2^53-1) to 2^53-1`;
+  // The value is not named, because the writer may lack the right to read it.
+  const detail = `adding ${by} exceeds the range of the counter, from -(2^53-1) to 2^53-1`;
   return { kind: "out-of-range", detail };
 }
 
@@ -546,5 +543,4 @@ export const counter: Lattice<Counter> = {
   pendingUpTo: pendingBytes,
   fold,
   withSumsOf: (state, folded, forgotten) => ({ ...state, pending: withSums(state.pending, folded.pending, forgotten) }),
-  amountsUpTo: ({ pending }, upToUs) => [amountsUpTo(pending, upToUs)],
 };

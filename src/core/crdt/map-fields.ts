@@ -14,7 +14,6 @@
 import { MalformedBytes, type Reader, utf8, type Writer } from "../../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, joinContexts } from "./causal-context.js";
 import {
-  amountsUpTo,
   areReset,
   BASE,
   contextOfShards,
@@ -352,14 +351,6 @@ export function fieldsWithSums(fields: Fields, folded: Fields, forgotten: Forgot
     const theirs = entryAt(folded, kind + name)?.store ?? [];
     if (kind === MAP) return fieldsWithSums(store as Fields, theirs as Fields, forgotten);
     return withSums(store as Pending, theirs as Pending, forgotten);
-  });
-}
-
-/** Implements `Lattice.amountsUpTo`, for counters at any depth. */
-export function amountsInFields(fields: Fields, upToUs: number): bigint[][] {
-  return fields.flatMap(({ name, store }) => {
-    if (name.startsWith(PENDING)) return [amountsUpTo(store as Pending, upToUs)];
-    return name.startsWith(MAP) ? amountsInFields(store as Fields, upToUs) : [];
   });
 }
 

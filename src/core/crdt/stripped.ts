@@ -6,13 +6,14 @@
  *
  *   register  a tombstone with the stamp and the expiry of the value. Of two equal stamps the higher bytes win.
  *   siblings  the context without the values.
- *   redis     a tombstone that ends the expired lives, as the next edit of the key would write it.
+ *   redis     a tombstone that ends the expired lives.
  *
  * Counters, sets and maps do not expire, and an agreed state changes only by agreement.
  */
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { mayHaveIds } from "./idempotency/idempotency.js";
-import { redis, withoutExpired } from "./redis/redis.js";
+import { redis } from "./redis/redis.js";
+import { splitAt } from "./redis/redis-lives.js";
 import { isExpiringRegister, type Register, register, tombstoneOf } from "./register.js";
 import type { AnyLattice } from "./registry.js";
 import { ClearMark } from "./rows/clear-mark.js";
@@ -109,5 +110,5 @@ function removalOfSiblings(lattice: AnyLattice, state: unknown): Siblings {
 /** Redis' clients send no idempotency keys, so the few states that have some are left as they are. */
 function removalOfRedis(lattice: AnyLattice, _state: unknown, encoded: Uint8Array): unknown {
   if (mayHaveIds(encoded)) return lattice.bottom;
-  return lattice.decode(redis.encode(withoutExpired(redis.decode(encoded), AFTER_ALL_EXPIRIES)));
+  return lattice.decode(redis.encode(splitAt(redis.decode(encoded), AFTER_ALL_EXPIRIES).shown));
 }

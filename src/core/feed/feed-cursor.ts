@@ -15,8 +15,8 @@ import type { NodeId } from "../ports.js";
 import { isAtRest } from "../replica/tombstones.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
-import { type JournalPage, keyBytes, sortRange } from "../rpc/feed-messages.js";
-import { bool, list, optional, struct, type TypeOf, u32, u53, u64 } from "../rpc/fields.js";
+import { type JournalPage, type KeyFilter, keyBytes, sortRange } from "../rpc/feed-messages.js";
+import { added, bool, list, optional, struct, type TypeOf, u32, u53, u64 } from "../rpc/fields.js";
 
 const mark = struct({
   timeUs: u53,
@@ -33,6 +33,9 @@ const place = struct({
   goal: optional(u53),
 });
 
+/** The keys that the reader has asked for, unless it has asked for all. The hash keeps a long prefix out of the cursor. */
+const selection = struct({ isWholeKey: bool, prefixBytes: u32, prefixHash: u32 });
+
 const cursor = struct({
   /** The number of the feed. */
   feed: u32,
@@ -46,6 +49,8 @@ const cursor = struct({
   places: list(place),
   /** The part of a cleared range whose surviving cells are still to be delivered. */
   survivors: optional(struct({ key: keyBytes, range: sortRange })),
+  /** Nodes of release 0.11.0 pass over these last bytes, and return a cursor without them. */
+  selection: added(selection),
 });
 
 export type Cursor = TypeOf<typeof cursor>;
@@ -92,6 +97,23 @@ function checksumOf(bucket: string, content: Uint8Array): Uint8Array {
 
 function hashOf(node: NodeId): number {
   return wordAt(hash128(SEED, utf8(node)), 0);
+}
+
+/** Whether the filter passes keys whose changes the reader of this cursor has not asked for, and so has passed over. */
+export function isWiderThan({ selection: known }: Cursor, { prefix, isWholeKey }: KeyFilter): boolean {
+  if (known === undefined) return false;
+  if (known.isWholeKey && (!isWholeKey || prefix.length !== known.prefixBytes)) return true;
+  return prefixHashOf(prefix.subarray(0, known.prefixBytes)) !== known.prefixHash;
+}
+
+/** The cursor of a reader that has got a page with this filter. */
+export function withSelection(before: Cursor, { prefix, isWholeKey }: KeyFilter): Cursor {
+  const selected = { isWholeKey, prefixBytes: prefix.length, prefixHash: prefixHashOf(prefix) };
+  return { ...before, selection: prefix.length === 0 ? undefined : selected };
+}
+
+function prefixHashOf(prefix: Uint8Array): number {
+  return wordAt(hash128(SEED, prefix), 0);
 }
 
 export function placeOf({ places }: Cursor, node: NodeId): Place | undefined {

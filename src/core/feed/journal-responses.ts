@@ -125,7 +125,7 @@ export class JournalResponses {
    * The next entries for a reader. One that does not know this incarnation begins at its mark, or at its former place if
    * that is earlier: after the clock was set back, new entries lie before the mark, but still behind that place.
    *
-   * A write reaches a disk within `carrierAgeMaxMs`, or never. So the reader has had a value that is older than its mark
+   * A write reaches a disk within `writeAgeMsMax`, or never. So the reader has had a value that is older than its mark
    * by that time, and a new disk or member need not repeat it.
    */
   private next(journal: Journal, { place, markUs, filter, itemsMax }: JournalRead): Found | undefined {
@@ -135,7 +135,7 @@ export class JournalResponses {
     const start = isKnown
       ? { position: place.position, isExact: true }
       : { position: Math.min(sinceUs, place?.position ?? sinceUs), isExact: false };
-    const deliveredUs = sinceUs - (limits.carrierAgeMaxMs + skewMsMax(limits)) * 1000;
+    const deliveredUs = sinceUs - (limits.writeAgeMsMax + skewMsMax(limits)) * 1000;
     const isWanted = ({ key, copiedUs }: JournalEntry) =>
       (copiedUs === undefined || copiedUs >= deliveredUs) && matches(filter, key);
     return this.search(journal, start, itemsMax, isWanted);

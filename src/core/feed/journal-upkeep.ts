@@ -58,8 +58,8 @@ export class JournalUpkeep implements Job {
 
   constructor(private readonly deps: JournalUpkeepDeps) {
     this.job = deps.jobs.add(this);
-    this.trimHold = new OutageHold(deps.world, "feed-trim-hold", deps.limits.carrierAgeMaxMs);
-    this.collectionHold = new OutageHold(deps.world, "feed-collection-hold", deps.limits.carrierAgeMaxMs);
+    this.trimHold = new OutageHold(deps.world, "feed-trim-hold", deps.limits.writeAgeMsMax);
+    this.collectionHold = new OutageHold(deps.world, "feed-collection-hold", deps.limits.writeAgeMsMax);
   }
 
   start(): void {
@@ -99,8 +99,8 @@ export class JournalUpkeep implements Job {
     step.count(deletes.length);
     if (deletes.length > 0) {
       const hasMore = pieces.some((entries) => entries.length >= PIECE_ENTRIES);
-      step.commit(deletes, () => (hasMore ? busy() : done(limits.reapIntervalMs)));
-    } else if (journals.all.length > 0) step.end(done(limits.reapIntervalMs));
+      step.commit(deletes, () => (hasMore ? busy() : done(limits.tombstoneCollectionIntervalMs)));
+    } else if (journals.all.length > 0) step.end(done(limits.tombstoneCollectionIntervalMs));
     else step.end(idle());
   }
 

@@ -18,7 +18,6 @@ import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
-import type { RequiredAbilities } from "../replica/required-abilities.js";
 import { holdsRecords, keyIn, sortIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
@@ -34,7 +33,6 @@ interface JournalsDeps {
   readonly readiness: Pick<Readiness, "isReady">;
   readonly entryAges: Pick<EntryAges, "nowUs">;
   readonly horizon: FeedHorizon;
-  readonly requiredAbilities: RequiredAbilities;
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly hasClientStamps: (bucket: string) => boolean;
   /** Called when an entry about this key is durable. */
@@ -121,7 +119,7 @@ export class Journals implements Deriver {
   }
 
   private open(feed: number, bucket: string): Journal {
-    const { storage, clock, log, horizon, requiredAbilities } = this.deps;
+    const { storage, clock, log, horizon } = this.deps;
     const journal = new Journal(storage, feed, bucket, Math.floor(clock.wallMs() * 1000));
     if (journal.isBegun) return journal;
     // All feeds share the horizon, so a needless raise could end the cursors of the others. The first feed raises it in
@@ -133,7 +131,7 @@ export class Journals implements Deriver {
     }
     journal.isBeginning = true;
     // If this commit fails, the next process begins the journal again.
-    storage.commit([...requiredAbilities.writesFor("feed"), journal.begin()], () => {
+    storage.commit([journal.begin()], () => {
       journal.isBeginning = false;
     });
     return journal;

@@ -1,5 +1,5 @@
 /**
- * A hold after an outage: it lasts as long as the outage did, and at most `carrierAgeMaxMs`.
+ * A hold after an outage: it lasts as long as the outage did, and at most `writeAgeMsMax`.
  *
  * That gives readers the time to catch up, and a restart delays the upkeep of feeds only by its own duration. The time in
  * which this node did not run counts as an outage. A wrong clock can end a hold early: then a slow reader is told that

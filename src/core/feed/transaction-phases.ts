@@ -3,7 +3,7 @@
  * feed would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
  */
 
-import { abilitiesToRead, NO_VERSION } from "../crdt/agreement/agreed.js";
+import { concernsTransaction, NO_VERSION } from "../crdt/agreement/agreed.js";
 import { decodeRecord } from "../crdt/agreement/converted.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Storage } from "../ports.js";
@@ -14,7 +14,7 @@ import { stateOfRecord } from "../replica/storage-keys.js";
 /** Whether a write concerns a transaction, and has the version that its record has already. */
 export function isOnlyTransactionPhase(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
   const { storageKey, after } = change;
-  if (after === undefined || !abilitiesToRead(after, 0).includes("transactions")) return false;
+  if (after === undefined || !concernsTransaction(after, 0)) return false;
   try {
     const record = storage.latest(storageKey);
     return compareStamps(versionIn(after), versionIn(record && stateOfRecord(storageKey, record))) === 0;

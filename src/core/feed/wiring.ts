@@ -18,7 +18,7 @@ export interface FeedDeps {
 }
 
 export function openFeeds(core: DynamoCore): FeedDeps {
-  const { world, limits, ring, config, self, isAlive, latticeOf, requiredAbilities } = core;
+  const { world, limits, ring, config, self, isAlive, latticeOf } = core;
   const { incarnation, local, network, coordinators } = core;
   const { hybridClock, readiness, horizon } = incarnation;
   const { replica, entryAges } = local;
@@ -28,7 +28,6 @@ export function openFeeds(core: DynamoCore): FeedDeps {
     storage: world.storage,
     clock: world.clock,
     log: world.log,
-    requiredAbilities,
     latticeOf,
     hasClientStamps: (bucket) => (config.buckets.get(publicNameOf(bucket)) ?? config.defaults).clientStamps,
     onEntry: (feed, key) => responses.onEntry(feed, key),

@@ -31,7 +31,9 @@ import {
   refusalIfStuck,
   refusalToBegin,
 } from "../coordinator/requests.js";
+import { untrustedClockFailure } from "../coordinator/untrusted-clock.js";
 import type { Content, View } from "../crdt/lattice.js";
+import { hasExpiry } from "../crdt/lattice.js";
 import type { LostData } from "../replica/lost-data.js";
 import { keyIn, positionAfter, sortIn } from "../replica/storage-keys.js";
 import { publicNameOf } from "../ring/generations.js";
@@ -179,6 +181,7 @@ class FindPath {
     const { latticeOf, hybridClock, limits, clock } = this.deps;
     const lattice = latticeOf(this.request.bucket);
     const nowMs = hybridClock.nowMs();
+    const { isClockOff } = this.deps.entryAges;
     for (const candidate of candidates) {
       if (this.isFull) return this.respond(this.after);
       const recordName = bytesToMapKey(candidate.storageKey);
@@ -186,10 +189,10 @@ class FindPath {
       if (places === undefined) {
         const read = reads.get(recordName);
         if (read?.ok === false) return this.onFailedRead(read.failure);
-        places = this.list(
-          candidate.storageKey,
-          read?.view ?? lattice.view(lattice.decode(candidate.state as Uint8Array), nowMs),
-        );
+        const state = read === undefined ? lattice.decode(candidate.state as Uint8Array) : lattice.bottom;
+        if (isClockOff && hasExpiry(lattice, state))
+          return this.onFailedRead(untrustedClockFailure(this.request.level));
+        places = this.list(candidate.storageKey, read?.view ?? lattice.view(state, nowMs));
         this.placesByStorageKey.set(recordName, places);
       }
       if (!places.some((place) => this.compare(place, candidate.place) === 0)) this.countDropped(candidate, places);

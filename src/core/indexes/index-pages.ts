@@ -4,7 +4,8 @@
  * (core/indexes/find.ts).
  */
 
-import { compareBytes, setBit } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, setBit } from "../../util/bytes.js";
+import { isOnArray } from "../config/index-definition.js";
 import { agreed } from "../crdt/agreement/agreed.js";
 import { type Read, StorageDamage } from "../ports.js";
 import type { Replica, ReplicaDeps } from "../replica/replica.js";
@@ -22,6 +23,9 @@ import {
 } from "./index-entries.js";
 
 type Find = MessageOf<"find">;
+
+/** A range may match thousands of elements of one array, and a larger state is not sent again with each. */
+const REPEATED_BYTES_MAX = 8 * 1024;
 
 interface IndexPagesDeps extends Pick<ReplicaDeps, "world" | "limits" | "readiness" | "latticeOf"> {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
@@ -58,7 +62,8 @@ export class IndexPages {
 
   /** Reads until the page has its hits or its bytes, or `scanRowsMax` entries are read. Throws StorageDamage. */
   private read(index: KeptIndex, request: Find, withStates: boolean): Omit<IndexPage, "status" | "ready"> {
-    const { world, limits, replica } = this.deps;
+    const { world, limits } = this.deps;
+    const stateOf = withStates ? this.statesFor(index) : undefined;
     let { from, to, rowsMax, order } = firstScanOf(request, limits.scanRowsMax);
     const hits: Hit[] = [];
     let last: Uint8Array | undefined;
@@ -74,7 +79,7 @@ export class IndexPages {
         if (expiryOfEntry(entry) <= request.nowMs) continue;
         const storageKey = storageKeyOfPlace(index, last);
         if (storageKey === undefined) throw new StorageDamage("an entry of an index names no row of its bucket");
-        const state = withStates ? replica.readWithoutWaiting(storageKey)?.state : undefined;
+        const state = stateOf?.(storageKey);
         bytes += last.length + (state?.length ?? 0);
         hits.push({ place: last, state });
       }
@@ -84,6 +89,20 @@ export class IndexPages {
       else from = positionAfter(end);
     }
     return { hits, last: undefined, entriesSeen };
+  }
+
+  /** Reads the states for the hits of one page. Those that it leaves out, the coordinator reads once for its page. */
+  private statesFor(index: KeptIndex): (storageKey: Uint8Array) => Uint8Array | undefined {
+    const read = (storageKey: Uint8Array) => this.deps.replica.readWithoutWaiting(storageKey)?.state;
+    if (!isOnArray(index)) return read;
+    const large = new Set<string>();
+    return (storageKey) => {
+      const name = bytesToMapKey(storageKey);
+      const state = large.has(name) ? undefined : read(storageKey);
+      if (state === undefined || state.length <= REPEATED_BYTES_MAX) return state;
+      large.add(name);
+      return undefined;
+    };
   }
 
   private readyPartitions({ bucket, step: topologyVersion }: Find): Uint8Array | undefined {

@@ -124,7 +124,8 @@ export function scanIndex(
   const plan = plans.length === 1 ? first : planForAll(plans);
   const share = plans.length === 1 ? 1 : first.alive / (plan.groups[0] as Group).needed;
   const hitsMax = Math.min(sought, Math.ceil(2 * sought * share) + SPARE_HITS);
-  const nowMs = Math.floor(deps.hybridClock.nowMs());
+  // Replicas leave out what has expired by this time.
+  const nowMs = deps.entryAges.isClockOff ? 0 : Math.floor(deps.hybridClock.nowMs());
   const { bucket, number } = index;
   const question = {
     kind: "find",

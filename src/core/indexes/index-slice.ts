@@ -35,6 +35,7 @@ import {
   PLACE_OFFSET,
   storageKeyOfPlace,
 } from "./index-entries.js";
+import type { KnownTerms } from "./known-terms.js";
 import { tuplesOf } from "./tuples.js";
 import type { ValueCounts } from "./value-counts.js";
 
@@ -57,6 +58,11 @@ const SLICE_AGREEMENTS_MAX = 8;
 /** Where the walk over an index begins. */
 export function startOf({ number }: KeptIndex): Uint8Array {
   return positionAfter(keyAt(number));
+}
+
+/** Where the walk begins to look for missing entries. */
+export function startOfValues({ indexEntries, ring }: SliceDeps, { bucket }: KeptIndex): Uint8Array {
+  return indexEntries.isAgreed(bucket) ? ALL_AGREEMENTS.from : positionAt(ring.placementOf(bucket), 0n, bucket);
 }
 
 /** The share of the records that lies before a position of the walk. */
@@ -91,8 +97,9 @@ export class IndexSlice {
     private readonly index: KeptIndex,
     from: Uint8Array,
     readonly counts: ValueCounts,
+    private readonly known: KnownTerms,
   ) {
-    const { limits, ring, indexEntries, jobs } = deps;
+    const { limits, ring, jobs } = deps;
     const placement = ring.placementOf(index.bucket);
     const firstPosition = positionAt(placement, 0n, index.bucket);
     const usual = { rowsMax: Math.min(limits.scanRowsMax, SLICE_RECORDS_MAX), bytesMax: limits.scrubBytesMax };
@@ -101,7 +108,7 @@ export class IndexSlice {
     if (from[0] === SPACE.indexes) {
       // Any key of the index is read, because a damaged one may lie behind all places.
       this.scan = { from, to: keyAt(index.number + 1), ...size };
-      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : firstPosition;
+      this.nextSpace = startOfValues(deps, index);
     } else if (from[0] === SPACE.agreements) {
       this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
       this.nextSpace = firstPosition;
@@ -179,11 +186,13 @@ export class IndexSlice {
   private dropIfSurplus(key: Uint8Array): number {
     const { indexEntries, storage } = this.deps;
     const storageKey = storageKeyOfPlace(this.index, key.subarray(PLACE_OFFSET));
+    if (storageKey !== undefined && this.known.vouchesFor(storageKey, key)) return 0;
     try {
       const { stored, accepted } = storageKey === undefined ? NO_VALUES : indexEntries.valuesOf(storageKey);
       const values = [...stored, ...accepted];
-      const isNeeded =
-        storageKey !== undefined && this.entriesOf(storageKey, values).some((own) => equalBytes(own.key, key));
+      const needed = storageKey === undefined ? [] : this.entriesOf(storageKey, values);
+      if (storageKey !== undefined) this.known.note(storageKey, needed);
+      const isNeeded = needed.some((own) => equalBytes(own.key, key));
       if (!isNeeded && storage.latest(key) !== undefined) this.writes.push({ key, value: undefined });
       return values.reduce((sum, { bytes }) => sum + bytes, 0);
     } catch (error) {

@@ -30,7 +30,8 @@ import { keyIn, ownRecord, readOwnRecord, sortIn } from "../replica/storage-keys
 import { publicNameOf } from "../ring/generations.js";
 import { added, bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
 import { type KeptIndex, keyAt } from "./index-entries.js";
-import { IndexSlice, isPassed, type SliceDeps, shareBefore, startOf } from "./index-slice.js";
+import { IndexSlice, isPassed, type SliceDeps, shareBefore, startOf, startOfValues } from "./index-slice.js";
+import { KnownTerms } from "./known-terms.js";
 import { type CountChange, countsAfter, type ValueCounts } from "./value-counts.js";
 
 export interface WalkDeps extends SliceDeps, Pick<SyncDeps, "clock" | "meter" | "log"> {
@@ -71,9 +72,14 @@ const storedProgress = struct({
   isDue: bool,
   /** Missing in the records of earlier releases, whose writes do not correct the counts. */
   followsWrites: added(bool),
+  /** Missing where release 0.11.0 or an earlier one has run last. Those keep no entries for more than 256 elements. */
+  takesLongArrays: added(bool),
 });
 
-type Progress = Omit<TypeOf<typeof storedProgress>, "actor" | "definition" | "isDue" | "followsWrites">;
+type Progress = Omit<
+  TypeOf<typeof storedProgress>,
+  "actor" | "definition" | "isDue" | "followsWrites" | "takesLongArrays"
+>;
 
 /** A walk that an operator has asked for. */
 interface Order {
@@ -133,6 +139,9 @@ export class IndexWalk implements Job {
   private hasWarned = false;
   /** Whether the walk was blocked, so that it needs a commit before it reads again. */
   private mustSave = false;
+  /** Whether the running walk adds the entries that an earlier release has left out. Their lack is no damage. */
+  private isCatchingUp = false;
+  private knownTerms = new KnownTerms();
 
   constructor(
     private readonly deps: WalkDeps,
@@ -142,6 +151,11 @@ export class IndexWalk implements Job {
     this.definition = definitionOf(index);
     const stored = this.storedProgress();
     this.progress = stored ?? UNBUILT;
+    if (stored !== undefined && stored.takesLongArrays !== true && isOnArray(index)) {
+      // An index that was built stays so, and serves queries while the walk adds the long arrays.
+      this.progress = { ...this.progress, position: startOfValues(deps, index), counted: NO_COUNTS };
+      this.isCatchingUp = true;
+    }
     this.subject = `${publicNameOf(index.bucket)}/${index.name}`;
     this.isDue = stored !== undefined && (stored.isDue || stored.followsWrites !== true);
     this.job = deps.jobs.add(this);
@@ -222,11 +236,12 @@ export class IndexWalk implements Job {
 
   private nextSlice(): IndexSlice | undefined {
     const { position, counted } = this.progress;
-    return position && new IndexSlice(this.deps, this.index, position, { ...counted });
+    return position && new IndexSlice(this.deps, this.index, position, { ...counted }, this.knownTerms);
   }
 
   private begin(step: JobStep): void {
     this.isDue &&= this.order?.isCheck === true;
+    this.knownTerms = new KnownTerms();
     this.progress = { ...this.progress, position: startOf(this.index), counted: NO_COUNTS };
     this.save(step, this.progress);
   }
@@ -261,9 +276,12 @@ export class IndexWalk implements Job {
     const { meter, log } = this.deps;
     const { bucket, name } = this.index;
     this.hasWarned = false;
-    if (this.isBuilt && wrong > 0) meter.count("murmur_scrub_found_total", { kind: "entry" }, wrong);
+    if (this.isBuilt && wrong > 0 && !this.isCatchingUp)
+      meter.count("murmur_scrub_found_total", { kind: "entry" }, wrong);
     if (this.order !== undefined) this.order.wrong += wrong;
     if (position !== undefined) return;
+    this.isCatchingUp = false;
+    this.knownTerms = new KnownTerms();
     const { indexed, unindexed } = counted;
     if (!this.isBuilt)
       log.info(`the index ${name} of bucket ${publicNameOf(bucket)} is built on this node`, { indexed, unindexed });
@@ -322,6 +340,7 @@ export class IndexWalk implements Job {
       endedAtMs,
       isDue,
       followsWrites: true,
+      takesLongArrays: true,
     };
     storedProgress.write(writer, stored);
     return ownRecord(keyAt(this.index.number), writer.finish());

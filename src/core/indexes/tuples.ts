@@ -2,14 +2,14 @@
  * What an index takes from a JSON value. A *tuple* has one value for each field of the index. A JSON value has one tuple,
  * or one for each element if the index is on an array.
  */
-import { INDEX_ELEMENTS_MAX, type IndexField } from "../config/index-definition.js";
+import type { IndexField } from "../config/index-definition.js";
 import { orderedText } from "./ordered-text.js";
 import { type FieldValue, isFieldValue } from "./terms.js";
 
 export type Tuple = readonly FieldValue[];
 
 /** Why a value has no tuple. `not-scalar` means that a field is an object or an array. */
-export type NoTuple = "not-json" | "missing-field" | "not-scalar" | "not-array" | "too-many-elements";
+export type NoTuple = "not-json" | "missing-field" | "not-scalar" | "not-array";
 
 /** The tuples of a result of `jsonOfContent`, of which some may be equal, or the reason why it has none. */
 export function tuplesOf(fields: readonly IndexField[], json: unknown): Tuple[] | NoTuple {
@@ -17,7 +17,6 @@ export function tuplesOf(fields: readonly IndexField[], json: unknown): Tuple[] 
   const arrayField = fields.find(({ inElement }) => inElement !== undefined);
   const elements = arrayField === undefined ? [json] : valueAt(json, arrayField.path);
   if (!Array.isArray(elements)) return elements === undefined ? "missing-field" : "not-array";
-  if (elements.length > INDEX_ELEMENTS_MAX) return "too-many-elements";
   const tuples: Tuple[] = [];
   let reason: NoTuple = "missing-field";
   for (const element of elements) {
@@ -41,7 +40,7 @@ function tupleOf(fields: readonly IndexField[], json: unknown, element: unknown)
 }
 
 /** Only a value's own properties count, so a field named `constructor` or `length` is not found in every value. */
-function valueAt(json: unknown, path: readonly string[]): unknown {
+export function valueAt(json: unknown, path: readonly string[]): unknown {
   let value = json;
   for (const name of path) {
     if (typeof value !== "object" || value === null || Array.isArray(value) || !Object.hasOwn(value, name)) {

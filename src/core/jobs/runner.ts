@@ -184,13 +184,13 @@ export class JobRun {
         if (isCurrent()) end(onEnd(error === undefined));
       });
     const commit: JobStep["commit"] = (writes, onDurable) =>
-      tryCommit(writes, (isDurable) => (isDurable ? onDurable() : blocked(UNTIL_WRITABLE, limits.healRetryMs)));
+      tryCommit(writes, (isDurable) => (isDurable ? onDurable() : blocked(UNTIL_WRITABLE, limits.recordRepairRetryMs)));
     try {
       work({ waitedMs, count, end, commit, tryCommit });
     } catch (error) {
       // What is thrown after the end of the step comes from others, whom the job has called back.
       if (!(error instanceof StorageDamage) || !isCurrent()) throw error;
-      end(blocked(UNTIL_REPAIRED, limits.healRetryMs));
+      end(blocked(UNTIL_REPAIRED, limits.recordRepairRetryMs));
     }
     const workedMs = clock.nowMs() - begunMs;
     if (workedMs > 0) meter.count("murmur_job_seconds_total", labels, workedMs / 1000);

@@ -27,8 +27,9 @@ const BUSY_SIZES: Readonly<Record<RecordCost, StepSize>> = {
 };
 
 /**
- * `overload` is the event loop's standing lag, as a multiple of `upkeepLagMs`. Each step waits for that lag, so short
- * steps would bring a job almost to a halt. Above 1 they grow with it, and remain a fraction of what requests wait anyway.
+ * `overload` is the event loop's standing lag, as a multiple of `backgroundLagMs`. Each step waits for that lag, so
+ * short steps would bring a job almost to a halt. Above 1 they grow with it, and remain a fraction of what requests
+ * wait anyway.
  */
 export function busyStepSize(cost: RecordCost, usual: StepSize, overload: number): StepSize {
   const { rowsMax, bytesMax } = BUSY_SIZES[cost];

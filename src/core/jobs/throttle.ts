@@ -32,14 +32,17 @@ export interface Load {
   readonly isBusy: boolean;
 }
 
-type ThrottleLimits = Pick<Limits, "upkeepIdlePercent" | "upkeepBusyPercent" | "upkeepLagMs" | "upkeepRestMsMax">;
+type ThrottleLimits = Pick<
+  Limits,
+  "backgroundIdlePercent" | "backgroundBusyPercent" | "backgroundLagMs" | "backgroundPauseMsMax"
+>;
 
 /** How long background work rests after a turn. */
 export function pauseMs({ workedMs, lagMs, isBusy }: Load, limits: ThrottleLimits): number {
-  const percent = isBusy ? limits.upkeepBusyPercent : limits.upkeepIdlePercent;
-  const share = (percent / 100) * Math.min(1, limits.upkeepLagMs / Math.max(lagMs, 1e-3));
-  const lateMs = lagMs > limits.upkeepLagMs ? lagMs : 0;
-  return Math.min(limits.upkeepRestMsMax, Math.max(lateMs, workedMs * (1 / share - 1)));
+  const percent = isBusy ? limits.backgroundBusyPercent : limits.backgroundIdlePercent;
+  const share = (percent / 100) * Math.min(1, limits.backgroundLagMs / Math.max(lagMs, 1e-3));
+  const lateMs = lagMs > limits.backgroundLagMs ? lagMs : 0;
+  return Math.min(limits.backgroundPauseMsMax, Math.max(lateMs, workedMs * (1 / share - 1)));
 }
 
 export interface ThrottleDeps {
@@ -87,7 +90,7 @@ export class Throttle {
   /** The size of a step that begins now, if it has the size `usual` on an idle node. Some steps cost a round trip. */
   stepSize(cost: RecordCost, usual: StepSize, roundTripMs = 0): StepSize {
     if (!this.isBusy) return usual;
-    const overload = Math.min(...this.lastLateMs) / this.deps.limits.upkeepLagMs;
+    const overload = Math.min(...this.lastLateMs) / this.deps.limits.backgroundLagMs;
     return busyStepSize(cost, usual, Math.max(overload, stepsPerRoundTrip(roundTripMs)));
   }
 
@@ -118,7 +121,7 @@ export class Throttle {
     const { pauseUntilMs } = this;
     if (workedMs <= 0 || this.isStopped) return;
     const addedMs = workedMs + pauseMs({ workedMs, lagMs: 0, isBusy: true }, limits);
-    const latestMs = this.lastTurnEndMs + limits.upkeepRestMsMax;
+    const latestMs = this.lastTurnEndMs + limits.backgroundPauseMsMax;
     pauseUntilMs.steady = Math.min(pauseUntilMs.steady + addedMs, latestMs);
     pauseUntilMs.yielding = Math.max(pauseUntilMs.yielding, pauseUntilMs.steady);
 

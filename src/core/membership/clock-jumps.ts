@@ -9,11 +9,23 @@ import type { Limits } from "../config/limits.js";
 import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
 import type { Clock, NodeId } from "../ports.js";
 
+const JUST_AFTER_MS = 10;
+
+/**
+ * Whether the wall clock has moved on only a little since both clocks were compared. Each tick compares them, so it has
+ * not jumped far, and a request need not read the monotonic clock too.
+ */
+export function isJustAfter(wallMs: number, comparedWallMs: number): boolean {
+  return wallMs >= comparedWallMs && wallMs < comparedWallMs + JUST_AFTER_MS;
+}
+
 export class ClockJumps {
   /** The wall clock minus the monotonic clock, at the last check. */
   private offsetMs: number;
   /** The same difference when a peer's clock last agreed with this one, or at the start. */
   private confirmedOffsetMs: number;
+  /** The wall clock at the last check. */
+  private checkedWallMs = Number.NEGATIVE_INFINITY;
   /** When the last jump was noticed, by the monotonic clock; undefined once a peer's clock has been read after it. */
   private uncomparedSinceMs: number | undefined;
   /** The wall time up to which a jump may have put stamps out of order. */
@@ -32,12 +44,12 @@ export class ClockJumps {
 
   /** Whether the clock has jumped by more than `clockSkewMsMax`, and no peer's clock has agreed with it since. */
   get isUnconfirmed(): boolean {
-    this.check();
+    if (!isJustAfter(this.clock.wallMs(), this.checkedWallMs)) this.check();
     return this.others.length > 0 && Math.abs(this.offsetMs - this.confirmedOffsetMs) > this.limits.clockSkewMsMax;
   }
 
   /** Whether, because of a jump, a stamp above `timeUs` may have been made before that time. */
-  mayHaveBeenAheadSince(timeUs: number): boolean {
+  private mayHaveBeenAheadSince(timeUs: number): boolean {
     this.check();
     const isUncompared = this.others.length > 0 && this.uncomparedSinceMs !== undefined;
     return isUncompared || timeUs < this.disorderUntilMs * 1000;
@@ -54,6 +66,7 @@ export class ClockJumps {
     const wallMs = this.clock.wallMs();
     const formerWallMs = nowMs + this.offsetMs;
     this.offsetMs = wallMs - nowMs;
+    this.checkedWallMs = wallMs;
     if (Math.abs(wallMs - formerWallMs) <= CLOCKS_DIFFER_MS) return;
     this.uncomparedSinceMs = nowMs;
     // A clock that was a year ahead must not cause doubts for a year after it has been set right.

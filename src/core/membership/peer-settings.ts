@@ -2,7 +2,7 @@
  * The settings of the peers, as far as this node knows them. It reports to the operator where they differ from its own,
  * and finds the buckets that may be in dispute (core/node/bucket-disputes.ts).
  */
-import type { Ability, Log, NodeId } from "../ports.js";
+import type { Log, NodeId } from "../ports.js";
 import {
   bucketsWithOtherLine,
   type Departure,
@@ -32,12 +32,7 @@ interface Variant {
 export class PeerSettings {
   /** When each former member left, as the cluster log has it. */
   departures: Readonly<Record<NodeId, Departure>> = {};
-  /** The abilities without which a peer is refused, because this node's store has records that need them. */
-  readonly requiredAbilities = new Set<Ability>();
-  /**
-   * The settings that each peer reported when it last connected. Peers of older releases report none, so no difference
-   * is shown for them.
-   */
+  /** The settings that each peer reported when it last connected. */
   private readonly settingsOf = new Map<NodeId, SharedSettings>();
   private readonly variantOf = new Map<NodeId, Variant>();
   /**
@@ -71,11 +66,6 @@ export class PeerSettings {
     return this.settingsOf.get(peer)?.standing;
   }
 
-  /** The abilities of which a peer knows that all members have had them. */
-  commonAbilitiesOf(peer: NodeId): readonly string[] {
-    return this.settingsOf.get(peer)?.commonAbilities ?? [];
-  }
-
   /** Whether one of the two nodes is about to take the layout of the other, so that theirs may differ now. */
   isAdopting(theirs: SharedSettings): boolean {
     const asks = ({ standing }: SharedSettings) => standing?.isAsking === true;
@@ -99,15 +89,15 @@ export class PeerSettings {
     this.logged.delete(peer);
   }
 
-  /** A peer has connected. `settings` is undefined for a peer of an older release. */
+  /** A peer has connected. Without `settings`, those that it has told before are dropped. */
   learn(peer: NodeId, settings: SharedSettings | undefined): void {
     const variant = settings && this.variantWith(settings);
     if (settings === undefined || variant === undefined) {
       this.settingsOf.delete(peer);
       this.variantOf.delete(peer);
     } else {
-      const { address, standing, commonAbilities } = settings;
-      this.settingsOf.set(peer, { ...variant.settings, address, standing, commonAbilities });
+      const { address, standing } = settings;
+      this.settingsOf.set(peer, { ...variant.settings, address, standing });
       this.variantOf.set(peer, variant);
     }
     const withOtherLine = new Map<string, NodeId[]>();

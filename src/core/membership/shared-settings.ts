@@ -13,6 +13,7 @@ import { durationText } from "../../util/text.js";
 import type { BucketConfig, ClusterConfig, NodeConfig } from "../config/cluster.js";
 import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
+import { ABILITIES, withFormerNames, withoutFormerNames } from "../previous-release.js";
 import { replicationText } from "../ring/ring.js";
 
 /** The values of settings by name; a setting without a value is left out. */
@@ -50,11 +51,18 @@ export function isBarred(departure: Departure | undefined, folder: Pick<Standing
   return (departure.isDead ? folder.bornStep : folder.step) < departure.step;
 }
 
+/** How often each peer has changed between this release and the previous one: see server/transport/member-versions.ts. */
+export type Upgrades = ReadonlyArray<readonly [peer: string, changes: number]>;
+
+export function parseUpgrades(parsed: unknown): Upgrades {
+  const isPair = (each: unknown) => Array.isArray(each) && typeof each[0] === "string" && Number.isSafeInteger(each[1]);
+  return Array.isArray(parsed) ? parsed.filter(isPair) : [];
+}
+
 export interface SharedSettings {
   readonly address?: NodeAddress | undefined;
   readonly standing?: Standing | undefined;
-  /** The abilities of which the node knows that all members have had them. */
-  readonly commonAbilities?: readonly string[] | undefined;
+  readonly upgrades?: Upgrades | undefined;
   readonly node: Fields;
   readonly defaults: Fields;
   readonly buckets: ReadonlyMap<string, Fields>;
@@ -73,7 +81,7 @@ export interface SettingDifference {
 const SHARED_LIMITS: readonly (keyof Limits)[] = [
   "frameBytesMax",
   "clockSkewMsMax",
-  "carrierAgeMaxMs",
+  "writeAgeMsMax",
   "hintAgeMsMax",
   "keyBytesMax",
   "valueBytesMax",
@@ -93,7 +101,7 @@ export const UNKNOWN = "unknown";
 
 const REDIS_KEYS = "redis.keys";
 
-/** Whether a node's cluster file makes the keys of Redis' clients exact. Earlier releases have no such setting. */
+/** Whether a node's cluster file makes the keys of Redis' clients exact. */
 export function hasExactKeys({ node }: SharedSettings): boolean {
   return node.get(REDIS_KEYS) === "exact";
 }
@@ -176,14 +184,15 @@ export function fieldsOf(bucket: BucketConfig): Fields {
 }
 
 export function settingsText(settings: SharedSettings): string {
-  const { address, standing, commonAbilities, node, defaults, buckets, redeclared } = settings;
+  const { address, standing, upgrades, node, defaults, buckets, redeclared } = settings;
   const named = (all: SharedSettings["buckets"]) =>
     Object.fromEntries([...all].map(([name, fields]) => [name, Object.fromEntries(fields)]));
   return JSON.stringify({
     address,
     standing,
-    commonAbilities,
-    node: Object.fromEntries(node),
+    upgrades,
+    commonAbilities: ABILITIES,
+    node: Object.fromEntries(withFormerNames(node)),
     defaults: Object.fromEntries(defaults),
     buckets: named(buckets),
     redeclared: redeclared && named(redeclared),
@@ -192,14 +201,14 @@ export function settingsText(settings: SharedSettings): string {
 
 /** Parses a peer's settings. Later releases may add names. */
 export function parseSettings(text: string): SharedSettings {
-  const { address, standing, commonAbilities, node, defaults, buckets, redeclared } = parseObject(text);
+  const { address, standing, upgrades, node, defaults, buckets, redeclared } = parseObject(text);
   const named = (all: unknown) =>
     new Map(Object.entries(objectIn(all)).map(([name, fields]) => [safe(name), fieldsIn(fields)]));
   return {
     address: address === undefined ? undefined : addressIn(objectIn(address)),
     ...(standing === undefined ? {} : { standing: standingIn(objectIn(standing)) }),
-    ...(Array.isArray(commonAbilities) ? { commonAbilities: commonAbilities.map(safe) } : {}),
-    node: fieldsIn(node),
+    ...(upgrades === undefined ? {} : { upgrades: parseUpgrades(upgrades) }),
+    node: withoutFormerNames(fieldsIn(node)),
     defaults: fieldsIn(defaults),
     buckets: named(buckets),
     ...(redeclared === undefined ? {} : { redeclared: named(redeclared) }),
@@ -251,25 +260,18 @@ function safe(value: unknown): string {
 }
 
 /**
- * Why two nodes must not exchange records; undefined: they may. Buckets that only one of them knows are no reason: they
- * cannot be used before all nodes know them. If both nodes `settleDisputes` (core/node/bucket-disputes.ts), that holds
- * for any difference in a single bucket.
+ * Why two nodes must not exchange records; undefined: they may. A single bucket is no reason, because its disputes
+ * are settled (core/node/bucket-disputes.ts).
  */
-export function conflictOf(
-  ours: SharedSettings,
-  theirs: SharedSettings,
-  settleDisputes = false,
-): SettingDifference | undefined {
-  const pairs: [path: string, here: Fields, there: Fields][] = [["defaults", ours.defaults, theirs.defaults]];
-  for (const [name, here] of settleDisputes ? [] : ours.buckets) {
-    const there = theirs.buckets.get(name);
-    if (there !== undefined) pairs.push([`buckets.${name}`, here, there]);
-  }
-  for (const pair of pairs) {
-    const [difference] = fieldDifferences(...pair, RECORD_FIELDS);
-    if (difference !== undefined) return difference;
-  }
-  return undefined;
+export function conflictOf(ours: SharedSettings, theirs: SharedSettings): SettingDifference | undefined {
+  return fieldDifferences("defaults", ours.defaults, theirs.defaults, RECORD_FIELDS)[0];
+}
+
+/** A bucket that both nodes know, and whose records they would encode or place differently. */
+export function bucketConflictOf(ours: SharedSettings, theirs: SharedSettings): SettingDifference | undefined {
+  return [...ours.buckets].flatMap(([name, here]) =>
+    fieldDifferences(`buckets.${name}`, here, theirs.buckets.get(name) ?? here, RECORD_FIELDS),
+  )[0];
 }
 
 /** The bucket whose replication only one of the nodes has, so that their layouts differ. */

@@ -12,7 +12,7 @@ import { sentMsOf } from "../coordinator/repeated-write.js";
 import type { WriteRequest } from "../coordinator/requests.js";
 import { converted } from "../crdt/agreement/converted.js";
 import { type AnyLattice, ROW } from "../crdt/registry.js";
-import type { RedisPeers } from "../membership/redis-peers.js";
+import { longArrayRefusal } from "../indexes/long-arrays.js";
 import type { Clock } from "../ports.js";
 import {
   type Definition,
@@ -70,6 +70,8 @@ export interface Buckets {
   readonly outdatedCheck: (bucket: string, checkedAtVersion: number | undefined) => string | undefined;
   /** Why a write may have been sent before the drop of its bucket, by either name; undefined if it was not, or does not say. */
   readonly lateWriteRefusal: (write: DatedWrite) => string | undefined;
+  /** Why the indexes of a bucket do not take the value of an operation; undefined if they do. */
+  readonly valueRefusal: (bucket: string, op: WriteRequest["op"]) => string | undefined;
   /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back since. */
   readonly isVacant: (name: string) => boolean;
   /** The placements that only dropped buckets have had. */
@@ -95,7 +97,8 @@ interface BucketsDeps extends DisputeDeps {
   readonly notes: () => ReadonlyMap<string, StoredBucket>;
   /** Whether all records under a stored name are being moved to the shelf. */
   readonly isRetiring: (bucket: string) => boolean;
-  readonly redisPeers: Pick<RedisPeers, "refusal">;
+  /** Whether this store has had a state of the cluster log with a drop. */
+  readonly hasHadDrops: () => boolean;
 }
 
 type SettingsOf = (bucket: string) => BucketConfig;
@@ -104,15 +107,13 @@ type SettingsOf = (bucket: string) => BucketConfig;
 const FORMER_MAX = 1000;
 
 export function bucketsOf(deps: BucketsDeps): Buckets {
-  const { config, live, ring, clock, logged, redisPeers } = deps;
+  const { config, live, ring, clock, logged } = deps;
   const settingsOf = settingsByStoredName(config, ring);
   const latticeOf = latticesOf(config, settingsOf);
   const misconfiguration = (name: string) => live?.definitions.misconfigured.get(name);
-  const presentRefusal = (bucket: string) =>
-    doubtAbout(deps, bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
   const bucketRefusal = (bucket: string) => {
     if (isUnknownGeneration(ring.topology, bucket)) return `this node does not know the generation ${bucket}`;
-    if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
+    if (!isDropped(ring.topology, bucket)) return doubtAbout(deps, bucket);
     return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
   };
   return {
@@ -133,6 +134,7 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
     seeminglyUnusedPlacements: () => unusedPlacements(deps, seemsVacant),
     outdatedCheck: outdatedChecks(config, ring),
     lateWriteRefusal: lateWriteRefusals(ring, clock),
+    valueRefusal: (bucket, op) => longArrayRefusal(op, () => ring.features.get(bucket)?.indexes),
     bucketRefusal,
     hintRefusal: (bucket) =>
       isPaused(ring.topology, bucket) || latticeOf(bucket) === converted
@@ -140,11 +142,11 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
         : bucketRefusal(bucket),
     requestRefusal: (bucket) => {
       const { drops } = ring.topology;
-      if (drops === undefined) return misconfiguration(bucket) ?? presentRefusal(bucket);
+      if (drops === undefined) return misconfiguration(bucket) ?? doubtAbout(deps, bucket);
       const name = publicNameOf(bucket);
       if (isDropped(ring.topology, bucket) || isVacant(deps, name)) return justDroppedText(bucket);
       if (!awaitsFence(drops, name) || !settingsOf(bucket).isAgreed)
-        return misconfiguration(name) ?? presentRefusal(bucket);
+        return misconfiguration(name) ?? doubtAbout(deps, bucket);
       return `${justDroppedText(bucket)}, and begins anew when a majority of its replicas has heard of that`;
     },
     hasAgreedBuckets: () =>
@@ -158,7 +160,7 @@ export function bucketsOf(deps: BucketsDeps): Buckets {
 
 /** Why this node cannot be sure of the definition of a present generation; undefined if it can. */
 function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
-  const { live, ring, config, peerSettings, logged } = deps;
+  const { live, ring, config, logged } = deps;
   const name = publicNameOf(bucket);
   if (deps.isRetiring(bucket)) return `${ring.self} is moving records of the bucket ${name} to its shelf`;
   if (live?.definitions.lostSwitches.has(name))
@@ -170,7 +172,7 @@ function doubtAbout(deps: BucketsDeps, bucket: string): string | undefined {
 
   // The first record fixes the definition, so it must not rest on this node's file if anything speaks against that.
   if (entry === undefined) {
-    const hasLostState = deps.clusterState() === undefined && peerSettings?.requiredAbilities.has("drop");
+    const hasLostState = deps.clusterState() === undefined && deps.hasHadDrops();
     return hasLostState ? `${ring.self} has lost its record of the cluster's buckets: start another member` : undefined;
   }
   const [declared, own] = [definitionOf(entry), definitionIn(live.definitions.all, name)];

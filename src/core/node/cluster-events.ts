@@ -7,13 +7,7 @@ import type { Topology } from "../ring/topology.js";
 import type { NodeDeps } from "./wiring.js";
 
 /** Tells the parts that a peer is up that was down, or had never responded. */
-export function onPeerUp(
-  { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeDeps,
-  peer: NodeId,
-  nowMs: number,
-): void {
-  redisPeers.onUp();
-  memberAbilities.onUp();
+export function onPeerUp({ background, coordinators, tokens, pubsub }: NodeDeps, peer: NodeId, nowMs: number): void {
   background.antiEntropy.wake(peer);
   tokens.exchange.compare(peer);
   pubsub.remind(peer);

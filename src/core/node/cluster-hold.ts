@@ -34,7 +34,7 @@ interface ClusterHoldDeps extends AskAllDeps {
   readonly turn: Turn;
   readonly limits: Limits;
   readonly backupHold: BackupHold;
-  readonly canHold: (node: NodeId) => boolean;
+  readonly isConnected: (node: NodeId) => boolean;
 }
 
 export class ClusterHold implements HoldApi {
@@ -47,8 +47,8 @@ export class ClusterHold implements HoldApi {
   constructor(turn: Turn, { coordinators, network, agreement }: NodeDeps) {
     const { backupHold } = agreement;
     const { limits } = coordinators.single;
-    const canHold = (node: NodeId) => network.peers.can(node, "transactions");
-    this.deps = { ...coordinators.everyNode, turn, limits, backupHold, canHold };
+    const isConnected = (node: NodeId) => network.peers.isConnected(node);
+    this.deps = { ...coordinators.everyNode, turn, limits, backupHold, isConnected };
   }
 
   take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void {
@@ -81,12 +81,12 @@ export class ClusterHold implements HoldApi {
   }
 
   private askMembers(request: MessageOf<"hold">, done: (outcome: HoldOutcome) => void): void {
-    const { turn, limits, backupHold, isAlive, canHold } = this.deps;
+    const { turn, limits, backupHold, isAlive, isConnected } = this.deps;
     const timeoutMs = DRAIN_MS_MAX + limits.requestDeadlineMs;
     const question = { requestFor: () => request, timeoutMs, patienceMs: timeoutMs, isEnough: () => false };
-    const able = { ...this.deps, isAlive: (node: NodeId) => isAlive(node) && canHold(node) };
+    const able = { ...this.deps, isAlive: (node: NodeId) => isAlive(node) && isConnected(node) };
     const failureOf = ([node, reason]: [NodeId, string]) =>
-      `${node} ${isAlive(node) && !canHold(node) ? "is not connected, or runs an earlier release" : reason}`;
+      `${node} ${isAlive(node) && !isConnected(node) ? "is not connected" : reason}`;
     turn.run(() =>
       askAll<"hold">(able, question, ({ replies, missing }) => {
         const progress = [...replies].map(([node, reply]) => ({ node, progress: reply.progress }));

@@ -9,8 +9,6 @@
  *    that, its own transactions get a moment to free their keys.
  * 2. It sends `stopping` to its peers. They take it for down, so their new requests do without it.
  * 3. Each peer replies when the requests that it had begun before have ended.
- *
- * Peers of earlier releases learn of the stop from a ping and do not reply, so they get a fixed time.
  */
 
 import { RequestTime } from "../../util/request-time.js";
@@ -35,7 +33,7 @@ const TRANSACTIONS_SHARE = 0.25;
 
 /** Drains this node, which is about to stop. `onDrained` comes once, after `timeoutMs` at the latest. */
 export function drain(deps: DrainDeps, timeoutMs: number, onDrained: () => void): void {
-  const { world, limits, rpc, peers, agreedCells, transactions } = deps;
+  const { world, rpc, peers, agreedCells, transactions } = deps;
   const time = new RequestTime(world.clock, timeoutMs);
   const waitUntil = (isDone: () => boolean, then: () => void) => {
     if (isDone() || time.elapsedMs >= timeoutMs) then();
@@ -44,11 +42,8 @@ export function drain(deps: DrainDeps, timeoutMs: number, onDrained: () => void)
   const finished = new Set<NodeId>();
   // A peer that goes down meanwhile, or stops too, is not waited for.
   const awaited = () => peers.others.filter((peer) => peers.isAlive(peer) && !finished.has(peer));
-  const tell = (peer: NodeId) => {
-    const onFinished = () => void finished.add(peer);
-    if (world.transport.can?.(peer, "stopping") !== true) world.clock.after(limits.peerSilenceMsMax, onFinished);
-    else rpc.call(peer, { kind: "stopping", gossip: peers.gossipFor(peer) }, time.remainingMs, onFinished);
-  };
+  const tell = (peer: NodeId) =>
+    rpc.call(peer, { kind: "stopping", gossip: peers.gossipFor(peer) }, time.remainingMs, () => finished.add(peer));
   const announce = () => {
     peers.announceStop();
     const told = awaited();

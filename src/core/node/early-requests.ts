@@ -1,12 +1,14 @@
 /**
- * Clients' requests that arrive before the node can serve them, because it has just started and has not compared its
- * clock with its peers' yet, or has not fetched the changes of the cluster that it has missed.
+ * Clients' requests that arrive before the node can serve them. It has not compared its clock with its peers' yet, since
+ * its start or since a jump of that clock, or it has just started and has not fetched the changes of the cluster that it
+ * has missed.
  *
- * Both take milliseconds, so the requests wait instead of failing. After half of its time a request starts
+ * All of these take milliseconds, so the requests wait instead of failing. After half of its time a request starts
  * in any case. If the node is still not able to serve it, it fails with the reason.
  */
 
 import { timeLeftMs } from "../../util/request-time.js";
+import type { JumpRound } from "../membership/jump-round.js";
 import type { Clock } from "../ports.js";
 
 /** Where the requests of one kind have their deadline. */
@@ -39,6 +41,7 @@ export class EarlyRequests {
     private readonly clock: Clock,
     private readonly ring: { readonly topologyVersion: number },
     private readonly isCompared: () => boolean,
+    private readonly jumpRound: () => Pick<JumpRound, "isPending" | "beginIfDue" | "stopWaiting">,
   ) {}
 
   /**
@@ -46,7 +49,8 @@ export class EarlyRequests {
    * dropped bucket.
    */
   get isOver(): boolean {
-    return this.isCompared() && this.ring.topologyVersion + 1 >= this.topologyVersionOfPeers;
+    const hasTopology = this.ring.topologyVersion + 1 >= this.topologyVersionOfPeers;
+    return this.isCompared() && hasTopology && !this.jumpRound().isPending;
   }
 
   onLaterTopology(topologyVersion: number): void {
@@ -55,15 +59,22 @@ export class EarlyRequests {
 
   /** Calls `begin` once, with the request and the rest of its time. */
   add<Request>(timing: Timing<Request>, request: NoInfer<Request>, begin: (request: Request) => void): void {
+    this.jumpRound().beginIfDue();
+    // A node that reaches no peer has nobody to wait for.
+    if (this.isOver) return begin(request);
+
     const cameMs = this.clock.nowMs();
     const cancel = this.clock.after(timing.timeoutOf(request) * WAITING_SHARE, () => {
       // A node that cannot store the state must not delay each of its requests.
       if (this.isCompared()) this.topologyVersionOfPeers = 0;
+      this.jumpRound().beginIfDue();
+      // Nor must a peer that does not respond.
+      if (this.waiting.has(start)) this.jumpRound().stopWaiting();
       start();
     });
     const start = () => {
+      if (!this.waiting.delete(start)) return;
       cancel();
-      this.waiting.delete(start);
       begin(timing.shortened(request, this.clock.nowMs() - cameMs));
     };
     this.waiting.add(start);

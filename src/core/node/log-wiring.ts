@@ -6,9 +6,9 @@ import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { type Holding, nodesOf } from "../cluster-log/next-command.js";
 import type { StateRecord } from "../cluster-log/records.js";
-import { indexKindsIn } from "../config/bucket-features.js";
 import { isBarred } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
+import { hasNote, noteOf } from "../replica/store-notes.js";
 import type { Ring } from "../ring/ring.js";
 import type { Progress } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
@@ -41,16 +41,8 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
     }
     if (topologyVersion !== ring.topologyVersion)
       world.log.info(`the layout is in the phase ${phase}`, { step: topologyVersion });
-    // A node of an earlier release would ignore the features, and write without their entries.
-    const { features, hasHadOverrides, hasHadConversions, drops } = state.topology;
-    const required = [
-      ...(features === undefined ? [] : deps.requiredAbilities.writesFor("feed")),
-      ...(hasHadOverrides ? deps.requiredAbilities.writesFor("bucket-overrides") : []),
-      ...(hasHadConversions ? deps.requiredAbilities.writesFor("conversion") : []),
-      ...(drops === undefined ? [] : deps.requiredAbilities.writesFor("drop")),
-      ...indexKindsIn(features).flatMap(({ ability }) => deps.requiredAbilities.writesFor(ability)),
-    ];
-    if (required.length > 0) world.storage.commit(required, () => {});
+    if (state.topology.drops !== undefined && !hasNote(world.storage, "drop"))
+      world.storage.commit([noteOf("drop")], () => {});
     options.onState(record);
     peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));
     ring.follow(live.follow(state, deps.local.replica.buckets.all.values()));
@@ -70,7 +62,6 @@ export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
     address: peerSettings?.own.address,
     peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
     nowUs: () => deps.local.entryAges.nowUs(),
-    memberAbilities: deps.memberAbilities,
     facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
     keepingCommand: deps.buckets.keepingCommand,
@@ -100,10 +91,6 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     get whyOutdated() {
       return log.whyOutdated;
     },
-    get alterRefusal() {
-      return log.alterRefusal;
-    },
-    releaseRefusal: (command) => log.releaseRefusal(command),
     get leader() {
       return log.leader;
     },

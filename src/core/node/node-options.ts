@@ -4,8 +4,8 @@
 
 import type { StateRecord } from "../cluster-log/records.js";
 import type { ClusterConfig } from "../config/cluster.js";
+import type { PeerVersions } from "../membership/cluster-version.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
-import type { CommonAbilities } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
 import type { CacheBounds } from "../replica/packed/collection-cache.js";
 import type { Layout } from "../ring/layout.js";
@@ -23,8 +23,7 @@ export interface NodeOptions {
   readonly newCluster: boolean;
   /** The settings that peers have reported; undefined if all nodes have the same ones. */
   readonly peerSettings?: PeerSettings | undefined;
-  /** Where the node keeps the abilities that all members have had; undefined if it keeps them only in memory. */
-  readonly common?: CommonAbilities | undefined;
+  readonly peerVersions: PeerVersions;
   /** The node runs the cluster log, and has its topology from there. Without a log `Node.follow` hands one over. */
   readonly hasLog?: boolean | undefined;
   /** Replaces the bounds of the cache of collections, which the small sets of the simulator would never reach. */

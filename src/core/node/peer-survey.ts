@@ -25,14 +25,8 @@ export class PeerSurvey implements PeersApi {
   ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (response: PeerResponse) => void): void {
     const { turn, network } = this;
     const { peers } = network;
-    if (!peers.isAlive(node)) {
-      // The peer may come back with an earlier release.
-      peers.forgetAbility(node, "survey");
-      return done({ missing: "down" });
-    }
-    if (!peers.hasHad(node, "survey")) return done({ missing: "unable" });
-    // A peer that has just ended counts as up for a moment, without its abilities. It must not pass for an old release.
-    if (!peers.can(node, "survey")) return done({ missing: "silent" });
+    if (!peers.isAlive(node)) return done({ missing: "down" });
+    if (!peers.isConnected(node)) return done({ missing: "silent" });
     turn.run(() =>
       network.rpc.call(node, { kind: "survey", ...question }, timeoutMs, (reply) =>
         turn.afterwards(() => done(reply?.kind === "survey-reply" ? { json: reply.json } : { missing: "silent" })),

@@ -22,8 +22,8 @@ export function usageOf({ local, background, coordinators }: NodeDeps, limits: L
     .map(({ node, hints }) => ({ name: `hints for ${node}`, amount: hints, most: limits.hintRowsMax }));
   return [
     ...hints,
-    { name: "damaged rows that wait for repair", amount: recordRepair.pending, most: limits.healRowsPendingMax },
-    { name: "recently collected rows", amount: local.collectedRecords.count, most: limits.reapRowsMax },
+    { name: "damaged rows that wait for repair", amount: recordRepair.pending, most: limits.recordRepairsPendingMax },
+    { name: "recently collected rows", amount: local.collectedRecords.count, most: limits.collectedTombstonesMax },
     {
       name: "bytes of cached collections",
       amount: local.collections.usedBytes,

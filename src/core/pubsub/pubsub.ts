@@ -10,12 +10,13 @@
  */
 
 import { NO_BYTES, utf8 } from "../../util/bytes.js";
-import { matchesGlob } from "../../util/glob.js";
+import { Glob } from "../../util/glob.js";
 import type { Limits } from "../config/limits.js";
 import type { Cancel, NodeId } from "../ports.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
+import { DeliveryQueue } from "./delivery-queue.js";
 
 export interface PublishedMessage {
   readonly channel: string;
@@ -37,7 +38,7 @@ export interface Subscriber {
 export interface PublishOutcome {
   /** How many subscriptions each message has matched, at all nodes that have responded. */
   readonly receivers: readonly number[];
-  /** Nodes that are down, late or of an earlier release. */
+  /** Nodes that are down or late. */
   readonly unreached: readonly NodeId[];
 }
 
@@ -67,11 +68,15 @@ interface PubSubDeps {
  * channel reaches nobody, and its reply has the count of that channel's subscribers.
  */
 const COUNTING = "subscribers of ";
-/** The same for the subscribers of patterns that match a channel. A node of 0.3.0 has no such inbox, and reports 0. */
+/** The same for the subscribers of patterns that match a channel. */
 const COUNTING_PATTERNS = "patterns of ";
 
 /** How long a peer counts as stalled after it was last late, unless it responds in time before. */
 const STALLED_MS = 5000;
+
+/** Peers do not wait for a node that matches slowly. Beyond so many waiting bytes, it drops their messages. */
+const WAITING_BYTES_MAX = 32 * 1024 * 1024;
+const MESSAGE_BYTES = 256;
 
 type Publish = MessageOf<"publish">;
 
@@ -83,12 +88,22 @@ export function scopeOf(name: string): string | undefined {
   return /^([\w.-]+):/.exec(name)?.[1];
 }
 
+/** Whether messages are compared with patterns. Those to inboxes are not, and need not wait for any that are. */
+function meetPatterns(messages: readonly PublishedMessage[], isDirect: boolean): boolean {
+  return !isDirect || messages.some(({ channel }) => channel.startsWith(COUNTING_PATTERNS));
+}
+
 export class PubSub {
   private readonly subscribers: Readonly<Record<Topic["kind"], Map<string, Set<Subscriber>>>> = {
     channel: new Map(),
     pattern: new Map(),
     inbox: new Map(),
   };
+  /** The parsed form of each pattern that has subscribers. */
+  private readonly globs = new Map<string, { readonly glob: Glob; readonly all: ReadonlySet<Subscriber> }>();
+  private readonly deliveries: DeliveryQueue<PublishedMessage>;
+  /** The memory of the peers' messages among the deliveries. */
+  private waitingBytes = 0;
   private subscriptions = 0;
   private patternBytes = 0;
   private readonly session: number;
@@ -101,10 +116,11 @@ export class PubSub {
   private readonly lateAtMs = new Map<NodeId, number>();
 
   constructor(private readonly deps: PubSubDeps) {
+    this.deliveries = new DeliveryQueue(deps.turn.world.clock);
     this.session = Math.max(0, Math.floor(deps.turn.world.clock.wallMs()));
   }
 
-  /** Sends messages to all nodes. `done` is called exactly once, at the latest after `publishWaitMs`. */
+  /** Sends messages to all nodes. `done` is called exactly once, and waits for no peer longer than `publishWaitMs`. */
   publish(messages: readonly PublishedMessage[], done: (outcome: PublishOutcome) => void): void {
     this.deps.turn.run(() => {
       this.deps.turn.world.meter.count("murmur_published_total", undefined, messages.length);
@@ -146,6 +162,7 @@ export class PubSub {
       this.patternBytes += bytes;
     }
     const all = byName.get(name) ?? new Set();
+    if (kind === "pattern" && all.size === 0) this.globs.set(name, { glob: new Glob(name), all });
     byName.set(name, all.add(subscriber));
     this.countSubscriptions(1);
     return () => {
@@ -153,6 +170,7 @@ export class PubSub {
       this.countSubscriptions(-1);
       if (all.size > 0) return;
       byName.delete(name);
+      if (kind === "pattern") this.globs.delete(name);
       this.patternBytes -= bytes;
     };
   }
@@ -167,13 +185,22 @@ export class PubSub {
     return this.subscribers[kind];
   }
 
-  onRequest(from: NodeId, { session, sequence, isDirect, messages }: Publish): MessageOf<"publish-reply"> {
+  onRequest(from: NodeId, request: Publish, reply: (message: MessageOf<"publish-reply">) => void): void {
+    const { session, sequence, isDirect, messages } = request;
+    const respond = (receivers: number[]) => reply({ kind: "publish-reply", receivers });
     const last = this.lastRequests.get(from);
     const known = last?.session === session ? last.sequence : 0;
-    if (sequence <= known) return { kind: "publish-reply", receivers: [] };
+    if (sequence <= known) return respond([]);
     this.lastRequests.set(from, { session, sequence });
-    if (sequence > known + 1 || messages.length === 0) this.onGap();
-    return { kind: "publish-reply", receivers: messages.map((message) => this.deliver(message, isDirect)) };
+    const isDropped = this.waitingBytes > WAITING_BYTES_MAX && meetPatterns(messages, isDirect);
+    if (sequence > known + 1 || messages.length === 0 || isDropped) this.onGap();
+    if (isDropped) return respond([]);
+    const bytes = messages.reduce((sum, each) => sum + MESSAGE_BYTES + each.channel.length + each.bytes.length, 0);
+    this.waitingBytes += bytes;
+    this.deliverAll(messages, isDirect, (receivers) => {
+      this.waitingBytes -= bytes;
+      respond(receivers);
+    });
   }
 
   /** Tells a peer how many requests it should have got. Without this it would notice a gap only at the next one. */
@@ -196,6 +223,7 @@ export class PubSub {
   }
 
   stop(): void {
+    this.deliveries.stop();
     for (const cancel of this.reminders.values()) cancel();
   }
 
@@ -205,8 +233,18 @@ export class PubSub {
     done: (outcome: PublishOutcome) => void,
     stalled = this.stalledPeers(),
   ): void {
+    this.deliverAll(messages, isDirect, (receivers) => this.sendToPeers(messages, isDirect, receivers, done, stalled));
+  }
+
+  /** `receivers` has the counts of this node, and gets those of the peers added. */
+  private sendToPeers(
+    messages: readonly PublishedMessage[],
+    isDirect: boolean,
+    receivers: number[],
+    done: (outcome: PublishOutcome) => void,
+    stalled: readonly NodeId[],
+  ): void {
     const { turn, limits, others, isAlive } = this.deps;
-    const receivers = messages.map((message) => this.deliver(message, isDirect));
     const unreached = new Set(others);
     const asked = messages.length === 0 ? [] : others.filter(isAlive);
     if (messages.length > 0) this.sequence++;
@@ -247,7 +285,7 @@ export class PubSub {
     onResponse: (receivers: readonly number[] | undefined) => void,
   ): void {
     const { turn, rpc, limits } = this.deps;
-    if (turn.world.transport.can?.(peer, "pubsub") !== true) return onResponse(undefined);
+    if (!turn.world.transport.isConnected(peer)) return onResponse(undefined);
     const request = { kind: "publish", session: this.session, sequence: this.sequence, isDirect, messages } as const;
     const sentMs = turn.world.clock.nowMs();
     rpc.call(peer, request, limits.requestDeadlineMs, (reply) => {
@@ -270,6 +308,16 @@ export class PubSub {
     this.reminders.set(peer, cancel);
   }
 
+  private deliverAll(
+    messages: readonly PublishedMessage[],
+    isDirect: boolean,
+    done: (receivers: number[]) => void,
+  ): void {
+    const deliver = (message: PublishedMessage) => this.deliver(message, isDirect);
+    if (meetPatterns(messages, isDirect)) this.deliveries.add(messages, deliver, done);
+    else done(messages.map(deliver));
+  }
+
   /** Delivers a message to this node's subscribers after the turn, and returns how many subscriptions it matches. */
   private deliver(message: PublishedMessage, isDirect: boolean): number {
     const { channel, inbox } = this.subscribers;
@@ -289,8 +337,10 @@ export class PubSub {
 
   private byPattern(channel: string): Subscriber[] {
     const matched: Subscriber[] = [];
-    for (const [glob, all] of this.subscribers.pattern) {
-      if (matchesGlob(glob, channel)) for (const subscriber of all) matched.push(subscriber);
+    for (const { glob, all } of this.globs.values()) {
+      const before = glob.steps;
+      if (glob.matches(channel)) for (const subscriber of all) matched.push(subscriber);
+      this.deliveries.countSteps(1 + glob.steps - before);
     }
     return matched;
   }

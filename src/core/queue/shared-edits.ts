@@ -14,11 +14,12 @@
 
 import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
 import { timeLeftMs } from "../../util/request-time.js";
+import { Trampoline } from "../../util/trampoline.js";
 import { TransientMap } from "../../util/transient-map.js";
 import { withFields } from "../../util/with-fields.js";
 import type { Level } from "../config/limits.js";
 import type { CoordinatorDeps } from "../coordinator/deps.js";
-import { locate, storageKeyOf } from "../coordinator/locate.js";
+import { storageKeyOf } from "../coordinator/locate.js";
 import {
   type FailureKind,
   failureBeforeSending,
@@ -110,7 +111,7 @@ export class SharedEdits {
       requester,
       done,
       kind:
-        isEdit && lattice.accepts(kind) && this.isSharable(stored)
+        isEdit && lattice.accepts(kind) && isSharable(stored)
           ? kindOf(request, removesLatest, checkedAtVersion)
           : undefined,
       groupMax: id === undefined ? EDITS_MAX : EDITS_WITH_IDS_MAX,
@@ -140,14 +141,11 @@ export class SharedEdits {
       if (row === undefined || (row.bucket === bucket && equalBytes(row.key, key))) queue.beginWaiting();
     }
   }
+}
 
-  /** All changes of a write have one context, and a replica of an earlier release would copy the collection for each. */
-  private isSharable(request: WriteRequest): boolean {
-    const { deps } = this.host;
-    const { context, sawNothing } = request;
-    if (!isEmptyContext(context) || sawNothing === true) return false;
-    return locate(deps, request).replicas.every(({ node, alive }) => !alive || deps.can(node, "shared-edits"));
-  }
+/** All changes of a write have one context, so only edits without one can share it. */
+function isSharable({ context, sawNothing }: WriteRequest): boolean {
+  return isEmptyContext(context) && sawNothing !== true;
 }
 
 /** The changes of one record that wait or are under way. */
@@ -155,9 +153,7 @@ class RecordQueue {
   private waiting: Edit[] = [];
   private readonly underWay: Group<Edit>[] = [];
   /** The writes in `underWay` that have yet to begin. They keep their order if a caller writes again meanwhile. */
-  private readonly starting: (() => void)[] = [];
-  /** How many calls of `begin` are on the stack. */
-  private beginDepth = 0;
+  private readonly starting = new Trampoline();
   private timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
   private knownBytes: number | undefined;
 
@@ -235,11 +231,11 @@ class RecordQueue {
   }
 
   private begin(groups: readonly Group<Edit>[], write: (group: Group<Edit>) => void): void {
-    this.underWay.push(...groups);
-    this.starting.push(...groups.map((group) => () => write(group)));
-    this.beginDepth++;
-    while (this.starting.length > 0) this.starting.shift()?.();
-    this.beginDepth--;
+    for (const group of groups) {
+      this.underWay.push(group);
+      this.starting.add(() => write(group));
+    }
+    this.starting.drain();
   }
 
   private writeAsItCame(group: Group<Edit>): void {
@@ -281,10 +277,7 @@ class RecordQueue {
     for (const edit of ended) edit.done(outcomeFor(edit, outcome));
 
     const nowMs = this.host.clock.nowMs();
-    if (!this.waiting.some(({ dueMs }) => dueMs <= nowMs || this.underWay.length === 0)) return;
-    // A write that is refused at once ends within `begin`. A long chain of those would overflow the stack.
-    if (this.beginDepth > 0) this.wakeAt(nowMs);
-    else this.beginWaiting();
+    if (this.waiting.some(({ dueMs }) => dueMs <= nowMs || this.underWay.length === 0)) this.beginWaiting();
   }
 }
 

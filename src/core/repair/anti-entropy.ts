@@ -173,7 +173,7 @@ export class AntiEntropy {
     if (!isAtSameVersion(ring, request.scope) || this.barriers > 0) return BUSY;
     const readyPartitions = readiness.bitmaps();
     const disk = diskNews.newsFor(from);
-    return { kind: "sync-shared-reply", same, readyPartitions, disk, horizonUs: disk && diskNews.horizonFor(from) };
+    return { kind: "sync-shared-reply", same, readyPartitions, disk, horizonUs: disk && diskNews.horizonUs };
   }
 
   private next(): void {

@@ -9,6 +9,7 @@
 import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import type { Random } from "../../util/seeded-random.js";
+import { Trampoline } from "../../util/trampoline.js";
 import type { Limits } from "../config/limits.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { JobRunner } from "../jobs/runner.js";
@@ -68,12 +69,6 @@ export interface SyncDeps {
   /** The keys of the store are out of order; see store-rebuild.ts. */
   readonly onDisorder: () => void;
   readonly isAlive: (node: NodeId) => boolean;
-  /** Whether a peer is connected and understands `sync-fetch`. */
-  readonly canFetch: (peer: NodeId) => boolean;
-  /** Whether a peer is connected and understands `sync-span`. */
-  readonly hasSegments: (peer: NodeId) => boolean;
-  /** Whether a peer is connected and understands `sync-recent`. */
-  readonly hasRecentKeys: (peer: NodeId) => boolean;
   readonly throttle: Throttle;
   readonly jobs: JobRunner;
   readonly diskNews: DiskNewsExchange;
@@ -199,6 +194,7 @@ export class Blocks {
   private readonly shared: readonly ReadonlySet<number>[];
   /** How much may still be read in this turn. */
   private readonly allowance = { records: 0, bytes: 0 };
+  private readonly steps = new Trampoline();
 
   constructor(
     private readonly deps: SyncDeps,
@@ -329,7 +325,8 @@ export class Blocks {
     if (slice.hasDisorder) onDisorder();
     allowance.records -= SCAN_COST_RECORDS + slice.entries.length;
     for (const { value } of slice.entries) allowance.bytes -= value.length;
-    if (walk.take(slice) && slice.next !== undefined) this.walk(walk, slice.next);
+    const { next } = slice;
+    if (walk.take(slice) && next !== undefined) this.steps.run(() => this.walk(walk, next));
     else walk.onEnd(walk.isDamaged);
   }
 

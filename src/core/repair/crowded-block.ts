@@ -11,6 +11,7 @@
  */
 
 import { compareBytes, equalBytes } from "../../util/bytes.js";
+import { Trampoline } from "../../util/trampoline.js";
 import type { BlockSum, MessageOf, Span, SpanPart, SyncScope } from "../rpc/messages.js";
 import {
   type BlockListing,
@@ -55,6 +56,7 @@ type SpanResponse = MessageOf<"sync-span-reply">["response"];
 export class CrowdedBlock {
   /** The spans that differ, the lowest on top. */
   private readonly stack: PendingSpan[];
+  private readonly steps = new Trampoline();
 
   constructor(
     private readonly deps: SyncDeps,
@@ -115,7 +117,7 @@ export class CrowdedBlock {
     this.host.blocks.sumOfSpan(part, (ours) => {
       const step = this.stepFor(ours, theirs, span.wasFetched);
       if (step !== undefined) addSpan(differing, { ...part, step, wasFetched: span.wasFetched });
-      this.compareParts(span, parts, index + 1, differing);
+      this.steps.run(() => this.compareParts(span, parts, index + 1, differing));
     });
   }
 

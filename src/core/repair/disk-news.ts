@@ -1,9 +1,6 @@
 /**
  * News of empty and replaced disks, which nodes exchange with every sync: whether the sender's disk was empty at its
  * start, which earlier incarnation of the receiver it remembers, which data may be lost, and the horizon of the feeds.
- *
- * Older versions would drop a message with these fields, so they are sent only to peers that have declared that they
- * understand them.
  */
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, Transport } from "../ports.js";
@@ -27,23 +24,22 @@ interface DisksDeps {
 export class DiskNewsExchange {
   constructor(private readonly deps: DisksDeps) {}
 
-  /** The news to send to a peer, or undefined if the peer would not understand it. */
+  /** The news to send to a peer, or undefined if it is not connected. */
   newsFor(peer: NodeId): DiskNews | undefined {
     const { transport, emptyDisk, lostData, earliestOf } = this.deps;
-    if (transport.can?.(peer, "disk-news") !== true) return undefined;
+    if (!transport.isConnected(peer)) return undefined;
     return { isEmpty: emptyDisk.isEmpty, earliest: earliestOf(peer), lost: lostData.encoded };
   }
 
-  /** The horizon of the feeds for a peer, or undefined if there is none, or the peer would not understand it. */
-  horizonFor(peer: NodeId): number | undefined {
-    const { transport, horizon } = this.deps;
-    return horizon.timeUs > 0 && transport.can?.(peer, "feed") === true ? horizon.timeUs : undefined;
+  /** The horizon of the feeds, or undefined if there is none. */
+  get horizonUs(): number | undefined {
+    return this.deps.horizon.timeUs || undefined;
   }
 
-  /** Whether each peer that is up has said what it remembers of this node, or is of a version that never does. */
+  /** Whether each peer that is up has said what it remembers of this node, or is not connected. */
   haveAllResponded(): boolean {
     const { transport, emptyDisk, others, isAlive } = this.deps;
-    const hasResponded = (peer: NodeId) => emptyDisk.hasResponded(peer) || transport.can?.(peer, "disk-news") !== true;
+    const hasResponded = (peer: NodeId) => emptyDisk.hasResponded(peer) || !transport.isConnected(peer);
     return others.every((peer) => !isAlive(peer) || hasResponded(peer));
   }
 

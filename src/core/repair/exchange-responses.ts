@@ -6,6 +6,7 @@
  */
 
 import { equalBytes } from "../../util/bytes.js";
+import { Trampoline } from "../../util/trampoline.js";
 import type { NodeId } from "../ports.js";
 import { TOKEN_BITS } from "../replica/storage-keys.js";
 import type { BlockResponse, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
@@ -33,12 +34,13 @@ const CROWD_SCANS = 4;
 export class BlockResponses {
   private readonly blocks: Blocks;
   private readonly responses: BlockResponse[] = [];
+  private readonly steps = new Trampoline();
   private readonly untilMs: number;
   private listedBytes = 0;
 
   constructor(
     private readonly deps: SyncDeps,
-    private readonly peer: NodeId,
+    peer: NodeId,
     private readonly request: SyncBlocks,
     private readonly reply: (reply: SyncBlocksReply | Refused) => void,
   ) {
@@ -64,7 +66,7 @@ export class BlockResponses {
       this.responses.push(response);
       if ("records" in response)
         for (const { storageKey } of response.records) this.listedBytes += bytesOfListed(storageKey);
-      this.next();
+      this.steps.run(() => this.next());
     });
   }
 
@@ -78,8 +80,7 @@ export class BlockResponses {
     const known = isSmall ? [] : subBlocksOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     if (known.length > 1) return onResponse({ kind: "split", parts: known });
     const records = Math.max(theirs.count, ours?.count ?? 0);
-    if (isCrowded(records, this.deps.limits) && this.deps.hasSegments(this.peer))
-      return onResponse({ kind: "crowded" });
+    if (isCrowded(records, this.deps.limits)) return onResponse({ kind: "crowded" });
     if (records > CROWD_SCANS * scanRowsMax || theirs.bits === TOKEN_BITS) return this.list(theirs, onResponse);
     this.blocks.read(placement, theirs, isSmall ? rowsMax : 0, (read) => onResponse(responseOf(theirs, read)));
   }

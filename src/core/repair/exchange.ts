@@ -17,6 +17,8 @@
  * starts again. It passes over what is equal by then.
  */
 
+import { append } from "../../util/long-lists.js";
+import { Trampoline } from "../../util/trampoline.js";
 import { isSlowLink } from "../jobs/distance.js";
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
@@ -131,6 +133,7 @@ export class SyncSession {
   private readonly transfer: Transfer;
   /** Blocks to compare, the lowest on top. */
   private readonly stack: PendingBlock[] = [];
+  private readonly steps = new Trampoline();
   private partitions: PartitionSet;
   /** The session ends when this node goes on to another topology version. */
   private readonly topologyVersion: number;
@@ -300,7 +303,7 @@ export class SyncSession {
     this.call({ kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope }, ({ responses }) => {
       if (responses.length === 0 || responses.length > sent.length) return this.end("broken");
       // Blocks without a response are sent again.
-      this.stack.push(...sent.splice(responses.length).reverse());
+      append(this.stack, sent.splice(responses.length).reverse());
       this.handleResponses(sent, responses, 0, []);
     });
   }
@@ -308,7 +311,7 @@ export class SyncSession {
   /** Only routine sessions guess. The others count each difference once, or are not about missed writes. */
   private mayGuess({ placement, block, wasGuessed }: PendingBlock): boolean {
     if (wasGuessed === true || this.order.isRoutine !== true) return false;
-    return this.deps.hasRecentKeys(this.order.peer) && isWorthGuessing(this.deps, placement, block);
+    return isWorthGuessing(this.deps, placement, block);
   }
 
   /** Compares the last keys of the large ones among some blocks, and puts all that still differ back on the stack. */
@@ -340,12 +343,12 @@ export class SyncSession {
   ): void {
     const pending = sent[index];
     if (pending === undefined) {
-      this.stack.push(...differing.reverse());
+      append(this.stack, differing.reverse());
       return this.next();
     }
     this.handleResponse(pending, responses[index] as BlockResponse, (parts) => {
       differing.push(...parts);
-      this.handleResponses(sent, responses, index + 1, differing);
+      this.steps.run(() => this.handleResponses(sent, responses, index + 1, differing));
     });
   }
 
@@ -402,7 +405,7 @@ export class SyncSession {
       );
     if (known.length === parts.length) return differing(known);
     // The peer's leaves are smaller than this node's, which would have to read a wide row in each session.
-    if (isCrowded(block.count, this.deps.limits) && this.deps.hasSegments(this.order.peer)) {
+    if (isCrowded(block.count, this.deps.limits)) {
       return onDone([{ ...whole, isCrowded: true }]);
     }
     this.blocks.read(placement, block, 0, (ours) => {
@@ -417,9 +420,9 @@ export class SyncSession {
    * `murmur repair` counts each difference, so it fetches nothing.
    */
   private mayFetch(block: TokenBlock): boolean {
-    const { peer, isRoutine, move } = this.order;
+    const { isRoutine, move } = this.order;
     if (block.bits < Math.max(1, Math.log2(this.deps.ring.partitions))) return false;
-    return (isRoutine === true || move?.kind === "copy") && this.deps.canFetch(peer);
+    return isRoutine === true || move?.kind === "copy";
   }
 
   /**

@@ -22,14 +22,14 @@ export class Fill {
   private readonly taken = new Set<string>();
 
   constructor(
-    private readonly deps: Pick<SyncDeps, "ring" | "readiness" | "diskNews" | "canFetch">,
+    private readonly deps: Pick<SyncDeps, "ring" | "readiness" | "diskNews">,
     private readonly others: readonly NodeId[],
   ) {}
 
-  /** The partitions that could be the share of a peer. Every release that can fetch also knows scopes. */
+  /** The partitions that could be the share of a peer. */
   openAt(peer: NodeId): PartitionSet["all"] {
-    const { ring, readiness, diskNews, canFetch } = this.deps;
-    if (diskNews.newsFor(peer)?.isEmpty !== true || !canFetch(peer)) return [];
+    const { ring, readiness, diskNews } = this.deps;
+    if (diskNews.newsFor(peer)?.isEmpty !== true) return [];
     return usualPartitions(ring, peer).all.filter(
       (each) => !this.taken.has(each.join()) && !readiness.hasSyncedWithReady(...each),
     );

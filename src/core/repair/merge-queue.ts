@@ -5,6 +5,7 @@
  * a message is merged in several steps instead.
  */
 
+import { Trampoline } from "../../util/trampoline.js";
 import { type StepSize, syncBatchSize } from "../jobs/step-size.js";
 import type { Priority } from "../jobs/throttle.js";
 import type { Entry, MergeResult } from "../rpc/messages.js";
@@ -32,6 +33,7 @@ const STEPS_PENDING_MAX = 3;
 
 export class MergeQueue {
   private readonly arrivals: Arrival[] = [];
+  private readonly steps = new Trampoline();
   private pendingSteps = 0;
   private isScheduled = false;
 
@@ -50,7 +52,7 @@ export class MergeQueue {
     if (this.isScheduled || this.arrivals.length === 0 || this.pendingSteps >= STEPS_PENDING_MAX) return;
     this.isScheduled = true;
     const priority = this.host.priority();
-    if (priority === undefined) this.step();
+    if (priority === undefined) this.steps.run(() => this.step());
     else this.deps.throttle.soon(() => this.step(), priority);
   }
 

@@ -8,6 +8,7 @@
  * This only saves work. A block whose sums still differ is compared like any other.
  */
 
+import { Trampoline } from "../../util/trampoline.js";
 import type { NodeId } from "../ports.js";
 import { isLargeLeaf, RECENT_PER_LEAF_MAX } from "../replica/merkle/recent-keys.js";
 import type {
@@ -96,6 +97,7 @@ export class RecentSync {
   private open: OpenBlock[];
   private readonly equal = new Set<SummedBlock>();
   private readonly guesses: Guess[] = [];
+  private readonly steps = new Trampoline();
   private depth = 1;
 
   constructor(
@@ -159,12 +161,13 @@ export class RecentSync {
     const theirs = responses[index];
     if (theirs === undefined) return this.compareGuesses();
     const { within, block } = this.guesses.shift() as Guess;
-    if (theirs.kind !== "records") return this.takeResponses(responses, index + 1);
+    const goOn = () => this.steps.run(() => this.takeResponses(responses, index + 1));
+    if (theirs.kind !== "records") return goOn();
     this.host.blocks.list(boundsOf(this.placement, block), (ours) => {
       const difference = differenceOf(ours, theirs);
       within.hasYoung ||= [...difference.ours, ...difference.theirs].some(({ young }) => young);
       this.host.compareRecords(block, ours, theirs);
-      this.takeResponses(responses, index + 1);
+      goOn();
     });
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import { bytesToMapKey, copyOf } from "../../util/bytes.js";
+import { Trampoline } from "../../util/trampoline.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import { ResponseAges } from "../replica/entry-age.js";
@@ -100,6 +101,7 @@ export class RecordRepair {
   /** Damaged records that wait, by map key. */
   private readonly waiting = new Map<string, Damaged>();
   private readonly failed = new Map<string, FailedWrite>();
+  private readonly steps = new Trampoline();
   private isRunning = false;
   private readonly damageLog: DamageLog;
 
@@ -120,7 +122,7 @@ export class RecordRepair {
   onDamaged(storageKey: Uint8Array): void {
     const mapKey = bytesToMapKey(storageKey);
     const { limits, clock, hybridClock } = this.deps;
-    if (this.waiting.size >= limits.healRowsPendingMax || this.deps.replica.isForgotten(storageKey)) return;
+    if (this.waiting.size >= limits.recordRepairsPendingMax || this.deps.replica.isForgotten(storageKey)) return;
     const failure = this.failed.get(mapKey);
     if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
     if (!this.waiting.has(mapKey)) {
@@ -202,9 +204,9 @@ export class RecordRepair {
     const { clock, limits } = this.deps;
     const mapKey = bytesToMapKey(storageKey);
     const times = (this.failed.get(mapKey)?.times ?? 0) + 1;
-    const waitMs = Math.min(limits.healRetryMsMax, limits.healRetryMs * 2 ** (times - 1));
+    const waitMs = Math.min(limits.recordRepairRetryMsMax, limits.recordRepairRetryMs * 2 ** (times - 1));
     this.failed.delete(mapKey);
-    if (this.failed.size >= limits.healRowsPendingMax) this.dropOldestFailure();
+    if (this.failed.size >= limits.recordRepairsPendingMax) this.dropOldestFailure();
     this.failed.set(mapKey, { actor, times, retryAtMs: clock.nowMs() + waitMs });
     if (times === FAILED_WRITES_MAX) this.deps.onBroken();
   }
@@ -217,6 +219,6 @@ export class RecordRepair {
   private done(damaged: Damaged): void {
     if (this.isWaiting(damaged)) this.waiting.delete(bytesToMapKey(damaged.storageKey));
     this.isRunning = false;
-    this.next();
+    this.steps.run(() => this.next());
   }
 }

@@ -164,7 +164,7 @@ export class RestoredRecords {
   private isOld(changedUs: number): boolean {
     const { readiness, limits, entryAges } = this.deps;
     // Collection needs the votes of all replicas, so nothing was collected since this node ceased to be ready.
-    const ageMsMin = Math.max(limits.carrierAgeMaxMs, readiness.notReadyMs - skewMsMax(limits));
+    const ageMsMin = Math.max(limits.writeAgeMsMax, readiness.notReadyMs - skewMsMax(limits));
     return entryAges.nowUs() - changedUs > ageMsMin * 1000;
   }
 

@@ -369,7 +369,7 @@ export class Scrub implements Job {
     const { limits, onMissing } = this.deps;
     const mapKey = bytesToMapKey(storageKey);
     this.undeletable.delete(mapKey);
-    if (error !== undefined && this.undeletable.size < limits.healRowsPendingMax) this.undeletable.add(mapKey);
+    if (error !== undefined && this.undeletable.size < limits.recordRepairsPendingMax) this.undeletable.add(mapKey);
     onMissing();
   }
 

@@ -12,7 +12,7 @@
  *
  * Without enough space for a new file, the node takes writes but is not ready until a later attempt succeeds.
  *
- * If the store is damaged again within `salvageIntervalMs`, the store is not rebuilt again: its disk is broken.
+ * If the store is damaged again within `storeRebuildIntervalMs`, the store is not rebuilt again: its disk is broken.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -22,7 +22,7 @@ import type { Merkle } from "../replica/merkle/tree.js";
 import type { Readiness } from "../replica/readiness.js";
 
 interface StoreRebuildDeps extends Pick<World, "clock" | "storage" | "meter" | "log"> {
-  readonly limits: Pick<Limits, "salvageIntervalMs">;
+  readonly limits: Pick<Limits, "storeRebuildIntervalMs">;
   readonly hybridClock: HybridClock;
   readonly readiness: Readiness;
   readonly merkle: Merkle;
@@ -48,7 +48,7 @@ export class StoreRebuild {
     if (this.isStopped) return;
     if (nowMs < this.notBeforeMs) return this.warnOfBrokenDisk(damage);
     this.hasWarned = false;
-    this.notBeforeMs = nowMs + limits.salvageIntervalMs;
+    this.notBeforeMs = nowMs + limits.storeRebuildIntervalMs;
     log.warn(`the store is damaged (${damage}); copying all readable records into a new file`);
     readiness.isBlocked = true;
     hybridClock.renew("the store is damaged and is being rebuilt");
@@ -90,7 +90,7 @@ export class StoreRebuild {
       log.warn(
         "the store could not be rebuilt, and this node counts towards no quorum. Either free disk space for a second copy of the store: it is tried again. Or stop this node, move its data directory away and start it: it gets its records from the other nodes",
       );
-      if (!this.isStopped) this.cancel = clock.after(limits.salvageIntervalMs, () => this.begin(damage));
+      if (!this.isStopped) this.cancel = clock.after(limits.storeRebuildIntervalMs, () => this.begin(damage));
       return;
     }
     log.info("the store was rebuilt; missing records come from the other nodes", { rows: entries });

@@ -23,7 +23,7 @@ export class CollectedRecords {
 
   constructor(
     private readonly clock: Pick<Clock, "nowMs">,
-    private readonly limits: Pick<Limits, "peerSilenceMsMax" | "reapRowsMax">,
+    private readonly limits: Pick<Limits, "peerSilenceMsMax" | "collectedTombstonesMax">,
   ) {}
 
   get count(): number {
@@ -33,7 +33,7 @@ export class CollectedRecords {
   /** A record was deleted durably; its state had this digest. */
   note(storageKey: Uint8Array, digest: Uint8Array): void {
     const nowMs = this.clock.nowMs();
-    if (nowMs >= this.nextPruneMs || this.states.size >= this.limits.reapRowsMax) this.prune(nowMs);
+    if (nowMs >= this.nextPruneMs || this.states.size >= this.limits.collectedTombstonesMax) this.prune(nowMs);
     const mapKey = bytesToMapKey(storageKey);
     this.states.delete(mapKey);
     // A replica that does not respond for longer counts as down, and nothing is collected without it.
@@ -42,6 +42,7 @@ export class CollectedRecords {
 
   /** Whether exactly this state of a record was collected a moment ago. */
   has(storageKey: Uint8Array, state: Uint8Array): boolean {
+    if (this.states.size === 0) return false;
     const collected = this.states.get(bytesToMapKey(storageKey));
     if (collected === undefined || collected.untilMs <= this.clock.nowMs()) return false;
     return equalBytes(digestOfRecord(encodeRecord(storageKey, state)), collected.digest);
@@ -51,7 +52,7 @@ export class CollectedRecords {
   private prune(nowMs: number): void {
     this.nextPruneMs = nowMs + this.limits.peerSilenceMsMax / 2;
     for (const [mapKey, { untilMs }] of this.states) {
-      if (untilMs > nowMs && this.states.size < this.limits.reapRowsMax) break;
+      if (untilMs > nowMs && this.states.size < this.limits.collectedTombstonesMax) break;
       this.states.delete(mapKey);
     }
   }

@@ -4,7 +4,7 @@
  * States exist outside replicas too: in delayed messages, read repairs, hints and syncs. Those could bring back data
  * that all replicas have collected. So every entry has a creation time: when its state was written, or read from a
  * ready replica, and the oldest of these if several states were merged. A receiver refuses an entry older than
- * `carrierAgeMaxMs`, and tombstone collection waits longer than that (tombstones.ts).
+ * `writeAgeMsMax`, and tombstone collection waits longer than that (tombstones.ts).
  *
  * The disk of a replica that is not ready may be a restored one. So a state that only such a replica has counts as
  * being as old as its last stamp.
@@ -57,7 +57,7 @@ export class EntryAges {
   isAcceptable(createdAtUs: number): boolean {
     const { limits } = this.host;
     const ageMs = (this.nowUs() - createdAtUs) / 1000;
-    return ageMs <= limits.carrierAgeMaxMs && ageMs >= -skewMsMax(limits);
+    return ageMs <= limits.writeAgeMsMax && ageMs >= -skewMsMax(limits);
   }
 }
 
@@ -89,7 +89,7 @@ export function writtenAtUs(lattice: AnyLattice, state: unknown, readUs: number)
 
 /** The time after which no receiver accepts an entry from before. The extra thousandth is for clock drift. */
 export function entriesGoneAfterMs(limits: Limits): number {
-  return (limits.carrierAgeMaxMs + skewMsMax(limits)) * 1.001;
+  return (limits.writeAgeMsMax + skewMsMax(limits)) * 1.001;
 }
 
 /** The largest difference between two trusted clocks. */

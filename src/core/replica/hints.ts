@@ -12,7 +12,6 @@
 import { bytesToMapKey, equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { AnyLattice } from "../crdt/registry.js";
-import { isMarkState } from "../crdt/rows/clear-mark.js";
 import { hintBatchSize, type StepSize } from "../jobs/step-size.js";
 import { type NodeId, StorageDamage } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
@@ -33,7 +32,6 @@ import {
 } from "./hint-index.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { ownsAt } from "./readiness.js";
-import type { RequiredAbilities } from "./required-abilities.js";
 import { bucketIn, isStorageKey } from "./storage-keys.js";
 
 export interface HintDeps extends SearchDeps {
@@ -44,7 +42,6 @@ export interface HintDeps extends SearchDeps {
   readonly isForgotten?: (storageKey: Uint8Array) => boolean;
   readonly hybridClock: Pick<HybridClock, "observe">;
   readonly entryAges: EntryAges;
-  readonly requiredAbilities: Pick<RequiredAbilities, "writesFor">;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
@@ -248,8 +245,7 @@ export class HintStore {
     this.gauge(target);
 
     this.pendingBytes += record.length;
-    const required = isMarkState(hint.state) ? this.deps.requiredAbilities.writesFor("clear") : [];
-    this.deps.world.storage.commit([...required, { key, value: record }], (error) => {
+    this.deps.world.storage.commit([{ key, value: record }], (error) => {
       this.pendingBytes -= record.length;
       if (error === undefined) this.listener.onKept(target);
       else this.restore(target, mapKey);

@@ -4,7 +4,7 @@
  * A new disk or member journals the records that it copies, so a reader that has lost its place can still learn of
  * every change from the new journal. That fails for a change that has left no record behind, and the horizon says when
  * there may have been one:
- * - A tombstone was collected. It was on all its replicas `carrierAgeMaxMs` before.
+ * - A tombstone was collected. It was on all its replicas `writeAgeMsMax` before.
  * - A replica became ready without enough ready replicas, as after a restore, so records may have gone back.
  * - A store wrote records without entries, because it had not heard of the feed.
  *

@@ -53,7 +53,9 @@ export type ChangingOwnership = Ownership & Pick<Ring, "topology" | "readReplica
 export function ownsAt(ownership: Ownership, storageKey: Uint8Array, node = ownership.self): boolean {
   const placement = placementIn(storageKey);
   if (placement >= ownership.placements) return false;
-  return ownership.replicasOf(placement, partitionIn(storageKey, ownership.partitions)).includes(node);
+  const replicas = ownership.replicasOf(placement, partitionIn(storageKey, ownership.partitions));
+  // Not by `includes`, which calls into V8's runtime to compare two texts.
+  return replicas.some((replica) => replica === node);
 }
 
 /** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */

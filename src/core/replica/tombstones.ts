@@ -97,7 +97,7 @@ export class Tombstones {
       isStorageKey(storageKey) &&
       !isPageKey(storageKey) &&
       ownership.topology.features?.get(bucketIn(storageKey))?.feed !== undefined;
-    if (records.some(isInFeed)) this.horizon.raise(limits.carrierAgeMaxMs);
+    if (records.some(isInFeed)) this.horizon.raise(limits.writeAgeMsMax);
     const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
       const record = actor === votedAs ? this.matchingRecord(dead) : undefined;
       if (record === undefined) return onDeleted(false);

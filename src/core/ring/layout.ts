@@ -56,7 +56,7 @@ export interface Layout {
   readonly owners: readonly (readonly (readonly NodeId[])[])[];
   /**
    * The placements that no bucket used when this layout was planned. It counts only during the change to this layout
-   * (`givenUpIn`), and is no part of the digest. Earlier releases keep the field, but do not obey it.
+   * (`givenUpIn`), and is no part of the digest.
    */
   readonly unused?: readonly number[] | undefined;
 }

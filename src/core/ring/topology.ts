@@ -59,11 +59,11 @@ export interface Topology {
   readonly lastFeatureNumber?: number;
   /** The generations of buckets. It is undefined in a cluster that has never dropped one. */
   readonly drops?: Drops;
-  /** Set once an operator has overridden a setting of a bucket, which earlier releases would not obey. */
+  /** Set once an operator has overridden a setting of a bucket. Only the previous release reads it. */
   readonly hasHadOverrides?: true;
   /** The running conversion of a bucket. There is one at a time. */
   readonly conversion?: Conversion;
-  /** Set once a bucket has been converted, whose records earlier releases cannot read. */
+  /** Set once a bucket has been converted: see core/node/conversion-gate.ts. */
   readonly hasHadConversions?: true;
 }
 
@@ -153,9 +153,4 @@ export interface Progress {
   readonly finished?: readonly string[];
   /** The `Conversion.step` that the node knows, and what it has yet to do in that phase, if anything. */
   readonly conversion?: { readonly step: number; readonly waitsFor: string | undefined } | undefined;
-}
-
-/** Whether the cluster has its cluster log. Only that log records which store each member has. */
-export function hasClusterLog({ stores }: Topology): boolean {
-  return Object.keys(stores).length > 0;
 }

@@ -1,6 +1,5 @@
 /**
- * The messages of a clear (core/coordinator/rows/clear.ts), for peers with the ability `clear`. Its mark travels in an
- * ordinary `merge`.
+ * The messages of a clear (core/coordinator/rows/clear.ts). Its mark travels in an ordinary `merge`.
  */
 
 import { message } from "./declaration.js";

@@ -137,7 +137,6 @@ const redisEdit = variant("kind", {
   put: { type: oneOf(COLLECTIONS), entries: list(pair(binary, binary)) },
   remove: { type: oneOf(COLLECTIONS), entries: list(pair(binary, optional(binary))) },
   add: { type: oneOf(["string", "hash", "zset"]), name: binary, by: binary },
-  // These need the ability `redis-databases`.
   "get-expire": { atMs: optional(u53), keepsExpiry: bool },
   "remove-range": { by: oneOf(RANGE_KINDS), min: binary, max: binary },
   "put-scores": { entries: list(pair(binary, binary)) },
@@ -152,7 +151,6 @@ const OPS = {
   add: { by: signed },
   "edit-set": setEdits,
   "edit-map": mapEdits(MAP_DEPTH_MAX - 1),
-  // Needs the ability `redis`.
   "edit-redis": { nowMs: u53, edits: list(redisEdit) },
 };
 

@@ -130,8 +130,8 @@ export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
 }
 
 /**
- * A field that was added at the end of a released message; without it the bytes are as before. Older nodes refuse a
- * message that has it, so it is given only to peers that have an ability (ports.ts). Of several such fields, a later
+ * A field that was added at the end of a released message; without it the bytes are as before. The previous release
+ * refuses a field that it lacks, so a new one waits for the cluster version. Of several such fields, a later
  * one can be given only together with those before it.
  */
 export function added<Value>(field: Field<Value>): Field<Value | undefined> & Omissible {

@@ -101,7 +101,7 @@ const blockResponse = variant("kind", {
   /** As many records as fit into one message, and the position where more follow. */
   "first-records": { records: list(listedRecord), next: bytes },
   /**
-   * The block has too many records to list, and is to be compared by `sync-span`. This needs the ability "segments".
+   * The block has too many records to list, and is to be compared by `sync-span`.
    */
   crowded: {},
 });

@@ -1,5 +1,5 @@
 /**
- * The messages by which coordinators take tickets on contended keys (core/agreement/tickets/). They need the ability `turns`.
+ * The messages by which coordinators take tickets on contended keys (core/agreement/tickets/).
  */
 import { message } from "./declaration.js";
 import { bool, list, milliseconds, oneOf, optional, struct, type TypeOf, text, u53 } from "./fields.js";

@@ -25,7 +25,6 @@ const entryFields = struct({
   seen: omissible(optional(stamp)),
   /**
    * The digest of the record from which an update has made this state. A replica that has this record need not merge.
-   * Only peers with the ability `fast-forward` get it.
    */
   base: omissible(optional(digest)),
 });

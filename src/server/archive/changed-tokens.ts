@@ -62,7 +62,7 @@ function obstacleBetween(earlier: BucketAtTime, later: BucketAtTime): Obstacle |
   if (differIn(({ coverage, folded }) => [coverage.layout.version, [...folded.keys()].sort()])) return "other-layout";
 
   // The commit of a transaction changes the values of keys that only have its lock.
-  const hasTransactions = later.coverage.members.some(({ part }) => part.abilities.includes("transactions"));
+  const hasTransactions = later.coverage.members.some(({ part }) => part.hasHadTransactions);
   return later.bucket.kind.isAgreed && hasTransactions ? "transactions" : undefined;
 }
 

@@ -87,7 +87,7 @@ function standingOf(node: Node | undefined) {
 function membershipOf(node: Node | undefined): Membership | undefined {
   if (node === undefined || node.waitsFor() !== undefined) return undefined;
   const members = node.ring.layout.members.map(({ id }) => id);
-  return { clusterId: node.clusterLog?.clusterId, members, earlierMembers: node.membersWithoutOwnBackups() };
+  return { clusterId: node.clusterLog?.clusterId, members };
 }
 
 function storeDiskOf({ config, dataDir, storage }: NodeArchiveDeps): StoreDisk {

@@ -26,8 +26,6 @@ interface SelfBackupDeps extends Pick<World, "clock" | "log" | "meter"> {
 export interface Membership {
   readonly clusterId: string | undefined;
   readonly members: readonly NodeId[];
-  /** The members that are not known to run 0.7.0 or later. */
-  readonly earlierMembers: readonly NodeId[];
 }
 
 /** A copy whose process has not ended. One that was given up still keeps the next from beginning. */
@@ -99,7 +97,7 @@ export class SelfBackup {
     if (ownBackups === undefined || membership === undefined || !recorder.isFolderWorking) return;
 
     const { base, bytes } = ownBackups;
-    const { clusterId, members, earlierMembers } = membership;
+    const { clusterId, members } = membership;
     const isFresh =
       base !== undefined &&
       base.clusterId === clusterId &&
@@ -114,9 +112,7 @@ export class SelfBackup {
     const dueForMs = clock.nowMs() - this.dueSinceMs;
     const backoffMs = this.attempts && Math.min(FIRST_BACKOFF_MS * 2 ** (this.attempts - 1), BACKOFF_MS_MAX);
     this.obstacle = undefined;
-    if (earlierMembers.length > 0) {
-      this.obstacle = `it waits until it has seen all members run 0.7.0 or later, also ${earlierMembers.join(", ")}`;
-    } else if (clusterId === undefined) {
+    if (clusterId === undefined) {
       if (dueForMs > BRIEF_MS) this.obstacle = "it waits until the cluster has its log";
     } else if (this.deps.storeDisk().hasLostFiles) {
       this.obstacle = "the files of its store are not in their place";

@@ -31,12 +31,12 @@ import {
   type SecurityConfig,
 } from "../../core/config/cluster.js";
 import { parseHedgePolicy } from "../../core/config/hedge-policy.js";
-import { withReleasedNames } from "../../core/config/limit-aliases.js";
-import { DEFAULT_LIMITS, type Level, type Limits } from "../../core/config/limits.js";
+import { DEFAULT_LIMITS, type Level, type Limits, unknownLimitText } from "../../core/config/limits.js";
 import { secretsIn, secretTrouble } from "../../core/config/secret.js";
 import { ROW } from "../../core/crdt/registry.js";
 import { textOf } from "../../util/bytes.js";
 import { parseDurationMs } from "../../util/text.js";
+import { markedUtf16 } from "../../util/text-files.js";
 import { type DataFolder, dataFolder, fileNamed, homeOf } from "./data-home.js";
 import { checkRules, DEFAULT_DATACENTER, DEFAULT_LEVEL, type Draft, defaultBind, defaultReplication } from "./rules.js";
 import { type BucketShape, type ClusterShape, clusterShape, type KnownKeys, TEXTS } from "./schema.js";
@@ -241,12 +241,7 @@ function readText(path: string): string | ConfigMistake[] {
 
 /** The text of a file in UTF-8, or in the UTF-16 that Windows saves. A lone carriage return becomes a line end. */
 function decodeFile(bytes: Uint8Array): string | undefined {
-  const mark =
-    bytes[0] === 0xff && bytes[1] === 0xfe
-      ? "utf-16le"
-      : bytes[0] === 0xfe && bytes[1] === 0xff
-        ? "utf-16be"
-        : undefined;
+  const mark = markedUtf16(bytes);
   const text = mark === undefined ? textOf(bytes) : new TextDecoder(mark).decode(bytes);
   return text?.replace(/\r(?!\n)/g, "\n");
 }
@@ -294,6 +289,7 @@ function refuseIssue(file: YamlFile, issue: z.core.$ZodIssue): void {
   const key = String(path.at(-1));
   const known = issue.code === "custom" ? (issue.params as { known?: KnownKeys } | undefined)?.known : undefined;
   if (known === undefined) return file.refuse(path, issue.message);
+  if (path.length === 2 && path[0] === "limits") return file.refuseKey(path, unknownLimitText(key));
 
   const given = path.reduce<unknown>((outer, name) => Object(outer)[name], file.value);
   file.refuseKey(path, unknownKey(key, given, known));
@@ -412,7 +408,7 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     nodes: cluster.nodes.map(nodeConfig),
     buckets: new Map(declared.map(([name, shape]) => [name, bucket(shape)])),
     defaults: bucket(cluster.defaults),
-    limits: { ...DEFAULT_LIMITS, ...withReleasedNames(cluster.limits ?? {}) } as Limits,
+    limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
     ...(cluster.redis ? { redis: redisOf(cluster.redis) } : {}),
     ...(cluster.archive ? { archive: archiveOf(cluster.archive, dirname(path)) } : {}),

@@ -1,9 +1,6 @@
 /**
  * The settings of a bucket that is created while the cluster runs. They are read as a line of a cluster file, so both
  * ways have the same rules and the same defaults.
- *
- * Running nodes of 0.2.0 load a copy of this file from another folder (build-forwarders.mjs), so it imports code only
- * from its neighbours.
  */
 import type { BucketConfig, ClusterConfig, Consistency, Hedge } from "../../core/config/cluster.js";
 import type { LayoutMember } from "../../core/ring/layout.js";

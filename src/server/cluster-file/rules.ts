@@ -8,7 +8,6 @@
 import { isIP } from "node:net";
 import { EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET, type Replication } from "../../core/config/cluster.js";
 import { indexesFault } from "../../core/config/index-definition.js";
-import { aliasConflicts, aliasOf } from "../../core/config/limit-aliases.js";
 import { LIMITS } from "../../core/config/limits.js";
 import { latticeNamed, ROW } from "../../core/crdt/registry.js";
 import { PLACEMENTS_MAX } from "../../core/ring/layout.js";
@@ -366,8 +365,8 @@ export const LIMIT_PAIRS: readonly (readonly [keyof typeof LIMITS, keyof typeof 
   ["requestDeadlineMs", "requestDeadlineMsMax", 1, "no deadline may be longer"],
   ["dialRetryMsMin", "dialRetryMsMax", 1, "waits grow from the first to the second"],
   ["pingIntervalMs", "peerSilenceMsMax", 2, "a peer must not count as down after one lost ping"],
-  ["clockSkewMsMax", "carrierAgeMaxMs", 3, "a fresh write must not look old to a node whose clock is ahead"],
-  ["hintAgeMsMax", "carrierAgeMaxMs", 1, "replicas refuse hints that are older"],
+  ["clockSkewMsMax", "writeAgeMsMax", 3, "a fresh write must not look old to a node whose clock is ahead"],
+  ["hintAgeMsMax", "writeAgeMsMax", 1, "replicas refuse hints that are older"],
   ["valueBytesMax", "frameBytesMax", 2, "a frame must have room for a value and more"],
   ["stateBytesMax", "frameBytesMax", 2, "a frame must have room for the whole state of a key and more"],
   ["valueBytesMax", "peerQueueBytesMax", 2, "a message that does not fit into the queue never reaches the peer"],
@@ -376,17 +375,9 @@ export const LIMIT_PAIRS: readonly (readonly [keyof typeof LIMITS, keyof typeof 
 ];
 
 function checkLimits(limits: LimitsDraft, refuse: Refuse): void {
-  for (const { alias, sentence } of aliasConflicts(limits)) refuse(["limits", alias], sentence);
-
-  // A mistake names a limit as the file does, so that it points to the right line.
-  const asWritten = (name: keyof typeof LIMITS) => {
-    const alias = aliasOf(name);
-    return alias !== undefined && limits[alias] !== undefined ? alias : name;
-  };
-  for (const [smallerLimit, largerLimit, times, why] of LIMIT_PAIRS) {
-    const [smaller, larger] = [asWritten(smallerLimit), asWritten(largerLimit)];
-    const least = (limits[smaller] ?? LIMITS[smallerLimit].value) * times;
-    const value = limits[larger] ?? LIMITS[largerLimit].value;
+  for (const [smaller, larger, times, why] of LIMIT_PAIRS) {
+    const least = (limits[smaller] ?? LIMITS[smaller].value) * times;
+    const value = limits[larger] ?? LIMITS[larger].value;
     if (value >= least) continue;
     const factor = times === 1 ? "" : `${times} times `;
     const sentence = `expected at least ${least}, ${factor}${smaller}, found ${value}; ${why}`;

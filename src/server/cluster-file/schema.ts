@@ -9,7 +9,6 @@ import { z } from "zod";
 import type { BucketSettings, DynamoDbSettings, RedisSettings } from "../../core/config/bucket-settings.js";
 import type { Durability, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, hedgeRemedy, meantHedgePolicy, parseHedgePolicy } from "../../core/config/hedge-policy.js";
-import { LIMIT_ALIASES, type LimitAlias } from "../../core/config/limit-aliases.js";
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../../core/config/limits.js";
 import { BUILT_TYPES, CELL_TYPES } from "../../core/crdt/registry.js";
 import { PARTITIONS_MAX } from "../../core/ring/layout.js";
@@ -277,17 +276,15 @@ const partitions = leaf<number>(
   },
 );
 
-const aliasedLimits = Object.entries(LIMIT_ALIASES).map(([alias, released]) => [alias, LIMITS[released]] as const);
-
 const limits = Object.fromEntries(
-  [...Object.entries(LIMITS), ...aliasedLimits].map(([key, { least, most, reason }]) => {
+  Object.entries(LIMITS).map(([key, { least, most, reason }]) => {
     const expected = `a whole number from ${least} to ${most}`;
     return [
       key,
       leaf<number>(expected, integer(least, most), (value) => expectation(expected, value, reason)).optional(),
     ];
   }),
-) as { [Name in keyof typeof LIMITS | LimitAlias]: z.ZodOptional<z.ZodType<number>> };
+) as { [Name in keyof typeof LIMITS]: z.ZodOptional<z.ZodType<number>> };
 
 /** An allowed origin is compared literally with the header that a browser sends, so it must have the same form. */
 const origin = leaf<string>(

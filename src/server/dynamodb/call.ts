@@ -39,8 +39,8 @@ export class RequestCall implements OperationCall {
     return this.tables.cached(name) ?? this.tables.load(name).then(found);
   }
 
-  requireRole(role: "read" | "write" | "admin", table: string): void {
-    const refusal = this.edge.access?.rolesRefusal(this.request.headers, [{ role, bucket: table }]);
+  requireRole(role: "read" | "write" | "admin", table: string, why?: string): void {
+    const refusal = this.edge.access?.rolesRefusal(this.request.headers, [{ role, bucket: table }], why);
     if (refusal !== undefined) throw errorOfProblem(refusal);
   }
 

@@ -22,8 +22,8 @@ export interface OperationCall {
   readonly bodyBytes: number;
   /** The table with this name or ARN, if the request's token has the role for it. A cached table comes without a promise. */
   table(nameOrArn: string, role: "read" | "write"): Table | Promise<Table>;
-  /** Refuses the request unless its token has this role for the table. */
-  requireRole(role: "read" | "write" | "admin", table: string): void;
+  /** Refuses the request unless its token has this role for the table. For `why`, see `Access.rolesRefusal`. */
+  requireRole(role: "read" | "write" | "admin", table: string, why?: string): void;
   /** The agreed `row` bucket whose key `tables` holds the definitions. It is known once `table` has returned a table. */
   readonly catalogBucket: string;
 }

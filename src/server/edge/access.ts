@@ -7,9 +7,11 @@
  */
 
 import { NO_SUCH_PATH, Problem } from "../../api/problem.js";
+import type { WriteRequest } from "../../core/coordinator/requests.js";
 import type { SharedTokens } from "../../core/node/node-api.js";
 import type { Meter } from "../../core/ports.js";
 import { SMALL_JSON_BYTES } from "../../util/json-bounds.js";
+import type { BodyParser } from "./exchange.js";
 import { hashOfToken, type Permission, parseToken, type Role, type TokenRecord } from "./tokens.js";
 
 const REMEMBERED_MAX = 1000;
@@ -27,6 +29,8 @@ const NOT_KNOWN_YET = new Problem(
   ["Retry-After", "1"],
 );
 const HOW = "send the header `Authorization: Bearer TOKEN`; `murmur token create` makes a token";
+const MINIMAL_CHANGE = "the response would have the new value; ask for none with return=minimal";
+const MINIMAL_BATCH = "the results would have the new values; ask for none with the field return: minimal";
 
 interface AccessOptions {
   readonly shared: SharedTokens;
@@ -45,6 +49,8 @@ export interface Credentials {
 export interface Items {
   readonly reads?: readonly { readonly bucket: string }[];
   readonly writes?: readonly { readonly bucket: string }[];
+  /** The writes whose results have their new values. */
+  readonly shown?: readonly { readonly bucket: string }[];
 }
 
 /** The permission that every valid token has. */
@@ -124,24 +130,37 @@ export class Access {
   }
 
   /** Why a request that was let in is not served: its token is not for the bucket of one of its items. */
-  itemsRefusal(credentials: Credentials, { reads = [], writes = [] }: Items): Problem | undefined {
+  itemsRefusal(credentials: Credentials, { reads = [], writes = [], shown = [] }: Items): Problem | undefined {
     if (this.authorizationOf(credentials) === undefined) return undefined;
     const needs = (role: Role) => (item: { readonly bucket: string }) => ({ role, bucket: item.bucket });
-    return this.rolesRefusal(credentials, [...reads.map(needs("read")), ...writes.map(needs("write"))]);
+    return (
+      this.rolesRefusal(credentials, [...reads.map(needs("read")), ...writes.map(needs("write"))]) ??
+      this.rolesRefusal(credentials, shown.map(needs("read")), MINIMAL_BATCH)
+    );
+  }
+
+  /** Wraps the parser of a write, so that a change is refused if the token may not read the value in its response. */
+  refusingNewValues(credentials: Credentials, parse: BodyParser<WriteRequest>): BodyParser<WriteRequest> {
+    return (body) => {
+      const write = parse(body);
+      if (write instanceof Problem || write.isMinimal || !returnsNewValue(write.op)) return write;
+      return this.rolesRefusal(credentials, [{ role: "read", bucket: write.bucket }], MINIMAL_CHANGE) ?? write;
+    };
   }
 
   /**
    * Why a request that was let in is not served: its token lacks one of these roles, or is no longer valid. Whatever
-   * outlives its request, such as a subscription, asks this before each delivery.
+   * outlives its request, such as a subscription, asks this before each delivery. `why` is for a write that needs the
+   * role `read`: it says what the write would reveal, and how to do without that.
    */
-  rolesRefusal(credentials: Credentials, needed: readonly Permission[]): Problem | undefined {
+  rolesRefusal(credentials: Credentials, needed: readonly Permission[], why?: string): Problem | undefined {
     const authorization = this.authorizationOf(credentials);
     if (authorization === undefined) return undefined;
     const token = this.find(authorization);
     if (token === undefined) return this.refuseUnknown(authorization);
     if (this.hasExpired(token)) return this.refuseExpired(token);
     const missing = needed.find((each) => !this.allows(token, each));
-    return missing === undefined ? undefined : this.refuseRole(token, missing);
+    return missing === undefined ? undefined : this.refuseRole(token, missing, why);
   }
 
   /** Whether a request that was let in has a role. Its lack does not count as a refusal. */
@@ -206,9 +225,10 @@ export class Access {
     return this.refuse("expired", new Problem("unauthorized", detail, CHALLENGE));
   }
 
-  private refuseRole({ id }: TokenRecord, { role, bucket }: Permission): Problem {
+  private refuseRole({ id }: TokenRecord, { role, bucket }: Permission, why?: string): Problem {
     const needed = bucket === undefined ? `${role} for all buckets` : `${role}:${bucket}`;
-    const detail = `the token ${id} lacks the role ${needed}; \`murmur token create\` makes one with it`;
+    const remedy = why === undefined ? "; `murmur token create` makes one with it" : `, and ${why}`;
+    const detail = `the token ${id} lacks the role ${needed}${remedy}`;
     return this.refuse("role", new Problem("forbidden", detail));
   }
 
@@ -221,6 +241,10 @@ export class Access {
     this.recent.clear();
     this.byHash = new Map(this.tokens.map((token) => [token.hash, token]));
   }
+}
+
+function returnsNewValue({ kind }: WriteRequest["op"]): boolean {
+  return kind !== "put" && kind !== "delete";
 }
 
 const INVALID = 'Bearer realm="murmur", error="invalid_token"';

@@ -16,7 +16,7 @@ export interface BufferedOutput {
 const LEAST_BYTES = 16 * 1024;
 
 /** A client that has taken no byte for so long has stalled. */
-const STALL_MS = 1000;
+export const STALL_MS = 1000;
 /** The sums of unread bytes are used for so long before they are counted again. */
 const RECOUNT_MS = 5;
 
@@ -24,6 +24,8 @@ const RECOUNT_MS = 5;
 interface Progress {
   sentBytes: number;
   sinceMs: number;
+  /** The unread bytes when they were last counted. */
+  leftBytes: number;
 }
 
 /**
@@ -39,6 +41,8 @@ export class BackPressure {
   private readonly responses = new Map<BufferedOutput, Progress>();
   private countedMs = 0;
   private flowing = 0;
+  /** All unread bytes, and those that were read since the last count. */
+  private bytes = 0;
 
   constructor(
     private readonly meter: Meter,
@@ -53,8 +57,16 @@ export class BackPressure {
 
   /** Counts a response that was written to its end. */
   add(response: BufferedOutput): void {
-    if (bytesLeft(response) < LEAST_BYTES) return;
-    if (!this.responses.has(response)) this.responses.set(response, { sentBytes: -1, sinceMs: performance.now() });
+    const left = bytesLeft(response);
+    if (left < LEAST_BYTES) return;
+    const nowMs = performance.now();
+    const progress = this.responses.get(response) ?? { sentBytes: -1, sinceMs: nowMs, leftBytes: 0 };
+    this.responses.set(response, progress);
+    this.bytes += left - progress.leftBytes;
+    if (!this.hasStalled(response)) this.flowing += left - progress.leftBytes;
+    progress.leftBytes = left;
+    // To count all responses for each new one would take the square of their number.
+    if (this.bytes <= this.limits.answerBytesPendingMax && nowMs - this.countedMs <= RECOUNT_MS) return;
     let excess = this.count() - this.limits.answerBytesPendingMax;
     if (excess <= 0) return;
     const all = [...this.responses.keys()];
@@ -81,7 +93,7 @@ export class BackPressure {
   private count(): number {
     this.countedMs = performance.now();
     this.flowing = 0;
-    let bytes = 0;
+    this.bytes = 0;
     for (const [response, progress] of this.responses) {
       const left = bytesLeft(response);
       if (left === 0) this.responses.delete(response);
@@ -89,9 +101,10 @@ export class BackPressure {
       if (sentBytes !== progress.sentBytes) progress.sinceMs = this.countedMs;
       progress.sentBytes = sentBytes;
       if (!this.hasStalled(response)) this.flowing += left;
-      bytes += left;
+      progress.leftBytes = left;
+      this.bytes += left;
     }
-    return bytes;
+    return this.bytes;
   }
 }
 
@@ -107,7 +120,7 @@ interface SocketHandle {
 }
 
 /** The bytes that the system has taken from a socket. Its public counts stand still until a whole write has ended. */
-function sentBytesOf(socket: Socket): number {
+export function sentBytesOf(socket: Socket): number {
   const handle = (socket as { _handle?: SocketHandle | null })._handle;
   const { bytesWritten = 0, writeQueueSize = 0 } = handle?._parent ?? handle ?? {};
   return bytesWritten - writeQueueSize;

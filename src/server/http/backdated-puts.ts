@@ -3,7 +3,7 @@
  * write of a batch asks for that with the field `readAt`. The corrections of `murmur bucket rewind --until` do.
  *
  * The stamp cannot simply follow that of the value, which may be years old. Feeds rely on a value reaching a disk within
- * `carrierAgeMaxMs` of its stamp, and a replica may still have an old tombstone that the others have collected.
+ * `writeAgeMsMax` of its stamp, and a replica may still have an old tombstone that the others have collected.
  */
 import type { Limits } from "../../core/config/limits.js";
 
@@ -22,11 +22,11 @@ const MARGIN_MS = 60_000;
 /** The stamp does not depend on `nowMs`, so that all attempts of a put have the same one. */
 export function backdate(
   { seenUs, readAtMs, nowMs }: Times,
-  { carrierAgeMaxMs, clockSkewMsMax }: Pick<Limits, "carrierAgeMaxMs" | "clockSkewMsMax">,
+  { writeAgeMsMax, clockSkewMsMax }: Pick<Limits, "writeAgeMsMax" | "clockSkewMsMax">,
 ): Backdating {
   if (readAtMs > nowMs + 2 * clockSkewMsMax) return { kind: "future" };
 
-  const earliestMs = readAtMs - Math.min(MARGIN_MS, Math.floor(carrierAgeMaxMs / 2));
-  if (nowMs - earliestMs > carrierAgeMaxMs) return { kind: "too-old" };
+  const earliestMs = readAtMs - Math.min(MARGIN_MS, Math.floor(writeAgeMsMax / 2));
+  if (nowMs - earliestMs > writeAgeMsMax) return { kind: "too-old" };
   return { kind: "stamp", stampUs: Math.max(seenUs, earliestMs * 1000) + 1 };
 }

@@ -2,7 +2,8 @@
  * A client sends the same parameters with request after request, so the routes of single keys parse them once.
  */
 
-import { type KeyQuery, type Operation, SEEN } from "../../api/parameters.js";
+import { decodedQueryText } from "../../api/address.js";
+import { type KeyQuery, type Operation, SEEN, SORT } from "../../api/parameters.js";
 import { Problem } from "../../api/problem.js";
 import { parseQuery } from "../../api/query.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
@@ -11,17 +12,30 @@ import type { Limits } from "../../core/config/limits.js";
 type Parsed = Readonly<KeyQuery> | Problem;
 
 const SEEN_START = `${SEEN.name}=`;
+const SORT_START = `${SORT.name}=`;
 
 /** Returns a parser that remembers its last result. Changed settings are new objects, so they take effect at once. */
 export function rememberingParser(
   operation: Operation,
 ): (text: string, bucket: BucketConfig, limits: Limits) => Parsed {
   let last: { text: string; bucket: BucketConfig; limits: Limits; parsed: Parsed } | undefined;
-  const parse = (text: string, bucket: BucketConfig, limits: Limits) => {
+  const parseWhole = (text: string, bucket: BucketConfig, limits: Limits) => {
     if (last?.text !== text || last.bucket !== bucket || last.limits !== limits) {
       last = { text, bucket, limits, parsed: parseQuery(operation, text, bucket, limits) };
     }
     return last.parsed;
+  };
+  // The requests for cells differ in their sort keys. So the text is parsed with a stand-in, which is then replaced.
+  const parse = (text: string, bucket: BucketConfig, limits: Limits): Parsed => {
+    const at = bucket.cells === undefined ? -1 : text.indexOf(SORT_START);
+    const end = at === 0 || (at > 0 && text[at - 1] === "&") ? text.indexOf("&", at) : -1;
+    if (end < 0) return parseWhole(text, bucket, limits);
+    const start = at + SORT_START.length;
+    const sort = decodedQueryText(text.slice(start, end));
+    const others = parseWhole(`${text.slice(0, start)}-${text.slice(end)}`, bucket, limits);
+    if (sort === undefined || others instanceof Problem) return parseWhole(text, bucket, limits);
+    const query = { ...others };
+    return SORT.take(query, sort, bucket, limits) === undefined ? query : parseWhole(text, bucket, limits);
   };
   return (text, bucket, limits) => {
     // The requests of a session differ in this one value, which the client puts first.

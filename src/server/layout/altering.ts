@@ -40,13 +40,12 @@ export function alterBucket(
  * Why `alterBucket` would refuse these changes now. A call with several steps asks before its first one, so that it is
  * refused as a whole. The bucket need not exist yet.
  */
-export function laterRefusal(call: Decider, view: ClusterView, chosen: readonly FeatureChange[]): Problem | undefined {
+export function laterRefusal(view: ClusterView, chosen: readonly FeatureChange[]): Problem | undefined {
   const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
   const command = { kind: "alter", changes } as const;
   const refusal =
     chosen.map((change) => featureRefusal(view, change)).find((each) => each !== undefined) ??
-    tableCommandRefusal(view.state, command) ??
-    (changes.length === 0 ? undefined : call.edge.reports.clusterLog()?.releaseRefusal(command));
+    tableCommandRefusal(view.state, command);
   return refusal === undefined ? undefined : conflict(refusal);
 }
 

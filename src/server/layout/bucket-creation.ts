@@ -65,7 +65,7 @@ export function creation(
     const command = { kind: "bucket", name, settings } as const;
     const keepsRecords = kindOfRecords(present) === kindOfRecords(settings) && was === wanted;
     // A dropped bucket has had no defaults, so its records would be those of a line that this node lacks.
-    return keepsRecords && (holder || !wasDropped) ? command : withoutKeys(edge, view, command);
+    return keepsRecords && (holder || !wasDropped) ? command : withoutKeys(view, command);
   }
   // A program that creates its buckets at each start must not fail because an operator has changed one since.
   const differing = differences(present, settings);
@@ -89,20 +89,16 @@ export function creation(
  * bucket begins in a generation of its own, as after a drop, so that the requests which are under way never meet its
  * records.
  */
-function withoutKeys(edge: Edge, view: ClusterView, command: Extract<Command, { kind: "bucket" }>): Command | Problem {
+function withoutKeys(view: ClusterView, command: Extract<Command, { kind: "bucket" }>): Command | Problem {
   const unknown = unknownReplicas(view, command.name);
   if (unknown !== undefined) {
     const cause = `${unknown.join(", ")} may have keys of ${command.name} with other settings, which its creation would hide`;
     const which = unknown.length === 1 ? "that node" : "one of these nodes";
     const isUp = unknown.some((node) => view.reports.has(node));
-    const remedy = isUp ? `try again when ${which} is ready and runs release 0.6.0 or later` : `start ${which}`;
+    const remedy = isUp ? `try again when ${which} is ready` : `start ${which}`;
     return new Problem("unavailable", `${cause}: ${remedy}`);
   }
-  if (view.state.topology.drops?.generations.has(command.name)) return command;
-
-  const numbered = { ...command, isDisposable: true } as const;
-  // Releases before 0.4.0 know no generations.
-  return edge.reports.clusterLog()?.releaseRefusal(numbered) === undefined ? numbered : command;
+  return view.state.topology.drops?.generations.has(command.name) ? command : { ...command, isDisposable: true };
 }
 
 function differences(present: BucketConfig, wanted: BucketConfig): (keyof BucketConfig)[] {

@@ -4,22 +4,13 @@
 import type { NodeId } from "../../core/ports.js";
 import { needsDefinition, storedNameOf } from "../../core/ring/generations.js";
 import { layoutForReads } from "../../core/ring/topology.js";
-import { type ClusterView, factsOf } from "./cluster-view.js";
+import type { ClusterView } from "./cluster-view.js";
 
 function keysAt(view: ClusterView, node: NodeId, name: string): "some" | "none" | "unknown" {
   const { drops } = view.state.topology;
-  const report = view.reports.get(node);
-  if (report === undefined) return "unknown";
-
-  const holding = report.holdings?.get(storedNameOf(drops, name));
+  const holding = view.reports.get(node)?.holdings?.get(storedNameOf(drops, name));
   if (holding?.stored !== undefined) return "some";
-  if (holding !== undefined) return holding.isCertain ? "none" : "unknown";
-
-  // An earlier release only lists its buckets, unless they are very many. Two steps behind a drop, it lists dropped ones.
-  if (report.step + 1 < (drops?.generations.get(name)?.step ?? 0)) return "none";
-  const { buckets } = factsOf(view, node);
-  if (buckets === undefined) return "unknown";
-  return buckets.includes(name) ? "some" : "none";
+  return holding?.isCertain ? "none" : "unknown";
 }
 
 /** A node that has or had keys in the present generation of the bucket. */
@@ -32,12 +23,6 @@ export function unknownReplicas(view: ClusterView, name: string): readonly NodeI
   const { buckets, topology } = view.state;
   // A dropped name takes no writes until a command or a line brings it back.
   if (needsDefinition(topology.drops, name) && !buckets.has(name)) return undefined;
-
-  // Such a node runs an earlier release, which would delete the keys that it has not listed.
-  const withCutList = [...view.reports].find(
-    ([node, { holdings }]) => !holdings && keysAt(view, node, name) === "unknown",
-  );
-  if (withCutList !== undefined) return [withCutList[0]];
 
   const known = new Set([...view.reports.keys()].filter((node) => keysAt(view, node, name) !== "unknown"));
   const placement = (buckets.get(name) ?? buckets.get(""))?.placement ?? 0;

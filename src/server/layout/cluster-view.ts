@@ -26,7 +26,7 @@ export interface ClusterView {
   readonly reports: ProgressReports;
 }
 
-/** What a node tells of itself and its store when it is polled. Nodes of 0.2.0 tell only the first three fields. */
+/** What a node tells of itself and its store when it is polled. */
 export interface StoreFacts extends Pick<ClusterStatus, "slowDisk" | "failingDisk"> {
   /** The bytes that the node stores, by placement. */
   readonly bytes?: readonly number[];
@@ -42,12 +42,12 @@ export interface StoreFacts extends Pick<ClusterStatus, "slowDisk" | "failingDis
   readonly waitsFor?: string | undefined;
   /** The members that the node does not reach. */
   readonly down?: readonly NodeId[];
-  /** The nodes to which its links keep breaking. A node that tells them also tells `slowDisk` and `failingDisk`. */
+  /** The nodes to which its links keep breaking. */
   readonly flapping?: readonly NodeId[] | undefined;
   /** Where the node's cluster file differs from those of connected nodes, members or not. */
   readonly differences?: readonly (SettingDifference & { readonly node: NodeId })[];
   readonly missingCopies?: readonly MissingCopies[];
-  /** The placements that only dropped buckets have had. A node that tells them also obeys `Layout.unused`. */
+  /** The placements that only dropped buckets have had. */
   readonly unusedPlacements?: readonly number[];
 }
 
@@ -76,11 +76,9 @@ export function bucketsOf({ buckets }: ClusterState, placement: number): string[
   return [...buckets].flatMap(([name, bucket]) => (bucket.placement === placement ? bucketName(name) : [])).sort();
 }
 
-/** The placements in which no node knows of a bucket. Nodes of earlier releases do not tell. */
+/** The placements in which no node knows of a bucket. */
 export function unusedPlacementsIn(view: ClusterView): readonly number[] {
-  const [first = [], ...others] = [...view.reports.keys()]
-    .map((node) => factsOf(view, node).unusedPlacements)
-    .filter((told) => told !== undefined);
+  const [first = [], ...others] = [...view.reports.keys()].map((node) => factsOf(view, node).unusedPlacements ?? []);
   return first.filter((placement) => others.every((told) => told.includes(placement)));
 }
 

@@ -41,16 +41,16 @@ export function conversionOf(edge: Edge, view: ClusterView, name: string): Conve
   // A bucket that only writes have made goes on following the cluster's hedging.
   const settings = base === edge.config.defaults ? { ...base, inherits: ["hedge"] as const } : base;
   const command = { kind: "convert", to: "prepare", name, bucket: { settings, placement } } as const;
-  return obstacleTo(edge, view, command) ?? command;
+  return obstacleTo(view, command) ?? command;
 }
 
-function obstacleTo(edge: Edge, { state, reports }: ClusterView, command: ConvertCommand): Problem | undefined {
+function obstacleTo({ state, reports }: ClusterView, command: ConvertCommand): Problem | undefined {
   const silent = state.topology.old.members.flatMap(({ id }) => (reports.has(id) ? [] : id));
   if (silent.length > 0) {
     const cause = `a conversion needs all members, because each may have the only copy of a write`;
     return new Problem("unavailable", `${cause}: start ${silent.join(", ")}`);
   }
-  const refusal = commandRefusal(state, command) ?? edge.reports.clusterLog()?.releaseRefusal(command);
+  const refusal = commandRefusal(state, command);
   return refusal === undefined ? undefined : conflict(refusal);
 }
 

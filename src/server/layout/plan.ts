@@ -41,8 +41,8 @@ export function planOf(view: ClusterView): Plan {
   const staged = state.staged && withPossibleReplications(view, state.staged, unused);
   const from = state.topology.old;
   const next = staged === undefined ? from : stagedLayout(from, staged);
-  const canGiveUp = unused.length > 0 && earlierReleases(view).length === 0;
-  const layout = isRefusal(next) || next === from ? undefined : { ...next, unused: canGiveUp ? unused : undefined };
+  const layout =
+    isRefusal(next) || next === from ? undefined : { ...next, unused: unused.length > 0 ? unused : undefined };
   const nodes = [...movesOf(from, layout ?? from, partitionBytesOf(view))].map(([node, { has, gains, loses }]) => {
     return {
       node,
@@ -58,7 +58,7 @@ export function planOf(view: ClusterView): Plan {
     .filter((id) => view.reports.has(id) && !members.includes(id));
   const obstacles = [
     ...(isRefusal(next) ? [`${next.refusal}: add nodes, or lower it with \`murmur layout set --replication\``] : []),
-    ...(layout === undefined ? [] : [...missingNodes(view, layout, unused), ...unmetLevels(view, layout)]),
+    ...(layout === undefined ? [] : [...missingNodes(view, layout), ...unmetLevels(view, layout)]),
     ...(layout === undefined ? [] : stuckDisks(view, [...members, ...added], (id) => afterStop(layout, id))),
     ...nodes.flatMap(overflowOf),
     ...lackingBuckets(view, added, members),
@@ -107,11 +107,6 @@ function withoutPlacements(spec: LayoutSpec, numbers: readonly number[]): Layout
   return { ...spec, placements: spec.placements.filter((_, number) => !numbers.includes(number)) };
 }
 
-/** The nodes that would not obey `Layout.unused`, and so would wait for a dead node for ever. */
-function earlierReleases(view: ClusterView): NodeId[] {
-  return [...view.reports.keys()].filter((id) => factsOf(view, id).unusedPlacements === undefined).sort();
-}
-
 /** The members that leave, and do not reply. Nobody waits for them to hand over what they have. */
 export function deadOf({ state, reports }: ClusterView, { members }: Layout): NodeId[] {
   const isDead = (id: NodeId) => !reports.has(id) && !members.some((member) => member.id === id);
@@ -144,7 +139,7 @@ function sumOf(shares: readonly DataAmount[]): DataAmount {
  * Reports nodes that are down and needed. The change would wait for them for ever, while writes need more replicas than
  * before.
  */
-function missingNodes(view: ClusterView, layout: Layout, unused: readonly number[]): string[] {
+function missingNodes(view: ClusterView, layout: Layout): string[] {
   const { state, reports: up } = view;
   const { old } = state.topology;
   const spared = absentBystanders(old, layout, up);
@@ -153,16 +148,13 @@ function missingNodes(view: ClusterView, layout: Layout, unused: readonly number
   );
   const isShort = (replicas: readonly NodeId[]) =>
     replicas.filter((id) => up.has(id)).length < replicas.length - quorumOf(replicas.length) + 1;
-  const shortWithout = (skipped: readonly number[]) =>
-    old.owners.flatMap((partitions, placement) => (skipped.includes(placement) ? [] : partitions.filter(isShort)));
-  const short = shortWithout(layout.unused ?? []);
+  const short = old.owners.flatMap((partitions, placement) =>
+    layout.unused?.includes(placement) ? [] : partitions.filter(isShort),
+  );
   if (short.length === 0 || down.length > 0) return down;
 
   const ids = [...new Set(short.flat().filter((id) => !up.has(id)))].sort().join(", ");
-  const remedy =
-    shortWithout(unused).length === 0
-      ? `only dropped buckets had their replication, but an earlier release runs on ${earlierReleases(view).join(", ")}: upgrade it first`
-      : "start them; one whose data are gone starts with an empty folder, on any host";
+  const remedy = "start them; one whose data are gone starts with an empty folder, on any host";
   const subject = short.length === 1 ? "1 partition has" : `${short.length} partitions have`;
   return [`${subject} too few replicas left to copy from, without ${ids}: ${remedy}`];
 }

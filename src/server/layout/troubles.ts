@@ -18,8 +18,7 @@ interface Difference {
 }
 
 /**
- * Where `nodes` differ from `others`, once for each node and setting. What one node reports counts for both sides,
- * because earlier releases report no differences.
+ * Where `nodes` differ from `others`, once for each node and setting. What one node reports counts for both sides.
  */
 function differencesBetween(view: ClusterView, nodes: readonly NodeId[], others: readonly NodeId[]): Difference[] {
   const all = [...view.reports.keys()].flatMap((reporter) =>

@@ -8,13 +8,13 @@
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, utf8 } from "../../util/bytes.js";
 import { BYTES_TYPE, decodeValue, essenceOf, JSON_TYPE, jsonOfValue, TEXT_TYPE } from "../../util/json-value.js";
-import { KeptDigits, type LostDigits } from "../../util/kept-digits/kept-digits.js";
+import { LongFractions, UncertainFraction } from "../../util/long-fractions.js";
 import { spreadRefusal } from "../../util/spread.js";
 
 /** One of several values of a key that were written concurrently. */
 export interface Sibling {
   readonly contentType: string;
-  /** The value: parsed for application/json, a string for text/*, and otherwise a Uint8Array. */
+  /** The value: parsed for application/json, with a BigInt for a long integer; a string for text/*; otherwise a Uint8Array. */
   readonly value: unknown;
 }
 
@@ -37,42 +37,23 @@ export function siblingsOf(contents: readonly Content[]): Sibling[] {
   return contents.map(({ contentType, value }) => ({ contentType, value: decodeValue(value, contentType) }));
 }
 
-export interface Merged {
-  readonly content: Content;
-  /** Set if a number of the content may have lost digits. */
-  readonly lost: LostDigits | undefined;
-}
-
-/**
- * Calls a merge function. Its numbers keep the digits that they have in the siblings. A text says why it has failed.
- * `onKeepingDigits` is called if that takes work, when the function's own is done.
- */
+/** Calls a merge function. Its numbers keep the digits that they have in the siblings. A text says why it has failed. */
 export async function mergeWith(
   merge: MergeFunction,
   contents: readonly Content[],
   key: MergedKey,
-  onKeepingDigits: () => void,
-): Promise<Merged | string> {
+): Promise<Content | string> {
   const siblings = siblingsOf(contents);
-  const digits = new KeptDigits();
+  const fractions = new LongFractions(false);
   for (const [index, { contentType, value }] of siblings.entries()) {
     const isParsed = essenceOf(contentType) === JSON_TYPE && !(value instanceof Uint8Array);
-    if (isParsed) digits.onRead(asBuffer((contents[index] as Content).value).toString("utf8"), value);
+    if (isParsed) fractions.onRead(asBuffer((contents[index] as Content).value).toString("utf8"), value);
   }
 
   // The function may take siblings out of its list.
   const returned = await merge([...siblings], key);
   const refusal = spreadRefusal(isTyped(returned) ? returned.value : returned, siblings);
-  if (refusal !== undefined) return refusal;
-
-  let lost: LostDigits | undefined;
-  const content = contentOf(returned, contents, (value, json) => {
-    if (digits.hasLongNumbers) onKeepingDigits();
-    const restored = digits.restore(value, json);
-    lost = restored.lost;
-    return restored.json;
-  });
-  return typeof content === "string" ? content : { content, lost };
+  return refusal ?? contentOf(returned, contents, (value, json) => fractions.restore(value, json));
 }
 
 /** Corrects the JSON of a value. */
@@ -120,6 +101,7 @@ function encoded(value: unknown, contentType: string, restore: Restore): Content
     if (json === undefined) return `it returned ${typeof value}, which is no value`;
     return { contentType, value: utf8(restore(value, json)) };
   } catch (error) {
+    if (error instanceof UncertainFraction) return error.message;
     return `it returned what JSON cannot say: ${(error as Error).message}`;
   }
 }

@@ -11,7 +11,6 @@ import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
 import { backoffBoundMs } from "../../util/backoff.js";
-import { type LostDigits, lostDigitsText } from "../../util/kept-digits/kept-digits.js";
 import { hasTag } from "../system/own-messages.js";
 import { ThreadFile } from "../system/threads.js";
 import { UserCodeThread } from "../system/user-code-thread.js";
@@ -29,22 +28,13 @@ interface MergeCall {
   readonly order: MergeRequest;
   readonly onMerged: OnMerged;
   /** Ends the wait in the queue. */
-  timer: NodeJS.Timeout;
-  /** Whether the call has waited while the digits of another one were kept. */
-  isDelayedByDigits: boolean;
+  readonly timer: NodeJS.Timeout;
 }
 
 type Result = "merged" | "failed" | "timeout" | "busy";
 
-const THREAD = new ThreadFile(
-  new URL("./worker.js", import.meta.url),
-  hasTag("kind", ["ready", "keeping-digits", "merged", "failed"]),
-);
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), hasTag("kind", ["ready", "merged", "failed"]));
 const START_MS_MAX = 10_000;
-/** Keeping digits is our work, so it has a limit of its own. It needs one, because it calls the result's getters. */
-const KEEPING_MS_MAX = 10_000;
-/** A call that has waited behind that work may wait this much longer than `mergeMsMax`. */
-const KEEPING_WAIT_MS_MAX = 1000;
 const BACKOFF = { backoffMs: 100, backoffMsMax: 10_000 };
 const WARNING_INTERVAL_MS = 10_000;
 const MIB = 1024 * 1024;
@@ -64,13 +54,11 @@ class Merger {
   /** Whether the last attempt to start a thread gave one. */
   private couldStart = true;
   private running: MergeCall | undefined;
-  private isKeepingDigits = false;
   private readonly queue: MergeCall[] = [];
   /** The pause before the next start. */
   private startTimer: NodeJS.Timeout | undefined;
   private restarts = 0;
   private warnedMs = Number.NEGATIVE_INFINITY;
-  private hasWarnedOfDigits = false;
   private onOpened: ((refusal?: string) => void) | undefined;
 
   constructor(
@@ -89,7 +77,7 @@ class Merger {
     const { limits } = this.host;
     if (!this.thread.isStarted || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
     const timer = setTimeout(() => this.onWaited(call), limits.mergeMsMax);
-    const call: MergeCall = { order, onMerged, timer, isDelayedByDigits: this.isKeepingDigits };
+    const call: MergeCall = { order, onMerged, timer };
     this.queue.push(call);
     this.next();
   }
@@ -120,7 +108,6 @@ class Merger {
   }
 
   private onMessage(message: MergeReply): void {
-    if (message.kind === "keeping-digits") return this.onKeepingDigits();
     const [call] = this.takeRunning();
     if (call === undefined) {
       if (message.kind === "failed") return this.onBroken("failed", message.sentence);
@@ -130,17 +117,9 @@ class Merger {
     }
     this.restarts = 0;
     if (message.kind === "failed") this.warn(message.sentence);
-    if (message.kind === "merged" && message.lost !== undefined) this.warnOfDigits(call.order.bucket, message.lost);
     const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
     this.endCall(call, content === undefined ? "failed" : "merged", content);
     this.next();
-  }
-
-  private onKeepingDigits(): void {
-    this.isKeepingDigits = true;
-    for (const call of this.queue) call.isDelayedByDigits = true;
-    const reason = `keeping the digits of its result took longer than ${KEEPING_MS_MAX / 1000} s; its thread is ended`;
-    this.thread.expectMessage(KEEPING_MS_MAX, reason);
   }
 
   private withinLimit({ contentType, value }: Content): Content | undefined {
@@ -162,11 +141,7 @@ class Merger {
   }
 
   /** Ends a call that has waited too long in the queue. */
-  private onWaited(call: MergeCall, isProlonged = false): void {
-    if (call.isDelayedByDigits && !isProlonged) {
-      call.timer = setTimeout(() => this.onWaited(call, true), KEEPING_WAIT_MS_MAX);
-      return;
-    }
+  private onWaited(call: MergeCall): void {
     this.queue.splice(this.queue.indexOf(call), 1);
     this.endCall(call, "busy");
   }
@@ -198,7 +173,6 @@ class Merger {
   private takeRunning(): MergeCall[] {
     const calls = this.running === undefined ? [] : [this.running];
     this.running = undefined;
-    this.isKeepingDigits = false;
     return calls;
   }
 
@@ -210,14 +184,6 @@ class Merger {
   private end(onMerged: OnMerged, result: Result, content?: Content): void {
     this.host.meter.count("murmur_user_merges_total", { result });
     onMerged(content);
-  }
-
-  private warnOfDigits(bucket: string, lost: LostDigits): void {
-    if (this.hasWarnedOfDigits) return;
-    this.hasWarnedOfDigits = true;
-    this.host.log.warn(
-      `the merge function ${this.file} has rounded a number in the bucket ${bucket}: ${lostDigitsText(lost)}`,
-    );
   }
 
   /** Logs at most one warning in `WARNING_INTERVAL_MS`. The metric `murmur_user_merges_total` counts all failures. */

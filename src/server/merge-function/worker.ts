@@ -9,21 +9,17 @@ import { fileURLToPath } from "node:url";
 import { parentPort, workerData } from "node:worker_threads";
 import type { Content } from "../../core/crdt/lattice.js";
 import { assert } from "../../util/assert.js";
-import { type Merged, type MergedKey, type MergeFunction, mergeWith } from "./contract.js";
+import { type MergedKey, type MergeFunction, mergeWith } from "./contract.js";
 
 /** A request to the thread: merge these siblings. */
 export interface MergeRequest extends MergedKey {
   readonly contents: readonly Content[];
 }
 
-/**
- * The messages of the thread: one after the start, then one for each request, before which `keeping-digits` may come.
- * `sentence` begins with file and line.
- */
+/** The messages of the thread: one after the start, then one for each request. `sentence` begins with file and line. */
 export type MergeReply =
   | { readonly kind: "ready" }
-  | { readonly kind: "keeping-digits" }
-  | ({ readonly kind: "merged" } & Merged)
+  | { readonly kind: "merged"; readonly content: Content }
   | { readonly kind: "failed"; readonly sentence: string };
 
 const url = workerData as string;
@@ -78,9 +74,9 @@ function describeThrown(error: unknown): string {
 
 async function run(merge: MergeFunction, { contents, bucket, key }: MergeRequest): Promise<void> {
   try {
-    const merged = await mergeWith(merge, contents, { bucket, key }, () => send({ kind: "keeping-digits" }));
+    const merged = await mergeWith(merge, contents, { bucket, key });
     if (typeof merged === "string") fail(`${file}: ${merged}`);
-    else send({ kind: "merged", ...merged });
+    else send({ kind: "merged", content: merged });
   } catch (error) {
     fail(`${placeOf(error)}: ${describeThrown(error)}`);
   }

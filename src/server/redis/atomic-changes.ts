@@ -4,9 +4,8 @@
  * work on the same drafts, one after the other.
  */
 
-import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
+import { TRANSACTION_BYTES_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { View } from "../../core/crdt/lattice.js";
-import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../edge/edge.js";
 import { DraftCommit, retryConflicts } from "../edge/queues/conflict-retries.js";
 import type { Claim } from "../edge/read-budget.js";
@@ -22,13 +21,15 @@ import {
   versionIn,
 } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
-import { conflictErrors, type NodeRequests } from "./node-requests.js";
+import { ATOMIC_KEYS_MAX, atomicTimeoutMs, conflictErrors, type NodeRequests } from "./node-requests.js";
 import { asRefusal, type Refusal, type Reply, sizeOf, unsupported } from "./reply.js";
 import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
 
-const LIMITS = `at most ${TRANSACTION_KEYS_MAX} keys, and writes at most ${TRANSACTION_BYTES_MAX} bytes`;
-export const TOO_LARGE: Refusal = unsupported(`an atomic change has ${LIMITS}`);
+const LIMITS = `at most ${ATOMIC_KEYS_MAX} keys, and writes at most ${TRANSACTION_BYTES_MAX} bytes`;
+export const TOO_LARGE: Refusal = unsupported(
+  `an atomic change has ${LIMITS}; nothing was changed: split it, or send a pipeline without MULTI`,
+);
 /** The longest pause before the first retry. It grows with each try. */
 const PAUSE_MS = 5;
 const CONFLICTS = conflictErrors("these keys");
@@ -71,12 +72,10 @@ interface OpenKey {
 type KeyOf = (target: Target | undefined) => OpenKey;
 
 export class AtomicChanges {
-  private readonly warnings = new OnceAMinute();
-
   constructor(
     private readonly changes: KeyChanges,
     private readonly requests: NodeRequests,
-    private readonly edge: Pick<Edge, "limits" | "log">,
+    private readonly edge: Pick<Edge, "limits">,
     private readonly counts: Pick<Statistics, "countReads">,
   ) {}
 
@@ -88,17 +87,10 @@ export class AtomicChanges {
   make(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
     if (!changes.some(mayWrite)) return this.tryOnce(changes, claims);
     const place = this.changes.tickets.begin(keysOfAll(changes).map(({ id }) => id));
-    const timeoutMs = this.edge.limits.requestDeadlineMs;
+    const timeoutMs = atomicTimeoutMs(this.edge.limits, claims.length);
     return retryConflicts({ place, timeoutMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
       this.tryOnce(changes, claims),
     );
-  }
-
-  /** Tells the operator of a command that was too large to be atomic. Its client is not told. */
-  warnNotAtomic(command: string): void {
-    const times = this.warnings.count(performance.now());
-    if (times === 0) return;
-    this.edge.log.warn(`a Redis client's ${command} was not atomic: an atomic change has ${LIMITS}`, { times });
   }
 
   private async tryOnce(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {

@@ -6,7 +6,7 @@ import type { Limits } from "../../core/config/limits.js";
 import { type GroupMember, WaitingGroup } from "../edge/queues/waiting-group.js";
 import { type Account, Claim } from "../edge/read-budget.js";
 import { type AtomicChange, type AtomicChanges, keysOfAll } from "./atomic-changes.js";
-import { FailureRefusal } from "./node-requests.js";
+import { atomicTimeoutMs, FailureRefusal } from "./node-requests.js";
 import { Refusal, type Reply } from "./reply.js";
 import { memoryOf, release } from "./reply-room.js";
 
@@ -47,7 +47,8 @@ export class ChangeGroup extends WaitingGroup<Member> {
 
   add(change: QueuedChange): Promise<Reply[] | undefined> {
     // Reads may rightly wait for longer, until their client has taken its earlier replies.
-    const untilMs = this.isShared ? Number.POSITIVE_INFINITY : performance.now() + this.deps.limits.requestDeadlineMs;
+    const waitMs = this.isShared ? Number.POSITIVE_INFINITY : atomicTimeoutMs(this.deps.limits, this.ids.size);
+    const untilMs = performance.now() + waitMs;
     this.sessions.add(change.session);
     this.bytes += change.bytes;
     return new Promise((resolve, reject) => this.members.push({ ...change, untilMs, resolve, reject }));

@@ -4,7 +4,6 @@
  * Many clients do not look at the response to SELECT, and go on. Their commands would then work on the keys of another
  * database, or at another level than the program has asked for. So no key is touched until the same choice has succeeded.
  */
-import { DatabaseNotReady } from "./keyspace.js";
 import { type Refusal, unsupported } from "./reply.js";
 
 /** Whether a command chooses how later commands run. MURMUR.LEVEL without arguments only asks. */
@@ -21,11 +20,6 @@ export class RefusedChoices {
     if (!isChoice(name, args)) return;
     if (refusal === undefined) this.refused.delete(name);
     else this.refused.set(name, refusal);
-  }
-
-  /** Whether a SELECT was refused only because a member of the cluster did not know its database yet. */
-  get awaitsDatabase(): boolean {
-    return this.refused.get("SELECT") instanceof DatabaseNotReady;
   }
 
   /** Why the connection may not use any key, or undefined if it may. */

@@ -29,6 +29,8 @@ export interface KeyUse {
   readonly isBlind?: true;
   /** Whether the client's token needs the role `read` for the key's bucket. */
   readonly needsReadRole: boolean;
+  /** For a write that needs the role `read` only for its reply: what a token without it can send. */
+  readonly withoutValue?: string;
   /** Whether the command may change the key. The token then needs the role `write`. */
   readonly writes: boolean;
   /**
@@ -47,6 +49,12 @@ export const REPLACES: KeyUse = { readsValue: false, needsReadRole: false, write
 export const OVERWRITES: KeyUse = { ...REPLACES, isBlind: true };
 /** The use of a command that changes a part of the key, such as one field of a hash. */
 export const EDITS: KeyUse = { ...REPLACES, needs: "merges" };
+/** The use of an increment, whose reply is the new value. */
+export const INCREMENTS: KeyUse = {
+  ...EDITS,
+  needsReadRole: true,
+  withoutValue: "Redis has no increment without one; add to a counter over HTTP, with return=minimal",
+};
 /** The use of a conditional write: the change depends on the key's present value. */
 export const DECIDES: KeyUse = { readsValue: true, needsReadRole: true, writes: true, needs: "agreement" };
 

@@ -42,8 +42,8 @@ export class Draft implements Editable {
 
   /**
    * `value`: undefined too if the key was not read, because no command looks at it.
-   * `replicaLooks`: the key is merged, so it may change between the read and the write, and its replicas know the edits
-   * that look at the value themselves.
+   * `replicaLooks`: the key is merged, so it may change between the read and the write, and its replica looks at the
+   * value itself.
    */
   constructor(
     public value: Value | undefined,

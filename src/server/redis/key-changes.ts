@@ -144,29 +144,25 @@ export class KeyChanges {
   }
 
   draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
-    const nowMs = timeOfDraft(this.edge, kind, content);
+    const nowMs = timeOfDraft(this.edge.wallMs(), kind, content);
     const value = collection && "toValue" in collection ? collection.toValue() : content && lazyValueIn(content);
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
-    const replicaLooks = kind === "redis" && this.edge.node.redisPeers.knowLookingEdits();
-    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, replicaLooks);
+    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, kind === "redis");
   }
 
   private save(target: Target, level: Level, draft: Draft, view: View, sender: Sender): Promise<unknown> | undefined {
     if (target.kind === "redis") return this.saveEdits(target, level, draft, sender);
     if (target.kind === "register") return this.saveRegister(target, level, draft, view, sender);
-    // A proposer of an earlier release does not delete a key that has expired.
-    const hasExpired = draft.value === undefined && view.contents.length > 0;
-    return draft.changes.length === 0 && !hasExpired ? undefined : this.saveAgreed(target, level, draft, view);
+    return draft.changes.length === 0 ? undefined : this.saveAgreed(target, level, draft, view, sender);
   }
 
   private async saveEdits(target: Target, level: Level, draft: Draft, sender: Sender): Promise<void> {
     const { edits, nowMs } = draft;
-    const isPlain = edits.every((edit) => edit.kind === "set" && !edit.keepsExpiry && !edit.returnsOld);
     const last = edits.at(-1);
     const op: Op =
-      isPlain && last?.kind === "set"
+      isPlainSet(draft) && last?.kind === "set"
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
     const { responses = draft.responses } = await this.requests.write(target, level, {
@@ -180,11 +176,22 @@ export class KeyChanges {
   }
 
   /** Writes an agreed key if it is still as it was read. */
-  private saveAgreed(target: Target, level: Level, draft: Draft, { contents, context }: View): Promise<unknown> {
+  private saveAgreed(
+    target: Target,
+    level: Level,
+    draft: Draft,
+    { contents, context }: View,
+    sender: Sender,
+  ): Promise<unknown> {
     const op = this.agreedOp(target, draft);
     const version = contents.length === 0 ? undefined : lastStampOf(context);
     const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
-    return this.requests.write(target, level, { op, context, condition });
+    return this.requests.write(target, level, {
+      op,
+      context,
+      condition,
+      sender: isPlainSet(draft) ? sender : undefined,
+    });
   }
 
   /** The operation that stores a draft in an agreed bucket. `isTight` asks for the form with the fewest bytes. */
@@ -206,14 +213,14 @@ export class KeyChanges {
   }
 
   /**
-   * An expiry is stored inside the value's JSON, which readers over HTTP expect, and which keeps the way back to 0.2.0
-   * open. That JSON can be six times as large as a string, so where it has no room, the expiry stands beside the value.
+   * An expiry is stored inside the value's JSON, which readers over HTTP expect.
+   * That JSON can be six times as large as a string, so where it has no room, the expiry stands beside the value.
    */
   private agreedContent(value: Value, isTight: boolean): Content {
     if (value.expiresAtMs === undefined) return contentBesideExpiry(value);
     const json = editedJsonOf(value);
     const hasRoom = !isTight && json.value.length <= this.edge.limits.valueBytesMax;
-    return hasRoom || this.edge.node.expiryRefusal() !== undefined ? json : contentBesideExpiry(value);
+    return hasRoom ? json : contentBesideExpiry(value);
   }
 
   private saveRegister(
@@ -251,6 +258,11 @@ const ABSENT = { kind: "absent" } as const;
 function valueToStore({ settings: { ttlMs } }: Target, { value, isNew, nowMs }: Draft): Value | undefined {
   if (value === undefined || !isNew || ttlMs === undefined) return value;
   return { ...value, expiresAtMs: value.expiresAtMs ?? nowMs + ttlMs };
+}
+
+/** Whether the draft replaces its key by a string, whatever is there. */
+function isPlainSet({ edits }: Draft): boolean {
+  return edits.every((edit) => edit.kind === "set" && !edit.keepsExpiry && !edit.returnsOld);
 }
 
 function put({ contentType, value, expiresAtMs }: Content): Put {

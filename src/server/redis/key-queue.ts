@@ -81,7 +81,8 @@ export class KeyQueue {
   }
 
   private groupToJoin(change: QueuedChange, targets: readonly Target[]): ChangeGroup | undefined {
-    const group = this.queues.groupToJoin(targets, TRANSACTION_KEYS_MAX);
+    // Small changes do not add up to a large one, which would keep the readers of its keys waiting for longer.
+    const group = this.queues.groupToJoin(targets, Math.max(TRANSACTION_KEYS_MAX, targets.length));
     if (group === undefined || group.isShared || !mayWrite(change)) return undefined;
     if (group.bytes + change.bytes > this.limits.valueBytesMax) return undefined;
     const common = targets.filter(({ id }) => group.ids.has(id));

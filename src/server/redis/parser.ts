@@ -10,7 +10,7 @@ import { Refusal } from "./reply.js";
 
 export interface Request {
   /**
-   * The words as binary strings. The list is empty if the request was too large, and was therefore read and dropped.
+   * The words as binary strings. The list is empty if the request was too large or was given up, and so was dropped.
    */
   readonly words: readonly string[];
   /** The bytes of all words, and `WORD_BYTES` more for each. */
@@ -18,6 +18,8 @@ export interface Request {
 }
 
 const WORD_BYTES = 8;
+/** The heap that a word takes beside its characters. */
+const WORD_HEAP_BYTES = 32;
 /** The longest line that announces a length: a sign, ten digits and the end of the line. */
 const LINE_BYTES_MAX = 13;
 const LINE = /^[*$](0|[1-9][0-9]{0,9})\r\n$/;
@@ -39,6 +41,8 @@ export class Parser {
   private wordsLeft = 0;
   /** The length of the word that is arriving; undefined before its line. */
   private wordBytes: number | undefined;
+  /** Set if the present request is only read to find its end. */
+  private isDropped = false;
 
   push(chunk: Buffer): void {
     this.text = (this.at === 0 ? this.text : this.text.slice(this.at)) + chunk.toString("latin1");
@@ -47,6 +51,17 @@ export class Parser {
 
   get unreadBytes(): number {
     return this.text.length - this.at;
+  }
+
+  /** The memory of the request that has arrived in part, with all of the word that is arriving. */
+  get keptBytes(): number {
+    return this.wordsLeft === 0 || this.isDropped ? 0 : this.bytes + this.words.length * WORD_HEAP_BYTES;
+  }
+
+  /** Gives up the request that has arrived in part. `next` returns it without words, once it has ended. */
+  drop(): void {
+    this.isDropped = true;
+    this.words = [];
   }
 
   /** Whether all that has arrived was returned as whole requests. */
@@ -59,6 +74,16 @@ export class Parser {
    * connection must then end.
    */
   next(bytesMax: number): Request | undefined {
+    const request = this.read(bytesMax);
+    // Otherwise a silent client would keep its last request in memory.
+    if (request === undefined && this.at > 0) {
+      this.text = this.text.slice(this.at);
+      this.at = 0;
+    }
+    return request;
+  }
+
+  private read(bytesMax: number): Request | undefined {
     while (this.wordsLeft === 0) {
       if (this.text.startsWith(PING, this.at)) {
         this.at += PING.length;
@@ -70,12 +95,14 @@ export class Parser {
         const count = this.readLine("*");
         if (count === undefined) return undefined;
         this.wordsLeft = count;
-        this.words = [];
         this.bytes = 0;
+        this.isDropped = false;
       }
     }
     for (; this.wordsLeft > 0; this.wordsLeft--) if (!this.readWord(bytesMax)) return undefined;
-    return { words: this.bytes > bytesMax ? [] : this.words, bytes: this.bytes };
+    const { words, bytes } = this;
+    this.words = [];
+    return { words, bytes };
   }
 
   private readWord(bytesMax: number): boolean {
@@ -83,9 +110,10 @@ export class Parser {
       this.wordBytes = this.readLine("$");
       if (this.wordBytes === undefined) return false;
       this.bytes += this.wordBytes + WORD_BYTES;
+      if (this.bytes > bytesMax) this.drop();
     }
     // To close the connection would not do: some clients send their request again on the next one, for ever.
-    if (this.bytes > bytesMax) {
+    if (this.isDropped) {
       const dropped = Math.min(this.wordBytes, this.unreadBytes);
       this.at += dropped;
       this.wordBytes -= dropped;
@@ -93,7 +121,7 @@ export class Parser {
     if (this.unreadBytes < this.wordBytes + 2) return false;
     const end = this.at + this.wordBytes;
     if (!this.text.startsWith("\r\n", end)) throw new Refusal("ERR Protocol error: invalid bulk length");
-    if (this.bytes <= bytesMax) this.words.push(this.text.slice(this.at, end));
+    if (!this.isDropped) this.words.push(this.text.slice(this.at, end));
     this.at = end + 2;
     this.wordBytes = undefined;
     return true;

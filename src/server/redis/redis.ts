@@ -2,7 +2,7 @@
  * The endpoint for Redis' clients, which shares the port for HTTP. A command passes these files:
  *
  *   parser.ts        bytes become words
- *   connection.ts    it waits for earlier commands of the pipeline, and is admitted
+ *   connection.ts    it waits for earlier commands of the pipeline, and is admitted; kept-input.ts counts its memory
  *   session.ts       its entry in commands/ plans a step for each key; keyspace.ts finds their buckets
  *   key-queue.ts     steps on one key come together
  *   key-changes.ts   they work on a draft of the key, which node-requests.ts reads and writes
@@ -16,6 +16,7 @@ import type { Edge } from "../edge/edge.js";
 import type { ExtraProtocol } from "../edge/extra-protocol.js";
 import { AtomicChanges } from "./atomic-changes.js";
 import { Connection } from "./connection.js";
+import { InputBudget } from "./input-budget.js";
 import { KeyChanges } from "./key-changes.js";
 import { KeyQueue } from "./key-queue.js";
 import { Keyspace } from "./keyspace.js";
@@ -35,6 +36,7 @@ export function redisProtocol(edge: Edge): ExtraProtocol {
     queue: new KeyQueue(changes, edge.limits),
     atomicChanges: new AtomicChanges(changes, requests, edge, counts),
     scripts: new Scripts(edge),
+    inputBudget: new InputBudget(edge),
     admissionQueue: new Set<() => void>(),
     counts,
   };

@@ -4,12 +4,13 @@
  *
  * A long reply waits as bytes, outside the heap: as a text that was joined from many pieces it would take several times
  * its length. The exception is a *shared* reply, whose large values other replies have too. It stays a text, which only
- * points to them, until there is room for its copy.
+ * points to them, until there is room for its copy. A long published message is never copied (shared-message.ts).
  */
 import type { Socket } from "node:net";
 import type { Edge } from "../edge/edge.js";
 import type { Account, PipelinedClient } from "../edge/read-budget.js";
 import { causesResending, markedAsPipelined } from "./resending.js";
+import type { MessageHolder, SharedMessage } from "./shared-message.js";
 import type { Statistics } from "./statistics.js";
 
 /** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */
@@ -22,6 +23,8 @@ const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
 /** Commands that have begun may add more. Beyond this, and beyond `answerBytesPendingMax`, the connection is closed. */
 const BACKLOG_BYTES_MAX = 512 * 1024 * 1024;
 const SHORT_BYTES_MAX = 4096;
+/** A message goes to the socket in pieces of this size, because TLS makes a copy of all that it gets. */
+const PIECE_BYTES = 64 * 1024;
 
 export interface PendingReply {
   readonly account: Account | undefined;
@@ -30,12 +33,16 @@ export interface PendingReply {
   /** The memory that it takes. For a shared reply that is less than its length. */
   bytes: number;
   causesResending: boolean;
+  /** Set if `data` is the part of a published message that is still to be written. */
+  message: { readonly shared: SharedMessage; readonly holder: MessageHolder } | undefined;
 }
 
 export class ReplyQueue implements PipelinedClient {
   waitingRequests = 0;
   private readonly pending: PendingReply[] = [];
   private bytes = 0;
+  /** The bytes of the unsent messages that count toward other connections. */
+  private borrowedBytes = 0;
   /** So many of the first pending replies are followed by a write. */
   private beforeWrite = 0;
 
@@ -50,7 +57,12 @@ export class ReplyQueue implements PipelinedClient {
     return this;
   }
 
+  /** The memory that counts toward this connection. */
   get writableLength(): number {
+    return Math.max(0, this.unreadBytes - this.borrowedBytes);
+  }
+
+  get unreadBytes(): number {
     return this.socket.destroyed ? 0 : this.socket.writableLength + this.bytes;
   }
 
@@ -61,13 +73,13 @@ export class ReplyQueue implements PipelinedClient {
   /** Whether the reply of one more command may join. It would be of no use behind one that waits for memory. */
   get hasRoom(): boolean {
     return (
-      this.pending.length < PENDING_REPLIES_MAX && this.writableLength <= UNREAD_BYTES_MAX && this.waitingRequests === 0
+      this.pending.length < PENDING_REPLIES_MAX && this.unreadBytes <= UNREAD_BYTES_MAX && this.waitingRequests === 0
     );
   }
 
   /** Whether `send` has left a shared reply for later. */
   get isHeldBack(): boolean {
-    return this.pending[0]?.data !== undefined;
+    return this.pending[0]?.data !== undefined && this.pending[0].message === undefined;
   }
 
   isWaitingFor(account: Account): boolean {
@@ -78,6 +90,19 @@ export class ReplyQueue implements PipelinedClient {
     this.fill(this.reserve(undefined), text);
   }
 
+  addMessage(shared: SharedMessage): void {
+    const { length } = shared.bytes;
+    const inherit = (bytes: number) => {
+      this.borrowedBytes -= bytes;
+      this.edge.backPressure.add(this);
+    };
+    // A connection holds a message once for each of its subscriptions that match.
+    const message = { shared, holder: { inherit } };
+    this.pending.push({ account: undefined, data: shared.bytes, bytes: length, causesResending: false, message });
+    this.bytes += length;
+    if (!shared.hold(message.holder)) this.borrowedBytes += length;
+  }
+
   /** Notes that a command has begun which may write. Call it before that command's reply takes its place. */
   noteWrite(): void {
     this.beforeWrite = this.pending.length;
@@ -85,7 +110,7 @@ export class ReplyQueue implements PipelinedClient {
 
   /** Takes the place for a reply that is not known yet. */
   reserve(account: Account | undefined): PendingReply {
-    const reply: PendingReply = { account, data: undefined, bytes: 0, causesResending: false };
+    const reply: PendingReply = { account, data: undefined, bytes: 0, causesResending: false, message: undefined };
     this.pending.push(reply);
     return reply;
   }
@@ -112,7 +137,18 @@ export class ReplyQueue implements PipelinedClient {
     const { pending } = this;
     let short = "";
     let count = 0;
-    for (const { data: known, bytes, causesResending } of pending) {
+    for (const reply of pending) {
+      const { data: known, bytes, causesResending, message } = reply;
+      if (message !== undefined) {
+        this.socket.cork();
+        this.write(short);
+        short = "";
+        const isWritten = this.writeMessage(reply, message);
+        this.socket.uncork();
+        if (!isWritten) break;
+        count++;
+        continue;
+      }
       if (known === undefined || (bytes < known.length && !this.mayCopy())) break;
       const mayPrecedeWrite = hasUnbegun || count < this.beforeWrite;
       const data = causesResending && mayPrecedeWrite ? markedAsPipelined(known) : known;
@@ -131,6 +167,28 @@ export class ReplyQueue implements PipelinedClient {
     this.socket.uncork();
     this.edge.backPressure.add(this);
     return count > 0;
+  }
+
+  /** Writes as much of a message as the socket takes now, and returns whether that was all. */
+  private writeMessage(reply: PendingReply, { shared, holder }: NonNullable<PendingReply["message"]>): boolean {
+    const { socket } = this;
+    const release = () => {
+      if (!shared.release(holder)) this.borrowedBytes -= shared.bytes.length;
+    };
+    while (socket.writable) {
+      if (socket.writableNeedDrain) return false;
+      const rest = reply.data as Buffer;
+      const piece = rest.subarray(0, PIECE_BYTES);
+      reply.data = rest.subarray(piece.length);
+      reply.bytes -= piece.length;
+      this.bytes -= piece.length;
+      this.counts.outputBytes += piece.length;
+      socket.write(piece, reply.bytes === 0 ? release : undefined);
+      if (reply.bytes === 0) return true;
+    }
+    this.bytes -= reply.bytes;
+    release();
+    return true;
   }
 
   private mayCopy(): boolean {

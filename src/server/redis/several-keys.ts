@@ -1,16 +1,18 @@
 /**
  * Chooses how a command on several keys runs: atomically, step after step, or with all its keys side by side.
  */
-import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
-import { type CommandCall, joinReplies, type Plan } from "./command.js";
+import { type CommandCall, joinReplies, OVERWRITES, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";
 import { isQuorum, type Levels, levelBeforeWrite } from "./levels.js";
+import { ATOMIC_KEYS_MAX } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply } from "./reply.js";
 import type { Session } from "./session.js";
 
 export async function performOnSeveral(session: Session, plan: Plan, call: CommandCall): Promise<Reply> {
-  if (!plan.isAtomic && !session.node.keyspace.isExact) return session.perform(plan, call);
+  const { keyspace } = session.node;
+  if (!plan.isAtomic && !plan.steps.every(({ key }) => keyspace.isAgreed(call.db, key)))
+    return session.perform(plan, call);
   const change: AtomicChange = { steps: plan.steps, targets: session.targetsOf(plan, call), watched: [] };
   const isAgreed = change.targets.every(({ kind }) => kind === "agreed");
   if (isAgreed && (plan.isAtomic || isMadeAtomic(session, change, call))) {
@@ -19,14 +21,17 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Comma
   return plan.isAtomic ? stepByStep(session, plan, change.targets, call) : session.perform(plan, call);
 }
 
-/** Whether a command that could also run key by key, such as MSET or MGET, is atomic on these exact keys. */
-function isMadeAtomic({ node }: Session, change: AtomicChange, { name, bytes, levels }: CommandCall): boolean {
-  const fits = keysOf(change).length <= TRANSACTION_KEYS_MAX && bytes <= TRANSACTION_BYTES_MAX;
+/**
+ * Whether a command that could also run key by key is atomic on these exact keys. Reads and deletes go key by key above
+ * the limit, since they leave no mixture of values. An MSET never does, and is refused there.
+ */
+function isMadeAtomic({ node }: Session, change: AtomicChange, { levels }: CommandCall): boolean {
+  if (change.steps[0]?.use === OVERWRITES) return true;
+  if (keysOf(change).length > ATOMIC_KEYS_MAX) return false;
   // A client that has chosen another level for its reads gets that level.
-  if (!mayWrite(change))
-    return fits && change.targets.every(({ settings }) => isQuorum(levels.read ?? "QUORUM", settings, node.edge));
-  if (!fits) node.atomicChanges.warnNotAtomic(name);
-  return fits;
+  return (
+    mayWrite(change) || change.targets.every(({ settings }) => isQuorum(levels.read ?? "QUORUM", settings, node.edge))
+  );
 }
 
 /** Later steps write what this one reads. After a weak read, RENAME could move a stale value and delete the latest. */

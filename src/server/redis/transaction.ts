@@ -5,11 +5,12 @@
  * response to it for a list of replies, and waits for these until its socket times out.
  */
 
-import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { BEFORE_EXACT, EXACT_LINE } from "../../core/config/cluster.js";
 import { TOO_LARGE } from "./atomic-changes.js";
 import { type CommandCall, type CommandStep, DECIDES, type Plan } from "./command.js";
+import { memoryOfPlan } from "./input-budget.js";
 import type { Target } from "./keyspace.js";
+import { ATOMIC_KEYS_MAX } from "./node-requests.js";
 import { asRefusal, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
 
@@ -33,6 +34,8 @@ interface Queued {
 export class Transaction {
   readonly queued: Queued[] = [];
   bytes = 0;
+  /** The memory of the queued commands. */
+  keptBytes = 0;
   /** The response to EXEC, once a command could not be queued. */
   refusal: Refusal | undefined;
   /** The database of the next command. */
@@ -44,13 +47,18 @@ export class Transaction {
   private readonly ids: Set<string>;
   private areAllExact: boolean;
   private hasRead = false;
+  private isDropped = false;
+  /** The refusal of a dropped transaction, until a command has got it as its reply. */
+  private untold: Refusal | undefined;
   /** The first write that follows a read. */
   private lateWrite: { readonly key: string; readonly db: number } | undefined;
 
   constructor(private readonly session: Session) {
     this.db = session.db;
     this.ids = new Set(typeof session.watch === "object" ? session.watch.map(({ target }) => target.id) : []);
-    this.areAllExact = session.node.keyspace.isExact;
+    const { isExact, isMultiOrdered } = session.node.keyspace;
+    // Keys that a rule makes exact must not run as a pipeline either.
+    this.areAllExact = isExact || (isMultiOrdered && session.watch === undefined);
   }
 
   /** Whether the commands cannot be one change, because they have several keys that are not all exact. */
@@ -58,10 +66,28 @@ export class Transaction {
     return this.ids.size > 1 && !this.areAllExact;
   }
 
+  /** The memory that a call takes once it is queued. */
+  memoryOf(call: CommandCall): number {
+    return this.isDropped ? 0 : call.bytes + memoryOfPlan(call);
+  }
+
+  /** Frees the queue, and keeps no further command. The next one and EXEC get the refusal. */
+  drop(refusal: Refusal): void {
+    if (this.isDropped) return;
+    for (const { call } of this.queued) this.session.noteRefused(call.name, call.args, refusal);
+    this.isDropped = true;
+    this.refusal ??= refusal;
+    this.untold = refusal;
+    this.keptBytes = 0;
+    for (const list of [this.queued, this.steps, this.targets]) list.length = 0;
+    this.ids.clear();
+  }
+
   /** Queues a call, or throws a refusal. */
   add(call: CommandCall): void {
     const { keyspace, edge } = this.session.node;
     const { command, name, args } = call;
+    if (this.isDropped) return this.skip(call);
     if ("run" in command && command.inMulti !== "queued") {
       throw unsupported(`${name} is not allowed inside a transaction`);
     }
@@ -69,6 +95,7 @@ export class Transaction {
     if (this.bytes > edge.limits.batchBytesMax) {
       throw unsupported(`a transaction has at most ${edge.limits.batchBytesMax} bytes (batchBytesMax)`);
     }
+    this.keptBytes += this.memoryOf(call);
     if (name === "SELECT") this.db = keyspace.databaseOf(args[0]);
     const plan = planOf(call);
     try {
@@ -84,6 +111,14 @@ export class Transaction {
     this.queued.push({ call, plan });
   }
 
+  /** Only one command is refused, since a client that reads after its whole pipeline must have room for all replies. */
+  private skip({ name, args }: CommandCall): void {
+    const { untold } = this;
+    this.untold = undefined;
+    if (untold !== undefined) throw untold;
+    this.session.noteRefused(name, args, this.refusal as Refusal);
+  }
+
   private addStep(step: CommandStep, name: string): void {
     const { key, use } = step;
     const { session, db } = this;
@@ -94,7 +129,7 @@ export class Transaction {
     this.areAllExact &&= target.kind === "agreed";
     if (this.isPipeline && session.watch !== undefined) throw ONE_KEY;
     if (this.isPipeline && !session.node.keyspace.isMultiOrdered) throw SEVERAL_KEYS;
-    if (this.ids.size > TRANSACTION_KEYS_MAX && session.watch !== undefined) throw TOO_LARGE;
+    if (this.ids.size > ATOMIC_KEYS_MAX && !this.isPipeline) throw TOO_LARGE;
     if (!use.writes) this.hasRead = true;
     else if (this.hasRead) this.lateWrite ??= { key, db };
   }

@@ -9,12 +9,14 @@
  * A backup gets its name when all of it is on disk, and is never changed afterwards. So an interrupted one harms no
  * other, and a folder can be copied elsewhere by any program.
  */
+
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 import type { Mark } from "../archive/files.js";
 import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
+import { FIRST_FORMAT, NEWEST_FORMAT, USUAL_FORMAT } from "./format.js";
 import { type Connection, lockDirectory } from "./open.js";
 
 /** One file in a node's chain: the time of its backup, and its level (see `nextChain`). */
@@ -51,6 +53,7 @@ export interface BackedUpIncarnation {
 
 /** What an export needs of the cluster file. The cluster log does not follow the edits of that file. */
 export interface BackedUpFile {
+  /** The limit `writeAgeMsMax`, under the name that backups have on disk. */
   readonly carrierAgeMaxMs: number;
   readonly defaults: BucketConfig;
   /** The declared buckets, each with the keys that its entry has. */
@@ -63,7 +66,7 @@ export interface BackedUpFile {
 
 export function backedUpFile({ limits, defaults, buckets, writtenKeys }: ClusterConfig): BackedUpFile {
   return {
-    carrierAgeMaxMs: limits.carrierAgeMaxMs,
+    carrierAgeMaxMs: limits.writeAgeMsMax,
     defaults,
     buckets: [...buckets].map(([name, settings]) => ({ name, settings, keys: writtenKeys?.get(name) ?? [] })),
   };
@@ -74,12 +77,8 @@ export type HoldRecord = { readonly id: string } | { readonly id: null; readonly
 
 /** The content of backup.json. */
 export interface Backup {
-  /**
-   * The format is 2 if the layout or the buckets have changed since the first start. Releases before 0.2.0 would serve
-   * by those of the first start. It is 4 to 8 if a store has that format, so that the releases that refuse the store refuse
-   * the backup too.
-   */
-  readonly format: 1 | 2 | 4 | 5 | 6 | 7 | 8;
+  /** The highest format of its stores (format.ts), so that the releases which refuse those refuse the backup too. */
+  readonly format: number;
   /**
    * When the backup began, in UTC. This is the name of its folder. All writes that were acknowledged before are in the
    * backup.
@@ -118,7 +117,7 @@ export function readManifest(folder: string): Backup {
   const path = join(folder, MANIFEST);
   try {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
-    if ([1, 2, 4, 5, 6, 7, 8].includes(backup.format)) return backup;
+    if (backup.format >= FIRST_FORMAT && backup.format <= NEWEST_FORMAT) return backup;
   } catch (error) {
     throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`, {
       cause: error,
@@ -229,7 +228,7 @@ export class NewBackup {
 
   /** Puts the backup in place. A backup without any node is removed. */
   finish(
-    format: Backup["format"] = 1,
+    format: number = USUAL_FORMAT,
     hold?: HoldRecord,
     file?: BackedUpFile,
     archive?: string,

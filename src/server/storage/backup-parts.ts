@@ -8,14 +8,15 @@
  */
 import { readStateRecord, type StateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/state.js";
+import { FORMAT_WITH_NEW_DATA } from "../../core/membership/cluster-version.js";
 import { isBarred } from "../../core/membership/shared-settings.js";
-import type { Ability, NodeId } from "../../core/ports.js";
-import { formatFor, requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
+import type { NodeId } from "../../core/ports.js";
+import { hasNote } from "../../core/replica/store-notes.js";
 import { type Layout, replicasIn } from "../../core/ring/layout.js";
 import { FIRST_TOPOLOGY_VERSION, layoutForReads } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
 import { withBackup } from "./backup-entries.js";
-import type { Backup } from "./backup-folder.js";
+import { USUAL_FORMAT } from "./format.js";
 
 export interface Part {
   readonly node: NodeId;
@@ -25,8 +26,9 @@ export interface Part {
   readonly record: StateRecord | undefined;
   /** The layout by which the node served reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
-  /** The abilities that a release needs to use the store. */
-  readonly abilities: readonly Ability[];
+  readonly hasHadTransactions: boolean;
+  /** Whether it has records that the previous release must not use. */
+  readonly hasNewData: boolean;
 }
 
 /** The partitions that a node would own after a restore, and whose records its part may lack. */
@@ -41,18 +43,13 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
   return withBackup(files, (storage) => {
     const record = readStateRecord(storage);
     const layout = record === undefined ? storedLayout(storage) : layoutForReads(record.state.topology);
-    const abilities = requiredAbilitiesIn(storage);
-    return { node, time, record, layout: layout === "damaged" ? undefined : layout, abilities };
+    const notes = { hasHadTransactions: hasNote(storage, "transactions"), hasNewData: hasNote(storage, "version-12") };
+    return { node, time, record, layout: layout === "damaged" ? undefined : layout, ...notes };
   });
 }
 
-/** The format of a backup with these parts: the lowest one that bars all releases that could not use them. */
-export function backupFormatOf(parts: readonly Part[]): Backup["format"] {
-  const formats = parts.flatMap(({ abilities }) => abilities.map(formatFor));
-  if (formats.length > 0) return formats.reduce((a, b) => (a > b ? a : b));
-  return parts.some(({ record }) => (record?.state.topology.step ?? FIRST_TOPOLOGY_VERSION) > FIRST_TOPOLOGY_VERSION)
-    ? 2
-    : 1;
+export function backupFormatOf(parts: readonly Part[]): number {
+  return parts.some(({ hasNewData }) => hasNewData) ? FORMAT_WITH_NEW_DATA : USUAL_FORMAT;
 }
 
 /**

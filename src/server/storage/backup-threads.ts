@@ -21,10 +21,10 @@ export type JobResult = (CopyCounts & Pick<NodeBackup, "bytes" | "incarnation" |
 export interface ThreadData {
   /** The store to back up, or undefined if the files are to be restored. */
   readonly store: string | undefined;
-  /** What the thread may do. The field keeps its name, because the thread may be of a later release. */
+  /** What the thread may do. */
   readonly turn: Int32Array;
-  /** The thread counts the steps of its copy here. Releases up to 0.7.0 do not pass this. */
-  readonly steps?: Int32Array;
+  /** The thread counts the steps of its copy here. */
+  readonly steps: Int32Array;
 }
 
 export const WAITING = "waiting";

@@ -29,7 +29,7 @@ function waitWhile(present: number): void {
 }
 
 function onStep(): void {
-  if (steps !== undefined) Atomics.add(steps, 0, 1);
+  Atomics.add(steps, 0, 1);
 }
 
 function receivePlan(): CopyPlan {

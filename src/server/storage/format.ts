@@ -1,32 +1,27 @@
 /**
  * The formats of store.db: its tables and the size of its pages.
  *
- *     1   rows(key, value), pages of 8 KiB
- *     2   the same, after the first change of its cluster: see `Write.format`
- *     3   rows(key, value) and large(id, key, value), pages of 4 KiB: see table.ts
- *     4   the tables of one of these, with records that earlier releases must not use: see core/replica/required-abilities.ts
- *     5   the same, with records that the first release of format 4 must not use either
- *     6   the same, with records that 0.3.0 must not use
- *     7   the same, after the drop of a bucket or an override of its settings
- *     8   the same, after a bucket of plain registers has become agreed
+ *     1, 2   rows(key, value), pages of 8 KiB
+ *     3      rows(key, value) and large(id, key, value), pages of 4 KiB: see table.ts
+ *     4-8    the tables of one of these, with records that the releases of lower formats must not use
+ *     9      the same, with records that the previous release must not use: see core/membership/cluster-version.ts
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
- * written once and in order, so they gain nothing from the second table, and earlier releases can restore them.
+ * written once and in order, so they gain nothing from the second table.
  */
 import type Sqlite from "better-sqlite3";
-import {
-  FORMAT_WITH_CONVERSIONS,
-  FORMAT_WITH_REQUIREMENTS,
-  formatFor,
-  REQUIREMENTS,
-} from "../../core/replica/required-abilities.js";
+import { FORMAT_WITH_NEW_DATA } from "../../core/membership/cluster-version.js";
+import { noteKeyOf } from "../../core/replica/store-notes.js";
 
 /** "MURM": marks the files of MurmurDB. */
 export const APPLICATION_ID = 0x4d55524d;
 export const FIRST_FORMAT = 1;
+/** The format whose tables a new store has. */
 export const NEW_STORE_FORMAT = 3;
-/** The highest format that this release opens. It is raised with every change that an older version cannot read. */
-export const NEWEST_FORMAT = FORMAT_WITH_CONVERSIONS;
+/** The format of every store and backup that this release writes, until it has data that the previous one must not use. */
+export const USUAL_FORMAT = 8;
+/** The highest format that this release opens. */
+export const NEWEST_FORMAT: number = FORMAT_WITH_NEW_DATA;
 
 const ROWS = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 const LARGE = "CREATE TABLE large (id INTEGER PRIMARY KEY, key BLOB NOT NULL, value BLOB NOT NULL)";
@@ -40,17 +35,16 @@ export function raiseFormat(connection: Sqlite.Database, format: number): void {
   if (format > formatOf(connection)) connection.pragma(`user_version = ${format}`);
 }
 
-/** Gives a file a format from 4 on if the entries that were copied into it require an ability. */
+/** Gives a file the newest format if the entries that were copied into it need that. */
 export function raiseFormatForEntries(connection: Sqlite.Database): void {
-  const { from, to } = REQUIREMENTS;
-  const notes = connection.prepare("SELECT key FROM rows WHERE key >= ? AND key < ?").pluck().all(from, to) as Buffer[];
-  for (const key of notes) raiseFormat(connection, formatFor(key.subarray(from.length).toString()));
+  const note = connection.prepare("SELECT 1 FROM rows WHERE key = ?").get(noteKeyOf("version-12"));
+  if (note !== undefined) raiseFormat(connection, FORMAT_WITH_NEW_DATA);
 }
 
-/** The format whose tables a file has. That is the file's own format, but for formats 4 to 8, which have no tables of their own. */
+/** The format whose tables a file has. That is the file's own format, but for those from 4 on, which have no tables of their own. */
 export function tableFormatOf(connection: Sqlite.Database): number {
   const format = formatOf(connection);
-  if (format < FORMAT_WITH_REQUIREMENTS) return format;
+  if (format <= NEW_STORE_FORMAT) return format;
   const large = connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'large'").get();
   return large === undefined ? FIRST_FORMAT : NEW_STORE_FORMAT;
 }
@@ -79,10 +73,11 @@ export function choosePages(connection: Sqlite.Database, format: number): void {
   connection.pragma("auto_vacuum = INCREMENTAL");
 }
 
+/** Creates the tables of `format`. */
 export function createTables(connection: Sqlite.Database, format: number): void {
   connection.exec(`BEGIN IMMEDIATE;
     ${schemaOf(format).join(";")};
     PRAGMA application_id = ${APPLICATION_ID};
-    PRAGMA user_version = ${format};
+    PRAGMA user_version = ${USUAL_FORMAT};
     COMMIT`);
 }

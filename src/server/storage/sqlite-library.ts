@@ -12,7 +12,6 @@ import type Sqlite from "better-sqlite3";
 
 const require = createRequire(import.meta.url);
 
-/** Version 12 keeps the plain name, because earlier releases load that one. */
 const VERSION_12 = "better-sqlite3";
 const VERSION_13 = "better-sqlite3-13";
 /** With an older Node-API, version 13 does not throw, but crashes the process. */
@@ -38,11 +37,6 @@ let library: Library | undefined;
 export function loadSqlite(): typeof Sqlite {
   library ??= loadFirstThatWorks();
   return library.Database;
-}
-
-/** Loads the library in a thread of a node of an earlier release, which passes no choice on. */
-export function loadSqliteOfEarlierRelease(): void {
-  library ??= load(VERSION_12);
 }
 
 function loadFirstThatWorks(): Library {

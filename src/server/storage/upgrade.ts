@@ -10,7 +10,7 @@ import { cacheFile } from "./cache-file.js";
 import { fileSystemOf } from "./disk-room.js";
 import { openErrorOf, StorageOpenError } from "./errors.js";
 import { copyOf, removeCopy, shareIdentity } from "./files.js";
-import { formatOf, NEW_STORE_FORMAT, raiseFormat, tableFormatOf } from "./format.js";
+import { formatOf, NEW_STORE_FORMAT, raiseFormat, tableFormatOf, USUAL_FORMAT } from "./format.js";
 import { closeFiles, openFiles, type StoreFiles, writeStore } from "./open.js";
 import { RowCopier, replaceWithCopy } from "./rebuild.js";
 
@@ -41,7 +41,7 @@ export function upgradeStore(dir: string): Upgraded {
       closeFiles(files);
     }
     if (isDue) replace(file);
-    const format = Math.max(formatBefore, NEW_STORE_FORMAT);
+    const format = isDue ? Math.max(formatBefore, USUAL_FORMAT) : formatBefore;
     return { isCopied: isDue, format, formatBefore, bytesBefore, bytes: statSync(file).size };
   } catch (error) {
     removeCopy(file);

@@ -15,7 +15,7 @@ export const FLAPPING_REMEDY =
 
 /**
  * The one of `nodes` with the most bad links to the others, or undefined if there are none. The word of one side is
- * enough, since the other may not have been asked, or may run an earlier release.
+ * enough, since the other may not have been asked.
  */
 export function worstLinked(
   nodes: readonly string[],

@@ -69,7 +69,12 @@ export class Survey {
     const cluster = reports.cluster();
     const ring = cluster.nodes.some(({ state }) => state === "down") ? reports.ring() : undefined;
     const placements = ring && [...ring.placements, ...(ring.alsoWritten ?? [])];
-    const { findings } = verdictOf([cluster, ...vitals.filter(({ self }) => self !== cluster.self)], placements);
+    const { findings } = verdictOf(
+      [cluster, ...vitals.filter(({ self }) => self !== cluster.self)],
+      placements,
+      [],
+      true,
+    );
     return { at: Math.round(wallMs()), cluster, findings, vitals, missing };
   }
 

@@ -8,8 +8,7 @@ import { duration } from "../../util/words.js";
 export const STALLED_SYNC_MS = 2000;
 
 /**
- * Why a disk takes no writes, as the end of a sentence about it, or undefined if it takes them. What an earlier release
- * does not report counts as healthy.
+ * Why a disk takes no writes, as the end of a sentence about it, or undefined if it takes them.
  */
 export function whyNoWrites(report: Pick<ClusterStatus, "disk" | "slowDisk" | "failingDisk">): string | undefined {
   const { disk, slowDisk, failingDisk } = report;

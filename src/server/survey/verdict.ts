@@ -10,6 +10,7 @@ import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-c
 import { bytesText, counted, duration, grouped, list } from "../../util/words.js";
 import { lostFilesAdvice } from "../storage/lost-files-advice.js";
 import { type BadLinks, FLAPPING_REMEDY, flappingText, worstLinked } from "./bad-links.js";
+import { type LevelsView, unmetLevelsText } from "./unmet-levels.js";
 
 type Troubles =
   | "phase"
@@ -31,15 +32,17 @@ type Troubles =
   | "waiting"
   | "clockSkewMsMax";
 
-/** What the verdict reads of a node's `/v1/cluster`. Nodes of earlier releases lack some of the optional fields. */
+/** What the verdict reads of a node's `/v1/cluster`. */
 export interface NodeReport
   extends Pick<ClusterStatus, "self" | "version" | "clockMs">,
     Partial<Pick<ClusterStatus, Troubles>> {
   readonly cluster?: string | undefined;
-  readonly nodes: readonly Pick<
+  readonly nodes: readonly (Pick<
     ClusterStatus["nodes"][number],
     "node" | "state" | "flapping" | "rebuilding" | "clockOffsetMs"
-  >[];
+  > & { readonly datacenter?: string })[];
+  readonly buckets?: LevelsView["buckets"];
+  readonly defaults?: LevelsView["defaults"];
   readonly hints?: readonly { readonly node: string; readonly hints: number }[] | undefined;
 }
 
@@ -99,12 +102,14 @@ const NAMED_MAX = 6;
 /**
  * Judges the `reports` of all nodes that have replied. The first report tells what is known of the other nodes.
  * `placements` are as in `/v1/ring`. Without them the verdict does not say how nodes that are down affect requests.
- * `others` are findings that the caller has from elsewhere.
+ * `others` are findings that the caller has from elsewhere. With `isOverPeerLinks`, a node has collected the reports, so
+ * it cannot tell a node that is down from one that is cut off.
  */
 export function verdictOf(
   reports: Reports,
   placements?: RingStatus["placements"],
   others: readonly Finding[] = [],
+  isOverPeerLinks = false,
 ): Verdict {
   const [view] = reports;
   const silent = view.nodes.map(({ node }) => node).filter((id) => !reports.some(({ self }) => self === id));
@@ -114,11 +119,11 @@ export function verdictOf(
   const clocks = clocksOf(reports, unasked);
   const waiting = waitingOf(reports, [...down, ...clocks.flatMap(({ nodes }) => nodes)]);
   const stuck = idsOf(reports, ({ slowDisk, failingDisk }) => slowDisk?.state === "hung" || failingDisk !== undefined);
-  const cuts = cutOf(reports, down);
+  const cuts = cutOf(reports, down, placements);
   const all = [
     // This comes first, because the remedy of another finding may be a restart, which would lose the data.
     ...deletedFilesOf(reports),
-    ...downOf(down, [...waiting.keys()], reports, placements),
+    ...downOf(down, [...waiting.keys()], reports, placements, isOverPeerLinks),
     ...lossOf(reports),
     ...endsOf(reports, "authority"),
     ...endsOf(reports, "certificate"),
@@ -161,6 +166,7 @@ function downOf(
   notReady: readonly string[],
   reports: Reports,
   placements: RingStatus["placements"] | undefined,
+  mayBeCutOff: boolean,
 ): Finding[] {
   if (down.length === 0) return [];
   // A partition has replicas for each replication, and in a change for both layouts. It counts once.
@@ -174,8 +180,9 @@ function downOf(
   };
   const short = withoutQuorum(down);
   const unsure = withoutQuorum([...down, ...notReady]);
-  let effect = partitions === undefined ? "" : ", but every key still answers at QUORUM";
-  if (unsure > 0) effect = `, and QUORUM may fail while ${subject(notReady)} not ready`;
+  const unmet = unmetLevelsText(reports[0], placements, down);
+  let effect = unmet ?? (partitions === undefined ? "" : ", but every key still answers at QUORUM");
+  if (unsure > 0 && unmet === undefined) effect = `, and QUORUM may fail while ${subject(notReady)} not ready`;
   if (short > 0) effect = `, so QUORUM fails in ${grouped(short)} of ${grouped(partitions?.length ?? 0)} partitions`;
   const hints = hintsFor(reports, down);
   const kept = hints === 0 ? "" : ` (${writes(hints)} for ${down.length === 1 ? "it" : "them"})`;
@@ -184,7 +191,10 @@ function downOf(
   const spare = reports[0].change === undefined ? reports[0].waiting?.[0] : undefined;
   const replace = `if ${down[0]} is lost for good, \`murmur layout replace ${down[0]} ${spare}\` stages the waiting ${spare} in its place`;
   const remedy = spare === undefined ? start : `${replace}; otherwise ${start}`;
-  return [finding(unsure > 0 ? "error" : "warning", "down", down, `${subject(down)} down${kept}${effect}: ${remedy}`)];
+  const text = mayBeCutOff
+    ? `${subject(down)} down or cut off${kept}${effect}: \`murmur status\` tells which, and what helps`
+    : `${subject(down)} down${kept}${effect}: ${remedy}`;
+  return [finding(unsure > 0 || unmet !== undefined ? "error" : "warning", "down", down, text)];
 }
 
 function lossOf(reports: Reports): Finding[] {
@@ -205,7 +215,7 @@ function isFlapping(reports: Reports, id: string): boolean {
  * Nodes that run, but do not reach each other, or keep losing each other. Of each kind, the one with the most such
  * peers is named.
  */
-function cutOf(reports: Reports, down: readonly string[]): Finding[] {
+function cutOf(reports: Reports, down: readonly string[], placements: RingStatus["placements"] | undefined): Finding[] {
   const running = reports[0].nodes.map(({ node }) => node).filter((id) => !down.includes(id));
   const seen = new Map(reports.map(({ self, nodes }) => [self, nodes]));
   const seenBy = (id: string, fits: (member: NodeReport["nodes"][number]) => boolean | undefined) =>
@@ -220,7 +230,9 @@ function cutOf(reports: Reports, down: readonly string[]): Finding[] {
   const cut = worstLinked(running, missedBy);
   if (cut !== undefined) {
     const remedy = "check the network between their peer ports, and their files with `murmur config check`";
-    findings.push(found(cut, `${cut.id} runs, but is cut off from ${named(cut.peers)}: ${remedy}`));
+    const isAlone = cut.peers.length === running.length - 1;
+    const effect = (isAlone && unmetLevelsText(reports[0], placements, [...down, cut.id])) || "";
+    findings.push(found(cut, `${cut.id} runs, but is cut off from ${named(cut.peers)}${effect}: ${remedy}`));
   }
   const flapping = worstLinked(running, flapsWith);
   if (flapping !== undefined) {

@@ -59,10 +59,6 @@ export class PromMeter implements Meter {
       // A registry uses only `name` and `get()` of its metrics, so they need not be of prom-client's classes.
       if (registry.getSingleMetric(family.name) !== undefined) continue;
       registry.registerMetric(family as unknown as Metric);
-      const { formerName, formerValues } = METRICS[family.name] ?? {};
-      if (formerName !== undefined) {
-        registry.registerMetric(new FormerFamily(formerName, family, formerValues) as unknown as Metric);
-      }
     }
     return registry.metrics();
   }
@@ -188,24 +184,5 @@ class Family {
     samples.push({ metricName: `${this.name}_sum`, labels, value: value / MS_PER_SECOND });
     samples.push({ metricName: `${this.name}_count`, labels, value: total });
     return samples;
-  }
-}
-
-/** A counter or gauge under the name that it had in an earlier release. */
-class FormerFamily {
-  constructor(
-    readonly name: string,
-    private readonly family: Family,
-    private readonly values: Readonly<Record<string, string>> = {},
-  ) {}
-
-  async get(): Promise<object> {
-    const { name, family } = this;
-    const values = family.all.map(({ labels, value }) => ({ labels: this.formerLabels(labels), value }));
-    return { name, help: `The same as ${family.name}.`, type: family.type, values, aggregator: "sum" };
-  }
-
-  private formerLabels(labels: Labels): Labels {
-    return Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, this.values[value] ?? value]));
   }
 }

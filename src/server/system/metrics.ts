@@ -18,24 +18,12 @@ export interface Metric {
    * value, and its series exists with 0 from the start. Several words are an explanation.
    */
   readonly labels: Readonly<Record<string, string>>;
-  /**
-   * The metric's name in release 0.1.0. The same values appear under it too, so that dashboards and alerts keep
-   * working.
-   */
-  readonly formerName?: string;
-  /** Label values that had other names in that release, by their present names. */
-  readonly formerValues?: Readonly<Record<string, string>>;
 }
 
 type Metrics = Readonly<Record<string, Metric>>;
 type Labels = Metric["labels"];
 
 const counter = (help: string, labels: Labels = {}): Metric => ({ kind: "counter", help, labels });
-const renamed = (metric: Metric, formerName: string, formerValues = {}): Metric => ({
-  ...metric,
-  formerName,
-  formerValues,
-});
 const gauge = (help: string, labels: Labels = {}): Metric => ({ kind: "gauge", help, labels });
 const histogram = (help: string, labels: Labels): Metric => ({ kind: "histogram", help, labels });
 
@@ -162,30 +150,27 @@ const READS_AND_WRITES: Metrics = {
   murmur_hedges_total: counter("Additional requests of hedged reads.", {
     outcome: "sent, won, wasted, cancelled, refused, postponed",
   }),
-  murmur_read_repairs_total: renamed(
-    counter("Replicas that a read found behind, and to which it sent the merged state (read repair)."),
-    "murmur_mends_total",
+  murmur_read_repairs_total: counter(
+    "Replicas that a read found behind, and to which it sent the merged state (read repair).",
   ),
   murmur_uncounted_answers_total: counter(
     "Answers of replicas that are rebuilding: merged, but not counted towards the consistency level.",
   ),
-  murmur_superseded_writes_total: renamed(
-    counter("Writes that met a newer one at a replica. They are sent again once, with a higher timestamp."),
-    "murmur_beaten_total",
+  murmur_superseded_writes_total: counter(
+    "Writes that met a higher timestamp at a replica. If that was there before their call, they are sent again once.",
   ),
-  murmur_lost_updates_total: renamed(
-    counter("Writes to registers that replaced a write, or lost to one, that their client had not read.", {
+  murmur_lost_updates_total: counter(
+    "Writes to registers that replaced a write, or lost to one, that their client had not read.",
+    {
       kind: "stale, blind, beaten, apart; type: in a bucket of type redis",
-    }),
-    "murmur_register_overwrites_total",
+    },
   ),
-  murmur_updates_total: renamed(
-    counter("Changes of counters, sets, maps and siblings that were requested from this node as a replica.", {
+  murmur_updates_total: counter(
+    "Changes of counters, sets, maps and siblings that were requested from this node as a replica.",
+    {
       status:
         "updated, refused, or why not: rebuilding, clock-skew, unconfirmed, absent, overloaded, disk-full, damaged, stale, malformed",
-    }),
-    "murmur_mints_total",
-    { updated: "minted", rebuilding: "not-voting", unconfirmed: "unvouched" },
+    },
   ),
   murmur_id_pages_total: counter("Pages with the older idempotency keys of busy agreed keys, at their proposer.", {
     event:
@@ -202,12 +187,11 @@ const READS_AND_WRITES: Metrics = {
     "Keys at which this node finished another request's transaction, which was abandoned, slow, or in the way of an older one.",
     { outcome: "committed, aborted" },
   ),
-  murmur_updates_repeated_total: renamed(
-    counter("Changes with an Idempotency-Key that were sent to another replica, because the first did not answer."),
-    "murmur_mints_repeated_total",
+  murmur_updates_repeated_total: counter(
+    "Changes with an Idempotency-Key that were sent to another replica, because the first did not answer.",
   ),
   murmur_writes_repeated_total: counter(
-    "Writes of registers that came late, got a late timestamp, or were repeated by their client: these read before they write.",
+    "Puts and deletes of registers that their client has repeated or hedged, or must follow with a second round.",
   ),
   murmur_requests_restarted_total: counter(
     "Reads and writes that began again within their deadline, because the layout changed while they ran.",
@@ -264,7 +248,7 @@ const REPAIR: Metrics = {
     {
       bucket: "the bucket of the index",
       index: "the name of the index",
-      reason: "one of not-json or missing-field or not-scalar or not-array or too-many-elements",
+      reason: "one of not-json or missing-field or not-scalar or not-array",
     },
   ),
   murmur_index_reads_total: counter(
@@ -273,14 +257,10 @@ const REPAIR: Metrics = {
   murmur_index_stale_entries_total: counter("Entries that queries left out, because the key no longer matched."),
   murmur_reads_ahead_total: counter("Reads that a background thread prefetched, because the disk was slow."),
   murmur_damaged_rows_total: counter("Damaged records met while reading the store."),
-  murmur_repaired_rows_total: renamed(
-    counter("Damaged records that were replaced with those of other replicas."),
-    "murmur_healed_rows_total",
-  ),
-  murmur_store_rebuilds_total: renamed(
-    counter("Rebuilds of the whole store, because its keys were out of order.", { end: "complete, failed" }),
-    "murmur_salvages_total",
-  ),
+  murmur_repaired_rows_total: counter("Damaged records that were replaced with those of other replicas."),
+  murmur_store_rebuilds_total: counter("Rebuilds of the whole store, because its keys were out of order.", {
+    end: "complete, failed",
+  }),
   murmur_partitions_lost: gauge(
     "Partitions in which writes may be lost, because too many disks were replaced at once.",
     {
@@ -304,19 +284,10 @@ const DISK: Metrics = {
 };
 
 const TOMBSTONES: Metrics = {
-  murmur_tombstones_collected_total: renamed(
-    counter("Tombstones and expired values that were removed."),
-    "murmur_reaped_rows_total",
-  ),
-  murmur_idempotency_keys_collected_total: renamed(
-    counter("Records from which old Idempotency-Keys were removed."),
-    "murmur_folded_ids_total",
-  ),
-  murmur_tombstones_waiting: renamed(
-    gauge(
-      "Tombstones and expired values whose first replica this node is, and that wait for the votes of all replicas.",
-    ),
-    "murmur_reap_waiting",
+  murmur_tombstones_collected_total: counter("Tombstones and expired values that were removed."),
+  murmur_idempotency_keys_collected_total: counter("Records from which old Idempotency-Keys were removed."),
+  murmur_tombstones_waiting: gauge(
+    "Tombstones and expired values whose first replica this node is, and that wait for the votes of all replicas.",
   ),
   murmur_tombstone_lag_seconds: gauge("How long the tombstones of the last round of votes had been due."),
   murmur_backup_age_seconds: gauge(
@@ -335,18 +306,16 @@ const TOMBSTONES: Metrics = {
   murmur_stripped_values_total: counter(
     "Expired values whose bytes this node has had removed at all replicas, before their records go.",
   ),
-  murmur_tombstone_votes_broken_total: renamed(
-    counter("Tombstones that were kept, because a replica had changed or was missing at the second vote."),
-    "murmur_reap_votes_broken_total",
+  murmur_tombstone_votes_broken_total: counter(
+    "Tombstones that were kept, because a replica had changed or was missing at the second vote.",
   ),
   murmur_clears_total: counter("Ranges of cells that this node has cleared for clients."),
   murmur_purged_cells_total: counter("Cells of cleared ranges that this node has removed from its store."),
   murmur_dropped_rows_total: counter(
     "Old records of a restored disk that were deleted or shelved, because no other replica has them.",
   ),
-  murmur_stale_entries_total: renamed(
-    counter("Records from other nodes that were refused, because they had been on their way for too long."),
-    "murmur_stale_carriers_total",
+  murmur_stale_entries_total: counter(
+    "Records from other nodes that were refused, because they had been on their way for too long.",
   ),
 };
 

@@ -2,7 +2,7 @@
  * Tells our messages from those of others on the channel of a child process or a thread.
  *
  * Under `node --watch`, Node.js reports each loaded module there, and a preloaded monitoring agent may send anything. Our
- * messages are known by their shapes and not by an envelope, because the other end may be of an earlier release.
+ * messages are known by their shapes.
  */
 import type { EventEmitter } from "node:events";
 import { isObject } from "../../util/json-value.js";

@@ -11,7 +11,7 @@
  * members.
  */
 import { createServer, type Server, type Socket } from "node:net";
-import type { Ability, NodeId } from "../../core/ports.js";
+import type { NodeId } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import { asBuffer, equalBytes } from "../../util/bytes.js";
 import { listenError } from "../../util/network.js";
@@ -43,7 +43,7 @@ export class Acceptor {
   constructor(
     private readonly context: LinkContext,
     private readonly onFrames: (from: NodeId, frames: readonly Uint8Array[]) => void,
-    private readonly onDialled: (by: NodeId, abilities: ReadonlySet<Ability>) => void,
+    private readonly onDialled: (by: NodeId, version: number) => void,
   ) {
     const { security, peerVerdicts } = context;
     const onConnection = (socket: Socket) => this.onConnection(socket);
@@ -123,14 +123,15 @@ export class Acceptor {
     let from: NodeId | undefined;
     const handshake = new Handshake(security.acceptorOf(party, socket), undefined, random);
     const connection = new Connection(socket, handshake, clock, limits, {
-      onAccepted: ({ peer, instance, abilities, settings }) => {
-        this.context.onSettings(peer, settings);
+      onAccepted: (end) => {
+        const { peer, instance, version } = end;
+        this.context.onAccepted(end);
         from = peer;
         this.pending.delete(connection);
         this.inbound.get(peer)?.connection.destroy();
         this.inbound.set(peer, { connection, instance });
         peerVerdicts.onAccepted(peer);
-        this.onDialled(peer, abilities);
+        this.onDialled(peer, version);
       },
       // Anybody can connect to this node, so a refusal here must not stop it. Only peers that this node dials can do
       // that.

@@ -1,9 +1,9 @@
 /**
  * Chooses the mode in which a peer is dialled: with or without TLS, and with which secret.
  *
- * The first mode that works is kept. While a cluster is being secured, nodes dial without TLS first, so that older
- * releases notice nothing. A peer that then says that it has TLS is dialled again with TLS. If that fails, for instance
- * because only one of the two has a certificate yet, they stay connected without it.
+ * The first mode that works is kept. While a cluster is being secured, nodes dial without TLS first. A peer that
+ * then says that it has TLS is dialled again with TLS. If that fails, for instance because only one of the two has a
+ * certificate yet, they stay connected without it.
  */
 import type { RefusedEnd } from "./handshake.js";
 import type { DialMode, PeerSecurity } from "./peer-security.js";

@@ -1,17 +1,19 @@
 /**
- * What two nodes tell each other in a handshake (handshake.ts): their facts, settings and abilities. This file encodes
+ * What two nodes tell each other in a handshake (handshake.ts): their facts, settings and versions. This file encodes
  * and compares them.
  */
 import { createHash } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { PREVIOUS_VERSION, VERSION } from "../../core/membership/cluster-version.js";
 import {
+  bucketConflictOf,
   conflictOf,
   newReplicationIn,
   parseSettings,
   type SharedSettings,
   settingsText,
 } from "../../core/membership/shared-settings.js";
-import { ABILITIES, type Ability } from "../../core/ports.js";
+import { ABILITIES, NEWEST_ABILITY } from "../../core/previous-release.js";
 import { assert } from "../../util/assert.js";
 import { MalformedBytes, type Reader, Writer } from "../../util/bytes.js";
 import type { Difference } from "./refusals.js";
@@ -64,26 +66,36 @@ export function readFacts(reader: Reader): Facts {
   return facts;
 }
 
-/** The fact that stands for all buckets, for older releases. */
-export const BUCKETS = "buckets";
 /** The facts that an empty node takes from the cluster. */
 export const ADOPTED: readonly string[] = ["replication", "layout"];
-/** The largest size of the settings when unpacked, if they go with the facts. Earlier releases take no more. */
+/** The largest size of the settings when unpacked, if they go with the facts. */
 export const SETTINGS_BYTES_MAX: number = 1024 * 1024;
 /** The same if they follow the facts. A bucket takes about 170 bytes. */
 export const LONG_SETTINGS_BYTES_MAX: number = 32 * 1024 * 1024;
-/** Room for the parts of a message beside facts and abilities: its kind and its MAC. */
+/** Room for the parts of a message beside facts and names: its kind and its MAC. */
 const KIND_AND_MAC_BYTES = 64;
+const VERSION_NAME = /^version-(\d{1,4})$/;
 
-/** Encodes the facts and settings for a peer that understands settings. */
+/** What a node says of its own configuration: it has a certificate, it sends settings with its facts, or it can send them later. */
+export type Property = "tls" | "settings" | "long-settings";
+
+/** What the names at the end of a peer's facts say. */
+export interface Names {
+  /** It is 0 for a release before the previous one. */
+  readonly version: number;
+  has(property: Property): boolean;
+}
+
 export function writeSettings(facts: Facts, settings: SharedSettings): Uint8Array {
-  const others = writeFacts(facts.filter(([field]) => field !== BUCKETS));
-  return new Writer().raw(others).long(packed(settings)).finish();
+  return new Writer().raw(writeFacts(facts)).long(packed(settings)).finish();
 }
 
 /** Whether the settings cannot go with the facts, in a message of `bytesMax`. */
 export function areTooLong(facts: Facts, settings: SharedSettings, bytesMax: number): boolean {
-  const bytes = KIND_AND_MAC_BYTES + writeSettings(facts, settings).length + writeAbilities().length;
+  const bytes =
+    KIND_AND_MAC_BYTES +
+    writeSettings(facts, settings).length +
+    writeNames(["tls", "settings", "long-settings"]).length;
   return bytes > bytesMax || settingsText(settings).length > SETTINGS_BYTES_MAX;
 }
 
@@ -111,18 +123,22 @@ export function readSettings(reader: Reader, bytesMax: number): SharedSettings {
   }
 }
 
-/** Encodes the names of abilities, with which the facts end. */
-export function writeAbilities(names: readonly string[] = ABILITIES): Uint8Array {
-  const writer = new Writer().u16(names.length);
-  for (const name of names) writer.text(name);
+/** Encodes the names with which the facts end. The version is one of them, because a peer ignores names that it does not know. */
+export function writeNames(
+  properties: readonly Property[],
+  release: readonly string[] = [...ABILITIES, `version-${VERSION}`],
+): Uint8Array {
+  const writer = new Writer().u16(properties.length + release.length);
+  for (const name of [...properties, ...release]) writer.text(name);
   return writer.finish();
 }
 
-/** Decodes the names of abilities, and leaves out those that only later releases know. */
-export function readAbilities(reader: Reader): ReadonlySet<Ability> {
+export function readNames(reader: Reader): Names {
   const names = new Set<string>();
   for (let left = reader.u16(); left > 0; left--) names.add(reader.text());
-  return new Set(ABILITIES.filter((ability) => names.has(ability)));
+  const told = [...names].map((name) => VERSION_NAME.exec(name)?.[1]).find(Boolean);
+  const version = told !== undefined ? Number(told) : names.has(NEWEST_ABILITY) ? PREVIOUS_VERSION : 0;
+  return { version, has: (property) => names.has(property) };
 }
 
 /** The difference that helps an operator most. If the layouts differ, a setting of a bucket may be the reason. */
@@ -130,11 +146,10 @@ export function mostHelpful(
   difference: Difference | undefined,
   ours: SharedSettings,
   theirs: SharedSettings,
-  settleDisputes: boolean,
 ): Difference | undefined {
-  if (difference === undefined) return conflictOf(ours, theirs, settleDisputes);
+  if (difference === undefined) return conflictOf(ours, theirs);
   if (difference.field !== "layout") return difference;
-  return conflictOf(ours, theirs) ?? newReplicationIn(ours, theirs) ?? difference;
+  return conflictOf(ours, theirs) ?? bucketConflictOf(ours, theirs) ?? newReplicationIn(ours, theirs) ?? difference;
 }
 
 /** Makes text from a stranger safe for a log and a terminal. */

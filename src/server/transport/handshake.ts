@@ -11,37 +11,39 @@
  * - Every message after the hello has a MAC: see `messageWithMac`. Each side proves that it knows the secret before it
  *   sees the other's facts. This keeps strangers out. Only TLS helps against changes of packets on the way.
  * - Each side compares the facts itself, and names the first one that differs. Beside the facts, nodes tell each other
- *   their settings one by one, with all buckets. An older release does not understand that, and gets one fact that
- *   stands for all buckets.
- * - The facts end with the names of the sender's abilities, if both hellos say that they understand that.
+ *   their settings one by one, with all buckets.
+ * - The facts end with the sender's version. A node refuses a peer whose version is too low, and says what to do.
  * - Settings that are too long to go with the facts follow them, when both sides have proved themselves. The dialler
  *   sends a digest of its buckets, and then each side its settings. These leave out the buckets if they are equal.
  * - If the two disagree, one of them is probably misconfigured: the one that no member has accepted yet, otherwise the
  *   one that started later. So a hello says how long its sender runs, and whether a member has accepted it ("settled").
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
+import { PREVIOUS_VERSION } from "../../core/membership/cluster-version.js";
 import type { PeerSettings } from "../../core/membership/peer-settings.js";
 import type { SharedSettings } from "../../core/membership/shared-settings.js";
-import { ABILITIES, type Ability, type NodeId } from "../../core/ports.js";
+import type { NodeId } from "../../core/ports.js";
+import { ABILITY_BITS, BUCKETS_FACT } from "../../core/previous-release.js";
 import { assert, unreachable } from "../../util/assert.js";
 import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
 import {
   ADOPTED,
-  BUCKETS,
   digestOfBuckets,
   type Facts,
   firstDifference,
   LONG_SETTINGS_BYTES_MAX,
   mostHelpful,
+  type Names,
+  type Property,
   packed,
   printable,
-  readAbilities,
   readFacts,
+  readNames,
   readSettings,
   SETTINGS_BYTES_MAX,
-  writeAbilities,
   writeFacts,
+  writeNames,
   writeSettings,
 } from "./facts.js";
 import { type Difference, isAboutRemoval, REMOVED, type Refusal, tooOld } from "./refusals.js";
@@ -99,19 +101,10 @@ const INSTANCE_BYTES = 8;
 const NONCE_BYTES = 16;
 const SECURED = 1;
 const SETTLED = 2;
-/** The abilities that earlier releases look for in the hello. No ability gets a bit any more. */
-const ABILITY_BITS: ReadonlyMap<Ability, number> = new Map([
-  ["disk-news", 4],
-  ["settings", 8],
-  ["tokens", 16],
-  ["tls", 32],
-  ["agreement", 64],
-]);
-/**
- * The flag that the sender names its abilities. It is a bit, because earlier releases ignore unknown bits, but refuse a
- * longer hello.
- */
-const NAMES_ABILITIES = 128;
+const SETTINGS_WITH_FACTS = 8;
+const HAS_TLS = 32;
+/** The facts end with names. A peer without this flag is too old to read them. */
+const SENDS_NAMES = 128;
 
 const KIND = { hello: 1, proof: 2, facts: 3, welcome: 4, refused: 5, digest: 6, settings: 7 } as const;
 type Awaited = "hello" | "proof" | "facts" | "digest" | "settings" | "welcome" | "nothing";
@@ -124,7 +117,7 @@ export interface Party {
   readonly facts: Facts;
   /** This node's settings. Without them only the facts are compared. */
   readonly settings?: SharedSettings | undefined;
-  /** Whether the settings are too long to go with the facts. Earlier releases then compare only those. */
+  /** Whether the settings are too long to go with the facts. */
   readonly hasLongSettings?: boolean;
   /** The key for the MACs of messages, or undefined if they have no MAC. */
   readonly secret: Uint8Array | undefined;
@@ -143,8 +136,8 @@ export interface Party {
   isSettled(): boolean;
   /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
   admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
-  /** The abilities without which a peer is refused. */
-  readonly requiredAbilities?: ReadonlySet<Ability> | undefined;
+  /** The lowest version that a peer may have now, by default that of the previous release. */
+  lowestVersion?(): number;
   /** What the cluster log knows about a peer. */
   readonly clusterLog?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
 }
@@ -155,8 +148,9 @@ export interface AcceptedEnd {
   readonly kind: "accepted";
   readonly peer: NodeId;
   readonly instance: Uint8Array;
-  /** The abilities of the peer that this release knows. */
-  readonly abilities: ReadonlySet<Ability>;
+  readonly version: number;
+  /** Whether the peer takes connections with TLS. */
+  readonly hasTls: boolean;
   /** The peer's settings, or undefined if it did not send them. */
   readonly settings: SharedSettings | undefined;
 }
@@ -186,9 +180,8 @@ interface Hello {
   readonly instance: Uint8Array;
   readonly isSecured: boolean;
   readonly isSettled: boolean;
-  readonly namesAbilities: boolean;
-  /** The abilities that have a bit in the hello. */
-  readonly abilities: ReadonlySet<Ability>;
+  readonly sendsNames: boolean;
+  readonly sendsSettingsWithFacts: boolean;
   readonly ageMs: number;
 }
 
@@ -206,7 +199,7 @@ export class Handshake {
   private them: Hello | undefined;
   private theirSettings: SharedSettings | undefined;
   private theirFacts: Facts = [];
-  private namedAbilities: ReadonlySet<Ability> | undefined;
+  private theirNames: Names = { version: 0, has: () => false };
   /** Both hellos as they were sent: every MAC covers them. */
   private diallerHello = NO_BYTES;
   private acceptorHello = NO_BYTES;
@@ -288,13 +281,14 @@ export class Handshake {
     return [secret, ...otherSecrets].filter((each) => (each !== undefined) === isSecured);
   }
 
-  private differenceWith({ protocol, from, to, isSecured }: Hello): Difference | undefined {
+  private differenceWith({ protocol, from, to, isSecured, sendsNames }: Hello): Difference | undefined {
     const { self } = this.party;
     const { secret } = this;
     const expected = this.dialled ?? from;
     if (protocol !== PROTOCOL) return { field: "protocol", ours: String(PROTOCOL), theirs: String(protocol) };
     if (from !== expected) return { field: "node id", ours: expected, theirs: from };
     if (to !== self) return { field: "node id", ours: self, theirs: to };
+    if (!sendsNames) return tooOld(0);
     const objection = this.party.objectionTo?.(from);
     if (objection !== undefined) return objection;
     if (isSecured === (secret !== undefined)) return undefined;
@@ -317,7 +311,7 @@ export class Handshake {
     this.readTheirs(new Reader(body));
     const { settings } = this.party;
     const ownFacts = () => this.withMac(KIND.facts, this.ownFacts());
-    if (settings === undefined || this.theirSettings !== undefined || !this.namedAbilities?.has("long-settings"))
+    if (settings === undefined || this.theirSettings !== undefined || !this.theirNames.has("long-settings"))
       return this.decide(ownFacts);
     if (this.role === "acceptor") return this.await("digest", []);
     return this.await("settings", [ownFacts(), this.withMac(KIND.digest, digestOfBuckets(settings))]);
@@ -338,7 +332,7 @@ export class Handshake {
     const areBucketsEqual = reader.u8() === 1;
     const told = readSettings(reader, LONG_SETTINGS_BYTES_MAX);
     this.theirSettings = areBucketsEqual ? { ...told, buckets, redeclared } : told;
-    this.theirFacts = this.theirFacts.filter(([field]) => field !== BUCKETS);
+    this.theirFacts = this.theirFacts.filter(([field]) => field !== BUCKETS_FACT);
     return this.decide(() => this.settingsMessage(areBucketsEqual));
   }
 
@@ -361,46 +355,43 @@ export class Handshake {
 
   /** This node's settings, if both nodes tell them with their facts. */
   private sharedSettings(): SharedSettings | undefined {
-    return this.other().abilities.has("settings") && !this.party.hasLongSettings ? this.party.settings : undefined;
+    return this.other().sendsSettingsWithFacts && !this.party.hasLongSettings ? this.party.settings : undefined;
   }
 
   private ownFacts(): Uint8Array {
     const settings = this.sharedSettings();
     const facts = settings === undefined ? writeFacts(this.party.facts) : writeSettings(this.party.facts, settings);
-    return this.other().namesAbilities ? Buffer.concat([facts, writeAbilities(this.ownAbilities())]) : facts;
+    return Buffer.concat([facts, writeNames(this.ownProperties())]);
   }
 
-  private ownAbilities(): Ability[] {
+  private ownProperties(): Property[] {
     const { settings, hasLongSettings, hasTls } = this.party;
-    const has: Partial<Record<Ability, boolean>> = {
-      settings: settings !== undefined && !hasLongSettings,
-      "long-settings": settings !== undefined,
-      tls: hasTls === true,
-    };
-    return ABILITIES.filter((each) => has[each] ?? true);
+    const properties: Property[] = hasTls ? ["tls"] : [];
+    if (settings !== undefined) properties.push("long-settings");
+    if (settings !== undefined && !hasLongSettings) properties.push("settings");
+    return properties;
   }
 
   private readTheirs(reader: Reader): void {
     this.theirFacts = readFacts(reader);
     if (this.sharedSettings() !== undefined) this.theirSettings = readSettings(reader, SETTINGS_BYTES_MAX);
-    if (this.other().namesAbilities) this.namedAbilities = readAbilities(reader);
+    this.theirNames = readNames(reader);
     reader.end();
   }
 
   private factsDifference(): Difference | undefined {
-    const { facts, settings, clusterLog, requiredAbilities = [] } = this.party;
-    const lacking = [...requiredAbilities].filter((ability) => this.namedAbilities?.has(ability) !== true);
-    if (lacking.length > 0) return tooOld(lacking);
+    const { facts, settings, clusterLog } = this.party;
+    const { version } = this.theirNames;
+    if (version < (this.party.lowestVersion?.() ?? PREVIOUS_VERSION)) return tooOld(version);
     const { theirFacts, theirSettings } = this;
     if (settings === undefined || theirSettings === undefined) return firstDifference(facts, theirFacts);
-    const others = facts.filter(([field]) => field !== BUCKETS);
     if (clusterLog?.isAdopting(theirSettings)) {
       const kept = (all: Facts) => all.filter(([field]) => !ADOPTED.includes(field));
-      return firstDifference(kept(others), kept(theirFacts));
+      return firstDifference(kept(facts), kept(theirFacts));
     }
-    const first = firstDifference(others, theirFacts);
+    const first = firstDifference(facts, theirFacts);
     if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) clusterLog?.onOtherLayout();
-    const difference = mostHelpful(first, settings, theirSettings, this.namedAbilities?.has("holdings") === true);
+    const difference = mostHelpful(first, settings, theirSettings);
     if (difference !== undefined || !clusterLog?.isBarred(this.other().from, theirSettings)) return difference;
     return REMOVED;
   }
@@ -445,8 +436,15 @@ export class Handshake {
 
   private accept(toSend: readonly Uint8Array[]): HandshakeStep {
     const { from, instance } = this.other();
-    const abilities = this.namedAbilities ?? this.other().abilities;
-    return this.end(toSend, { kind: "accepted", peer: from, instance, abilities, settings: this.theirSettings });
+    const { theirNames: names, theirSettings: settings } = this;
+    return this.end(toSend, {
+      kind: "accepted",
+      peer: from,
+      instance,
+      version: names.version,
+      hasTls: names.has("tls"),
+      settings,
+    });
   }
 
   private broken(detail: string): HandshakeStep {
@@ -470,8 +468,14 @@ export class Handshake {
 
   private hello(to: NodeId): Uint8Array {
     const { self, instance } = this.party;
-    const abilities = this.ownAbilities().reduce((bits, each) => bits | (ABILITY_BITS.get(each) ?? 0), NAMES_ABILITIES);
-    const flags = abilities | (this.secret === undefined ? 0 : SECURED) | (this.party.isSettled() ? SETTLED : 0);
+    const own = this.ownProperties();
+    const properties = (own.includes("settings") ? SETTINGS_WITH_FACTS : 0) | (own.includes("tls") ? HAS_TLS : 0);
+    const flags =
+      SENDS_NAMES |
+      ABILITY_BITS |
+      properties |
+      (this.secret === undefined ? 0 : SECURED) |
+      (this.party.isSettled() ? SETTLED : 0);
     const writer = new Writer().u8(KIND.hello).u16(PROTOCOL).text(self).text(to);
     return writer.raw(instance).raw(this.nonce).u8(flags).u53(this.ageMs).finish();
   }
@@ -508,8 +512,8 @@ function readHello(message: Uint8Array): Hello {
     instance,
     isSecured: (flags & SECURED) !== 0,
     isSettled: (flags & SETTLED) !== 0,
-    namesAbilities: (flags & NAMES_ABILITIES) !== 0,
-    abilities: new Set([...ABILITY_BITS].flatMap(([ability, bit]) => ((flags & bit) !== 0 ? ability : []))),
+    sendsNames: (flags & SENDS_NAMES) !== 0,
+    sendsSettingsWithFacts: (flags & SETTINGS_WITH_FACTS) !== 0,
     ageMs,
   };
 }

@@ -14,15 +14,14 @@
 import { lookup } from "node:dns";
 import type { LookupFunction } from "node:net";
 import type { Limits } from "../../core/config/limits.js";
-import type { SharedSettings } from "../../core/membership/shared-settings.js";
-import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress } from "../../core/ports.js";
+import type { Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress } from "../../core/ports.js";
 import { LaneQueue, laneBytes } from "../../core/rpc/lanes.js";
 import { FRAME_HEADER_BYTES } from "../../util/frames.js";
 import { isConnectError } from "../../util/network.js";
 import { jitter, type Random } from "../../util/seeded-random.js";
 import { Connection } from "./connection.js";
 import { DialModeChooser } from "./dial-mode.js";
-import { Handshake, type Party, type RefusedEnd } from "./handshake.js";
+import { type AcceptedEnd, Handshake, type Party, type RefusedEnd } from "./handshake.js";
 import type { DialMode, PeerSecurity } from "./peer-security.js";
 import type { PeerVerdicts } from "./peer-verdicts.js";
 
@@ -55,8 +54,6 @@ export function sharedLookup(isWaiting: () => boolean): LookupFunction {
   };
 }
 
-const NO_ABILITIES: ReadonlySet<Ability> = new Set();
-
 /** The jitter of the waits between dials, so that restarted nodes do not all dial at the same moment. */
 const DIAL_JITTER = 0.2;
 
@@ -79,8 +76,8 @@ export interface LinkContext {
   readonly log: Log;
   readonly meter: Meter;
   readonly peerVerdicts: PeerVerdicts;
-  /** Called with the settings of each peer that has connected, or with undefined if the peer does not send them. */
-  onSettings(peer: NodeId, settings: SharedSettings | undefined): void;
+  /** Called for each connection in either direction, before its first frame. */
+  onAccepted(end: AcceptedEnd): void;
   /** See `Transport.onReconnected`. */
   onReconnected(peer: NodeId): void;
 }
@@ -89,13 +86,13 @@ export class Link {
   framesSent = 0;
   bytesSent = 0;
   framesDropped = 0;
+  /** The version that the peer has told. It is known exactly while the link accepts frames. */
+  version: number | undefined;
   private connection: Connection | undefined;
   private isConnected = false;
   private hasConnected = false;
   /** Whether this node has itself ended the last connection, for a new handshake. */
   private isRenewing = false;
-  /** The optional messages that the peer understands. They are known whenever the link accepts frames. */
-  private abilities: ReadonlySet<Ability> = NO_ABILITIES;
   /** Whether the peer has dialled this node, and is being dialled back. Frames wait meanwhile. */
   private isExpected = false;
   private failures = 0;
@@ -130,10 +127,6 @@ export class Link {
     return this.hasConnected || this.failures >= this.context.security.dialModes.length;
   }
 
-  can(ability: Ability): boolean {
-    return this.abilities.has(ability);
-  }
-
   /** Takes the address that the peer itself has told, which may differ from that in this node's cluster file. */
   learn(address: Pick<PeerAddress, "host" | "port">): void {
     if (this.isConnected || (address.host === this.addresses[0]?.host && address.port === this.addresses[0].port))
@@ -144,13 +137,13 @@ export class Link {
   }
 
   /**
-   * Dials the peer at once: it has dialled this node, so it is up. Its requests arrive from now on, and without its
-   * abilities the replies would leave out fields that it relies on, such as that this node's disk was empty.
+   * Dials the peer at once: it has dialled this node, so it is up. Its requests arrive from now on, and it counts as
+   * connected, because the replies wait for the dial.
    */
-  onDialled(abilities: ReadonlySet<Ability>): void {
+  onDialled(version: number): void {
     if (this.isConnected || this.isClosed) return;
     this.isExpected = true;
-    this.abilities = abilities;
+    this.version = version;
     if (this.connection !== undefined) return;
     this.cancelRedial?.();
     this.dial();
@@ -211,14 +204,14 @@ export class Link {
     socket.once("error", (error) => this.onFailed(`${host}:${port}`, error, mode));
     const handshake = new Handshake(security.diallerOf(party, socket, mode), id, random);
     this.connection = new Connection(socket, handshake, clock, limits, {
-      onAccepted: ({ abilities, settings }) => {
-        if (this.modeChooser.onAccepted(abilities.has("tls"))) return this.connection?.destroy();
-        this.context.onSettings(id, settings);
+      onAccepted: (end) => {
+        if (this.modeChooser.onAccepted(end.hasTls)) return this.connection?.destroy();
+        this.context.onAccepted(end);
         if (this.hasConnected && !this.isRenewing) this.context.onReconnected(id);
         this.isRenewing = false;
         this.isConnected = true;
         this.hasConnected = true;
-        this.abilities = abilities;
+        this.version = end.version;
         this.failures = 0;
         this.failingSinceMs = undefined;
         peerVerdicts.onAccepted(id);
@@ -282,7 +275,7 @@ export class Link {
       );
     }
     this.isConnected = false;
-    this.abilities = NO_ABILITIES;
+    this.version = undefined;
     this.isExpected = false;
     this.connection = undefined;
     this.framesDropped += this.queue.clear();

@@ -5,7 +5,7 @@
  * (PSK), and a node shows only that it belongs to the cluster. In both cases the handshake of the nodes follows inside.
  *
  * While a running cluster is being secured, `plainPeers: true` accepts nodes with and without all that. A node then
- * dials without it first, and again with TLS if the peer says that it has TLS. So older releases notice nothing.
+ * dials without it first, and again with TLS if the peer says that it has TLS.
  */
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";

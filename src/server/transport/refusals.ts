@@ -1,7 +1,9 @@
 /**
  * Why two nodes refuse each other in a handshake, and how that is told to the operator.
  */
+import { PREVIOUS_VERSION } from "../../core/membership/cluster-version.js";
 import type { NodeId } from "../../core/ports.js";
+import { PREVIOUS_RELEASE } from "../../core/previous-release.js";
 
 /** The first field in which two nodes differ. An operator can act on it; "handshake failed" would not help. */
 export interface Difference {
@@ -30,18 +32,13 @@ export function isAboutRemoval({ field }: Difference): boolean {
   return field === REMOVED.field;
 }
 
-/** How a node refuses a peer whose release lacks abilities that its store requires. The peer shows these words as they are. */
-export function tooOld(lacking: readonly string[]): Difference {
-  const release = ["array-indexes", "bucket-overrides", "drop", "id-pages", "typed-indexes"].some((ability) =>
-    lacking.includes(ability),
-  )
-    ? "0.4.0"
-    : "0.3.0";
-  return {
-    field: RELEASE,
-    ours: `${release} or later, since the cluster uses: ${lacking.join(", ")}`,
-    theirs: TOO_OLD,
-  };
+/** How a node refuses a peer for its version. The peer shows these words as they are, so they have the remedy. */
+export function tooOld(version: number): Difference {
+  const ours =
+    version < PREVIOUS_VERSION
+      ? `one that runs beside ${PREVIOUS_RELEASE} or later only: upgrade all nodes to ${PREVIOUS_RELEASE} first, or stop them all and start them with the new release`
+      : `later than ${PREVIOUS_RELEASE}, and has stored data that ${PREVIOUS_RELEASE} cannot read: upgrade the node that runs ${PREVIOUS_RELEASE}`;
+  return { field: RELEASE, ours, theirs: TOO_OLD };
 }
 
 /** Whether this node has refused a peer for its release, which says nothing against this node. */
@@ -64,6 +61,8 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal, isMember
       : `that ends with \`murmur layout replace ${sought} ${found}\` if it is to take its place; otherwise correct the addresses in the cluster file`;
     return `no connection with ${peer}: the node id at the address of ${sought} is ${found}; ${remedy}`;
   }
+  if (isPeerTooOld({ field, ours, theirs }))
+    return `no connection with ${peer}: its release is too old, since this node's is ${ours}`;
   const remedy = REMEDIES[field];
   const sentence = `no connection with ${peer}: ${field} is "${ours}" here and "${theirs}" there`;
   return remedy === undefined ? sentence : `${sentence}; ${remedy}`;
@@ -77,9 +76,9 @@ const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the certificate authority has expired: copy its folders to all hosts",
   "node id": "start each node once, at the address that the cluster file has for it",
-  [RELEASE]: "install the later release on both nodes",
 };
 
 export function remedyOf({ field }: Refusal): string {
+  if (field === RELEASE) return "upgrade this node";
   return REMEDIES[field] ?? "make the cluster files agree";
 }

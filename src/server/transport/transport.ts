@@ -10,16 +10,18 @@
  */
 
 import type { Limits } from "../../core/config/limits.js";
+import { PREVIOUS_VERSION, VERSION } from "../../core/membership/cluster-version.js";
 import type { PeerSettings } from "../../core/membership/peer-settings.js";
 import type { SharedSettings } from "../../core/membership/shared-settings.js";
-import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress, Transport } from "../../core/ports.js";
+import type { Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress, Transport } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
 import { atEndOfPass } from "../system/end-of-pass.js";
 import { Acceptor } from "./acceptor.js";
 import { abridged, areTooLong, type Facts, writeFacts } from "./facts.js";
-import { newInstance, type Party } from "./handshake.js";
+import { type AcceptedEnd, newInstance, type Party } from "./handshake.js";
 import { Link, type LinkContext } from "./link.js";
+import type { MemberVersions } from "./member-versions.js";
 import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
 import type { Refusal } from "./refusals.js";
@@ -38,6 +40,8 @@ export interface TcpTransportOptions {
   readonly facts: Facts;
   /** All settings that matter to peers. Without them only the facts are compared. */
   readonly peerSettings?: PeerSettings | undefined;
+  /** Where the versions of the peers are kept. Without it the previous release is always accepted. */
+  readonly versions?: MemberVersions | undefined;
   readonly secret: Uint8Array | undefined;
   /** How connections are secured. By default there is no TLS, and all peers have `secret`. */
   readonly security?: PeerSecurity;
@@ -70,6 +74,7 @@ export class TcpTransport implements Transport {
   /** The connected nodes that are not members. They have a link as long as they stay connected to this node. */
   private readonly visitors = new Set<NodeId>();
   private readonly peerSettings: PeerSettings | undefined;
+  private readonly versions: MemberVersions | undefined;
   private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
   private reconnectListener: ((peer: NodeId) => void) | undefined;
   /** Links with frames of the current turn. */
@@ -83,7 +88,8 @@ export class TcpTransport implements Transport {
   private framesDropped = 0;
 
   private constructor(options: TcpTransportOptions) {
-    const { self, secret, clock, random, limits, log, meter, peerSettings } = options;
+    const { self, secret, clock, random, limits, log, meter, peerSettings, versions } = options;
+    this.versions = versions;
     this.peerSettings = peerSettings;
     const facts = abridged(options.facts);
     assert(
@@ -92,16 +98,23 @@ export class TcpTransport implements Transport {
     );
     const startMs = clock.nowMs();
     const peerVerdicts = new PeerVerdicts(clock, limits, log, options.onVerdict);
+    const settings = () => peerSettings && { ...peerSettings.own, upgrades: versions?.upgrades };
+    let hasLongSettings = false;
     const party: Party = {
       self,
       instance: newInstance(random),
       facts,
       get settings() {
-        return peerSettings?.own;
+        return settings();
       },
-      hasLongSettings: peerSettings !== undefined && areTooLong(facts, peerSettings.own, limits.handshakeBytesMax),
+      // The settings may grow while the node runs. Each handshake has a copy of this object.
+      get hasLongSettings() {
+        const own = settings();
+        hasLongSettings ||= own !== undefined && areTooLong(facts, own, limits.handshakeBytesMax);
+        return hasLongSettings;
+      },
       clusterLog: peerSettings,
-      requiredAbilities: peerSettings?.requiredAbilities,
+      lowestVersion: () => versions?.lowestAccepted ?? PREVIOUS_VERSION,
       secret,
       ageMs: () => clock.nowMs() - startMs,
       isSettled: () => peerVerdicts.isSettled,
@@ -110,7 +123,9 @@ export class TcpTransport implements Transport {
         return this.acceptor.objectionTo(peer, instance, new Set([...this.links.keys(), ...(mayVisit ? [peer] : [])]));
       },
     };
-    const onSettings = (peer: NodeId, theirs: SharedSettings | undefined) => {
+    const onAccepted = ({ peer, version, settings: theirs }: AcceptedEnd) => {
+      // A later release counts the upgrades to itself.
+      versions?.learn((version === VERSION && theirs?.upgrades) || [], this.connectedVersions().set(peer, version));
       peerSettings?.learn(peer, theirs);
       const { host, peer: port } = theirs?.address ?? {};
       if (host === undefined || port === undefined) return;
@@ -125,11 +140,11 @@ export class TcpTransport implements Transport {
       options.security ??
       new PeerSecurity({ cluster: "", nodes: [], security: { secret, allowedHosts: [], allowedOrigins: [] } }, self);
     const onReconnected = (peer: NodeId) => this.reconnectListener?.(peer);
-    this.context = { party, security, clock, random, limits, log, meter, peerVerdicts, onSettings, onReconnected };
+    this.context = { party, security, clock, random, limits, log, meter, peerVerdicts, onAccepted, onReconnected };
     this.acceptor = new Acceptor(
       this.context,
       (from, frames) => this.receiver?.(from, frames),
-      (by, abilities) => this.links.get(by)?.onDialled(abilities),
+      (by, version) => this.links.get(by)?.onDialled(version),
     );
   }
 
@@ -199,8 +214,21 @@ export class TcpTransport implements Transport {
     this.reconnectListener = listener;
   }
 
-  can(to: NodeId, ability: Ability): boolean {
-    return this.links.get(to)?.can(ability) === true;
+  isConnected(to: NodeId): boolean {
+    return this.versionOf(to) !== undefined;
+  }
+
+  versionOf(to: NodeId): number | undefined {
+    return this.links.get(to)?.version;
+  }
+
+  /** See `PeerVersions.refusePreviousRelease`. */
+  refusePreviousRelease(): void {
+    const { versions } = this;
+    assert(versions !== undefined, "a node knows the versions of its peers");
+    const previous = [...this.links.values()].filter(({ peer }) => !versions.isUpgraded(peer.id));
+    versions.lowestAccepted = VERSION;
+    if (!this.isClosed) for (const { peer } of previous) this.reconnect(peer);
   }
 
   hurry(): void {
@@ -269,16 +297,14 @@ export class TcpTransport implements Transport {
     this.cancelTick = this.context.clock.after(this.context.limits.pingIntervalMs, () => this.tick());
     for (const node of this.visitors) if (!this.acceptor.has(node)) this.unlink(node, true);
     for (const link of this.links.values()) {
-      if (this.isTooOld(link)) this.reconnect(link.peer);
-      else link.tick();
+      link.tick();
       if (!link.connected) this.acceptor.probe(link.peer.id);
     }
     this.acceptor.tick();
   }
 
-  /** Whether a peer lacks an ability that this node's store has come to require since the two connected. */
-  private isTooOld(link: Link): boolean {
-    return link.connected && [...(this.peerSettings?.requiredAbilities ?? [])].some((ability) => !link.can(ability));
+  private connectedVersions(): Map<NodeId, number> {
+    return new Map([...this.links].flatMap(([peer, { version }]) => (version === undefined ? [] : [[peer, version]])));
   }
 
   /** Closes both connections with a peer, so that the next handshake decides about it. */

@@ -33,7 +33,7 @@ export function mayExpire(host: ExpiryHost, cursor: Cursor, detail: string, unaw
   }
   if (unawareMs >= sinceMs || harms.length > 0) return true;
   const hasCollected = cluster.ids.some((node) => cluster.meter(node).sum("murmur_tombstones_collected_total") > 0);
-  return hasCollected && sinceMs < clocks.nowMs() - limits.carrierAgeMaxMs && hasOtherStores(cluster, cursor);
+  return hasCollected && sinceMs < clocks.nowMs() - limits.writeAgeMsMax && hasOtherStores(cluster, cursor);
 }
 
 /** Whether a drop of its bucket has ended the feed of a cursor. */

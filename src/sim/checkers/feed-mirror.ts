@@ -115,7 +115,9 @@ export class FeedMirror {
     const isOrdered = hasValue(cell) || (this.isStillStored(before) && stampOf(cell) !== undefined);
     if (!this.host.checks.count("feedOrder", !isOrdered && mayBeCollected)) return false;
     // A key that is written again after its collection begins with a new context.
-    if (this.hasOrder || mayBeCollected) return isBelow(stampOf(cell), stampOf(before));
+    // The context of a merged Redis key is only its last stamp.
+    if (this.hasOrder || mayBeCollected || this.lattice.name === "redis")
+      return isBelow(stampOf(cell), stampOf(before));
     return !includes(cell.view.context, before.view.context);
   }
 
@@ -187,13 +189,13 @@ export class FeedMirror {
   private mayBeCollected(cell: Mirrored): boolean {
     const { cluster, clocks } = this.host;
     const stampMs = (stampOf(cell)?.timeUs ?? 0) / 1000;
-    return clocks.nowMs() + clocks.offMs(stampMs) - stampMs >= cluster.config.limits.carrierAgeMaxMs;
+    return clocks.nowMs() + clocks.offMs(stampMs) - stampMs >= cluster.config.limits.writeAgeMsMax;
   }
 
-  /** Whether the cell has a value that cannot have been collected: an expired one stays for at least `carrierAgeMaxMs`. */
+  /** Whether the cell has a value that cannot have been collected: an expired one stays for `writeAgeMsMax`. */
   private isStillStored({ view }: Mirrored): boolean {
     const { clock, config } = this.host.cluster;
-    const collectableMs = clock.wallMs() - config.limits.carrierAgeMaxMs;
+    const collectableMs = clock.wallMs() - config.limits.writeAgeMsMax;
     return view.contents.some(({ expiresAtMs }) => expiresAtMs === undefined || expiresAtMs > collectableMs);
   }
 

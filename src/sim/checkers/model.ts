@@ -66,7 +66,7 @@ export interface ModelWorld {
   /** How long an id is kept at least. */
   readonly idKeptMs: number;
   /** How long an id is kept at least after all replicas have agreed on it. */
-  readonly carrierAgeMaxMs: number;
+  readonly writeAgeMsMax: number;
 }
 
 /** The base of the models: each keeps a state for every key. */

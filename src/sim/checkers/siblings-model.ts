@@ -180,10 +180,10 @@ export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
    * context covers only that stamp, so the value "stays for ever" beside its replacement (docs/known-problems.md).
    */
   private mayHaveTwoStamps({ isNamed, sinceMs, tries }: Value, shown: Shown): boolean {
-    const { nowMs, clocksOffMs, idKeptMs, carrierAgeMaxMs } = this.world;
+    const { nowMs, clocksOffMs, idKeptMs, writeAgeMsMax } = this.world;
     if (!isNamed || tries <= 1) return false;
     // Replicas agree on an id before they forget it, and then they send both stamps.
-    return nowMs() - sinceMs >= idKeptMs - clocksOffMs(sinceMs) && nowMs() - shown.atMs >= carrierAgeMaxMs;
+    return nowMs() - sinceMs >= idKeptMs - clocksOffMs(sinceMs) && nowMs() - shown.atMs >= writeAgeMsMax;
   }
 
   /** Records when a value expires. Each try has an expiry time of its own. */

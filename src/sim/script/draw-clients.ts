@@ -60,7 +60,8 @@ export function withDrops(random: Random, script: Script, durationMs: number): S
 /** Draws how busy the bucket is that a run converts (conversion-clients.ts). */
 export function withConversions(random: Random, script: Script, durationMs: number): Script {
   // Flipped bits in a storage key make an acceptor forget its promise unnoticed, which Paxos does not tolerate.
-  if (script.seed < CONVERSION_SEEDS_FROM || script.swarm.includes(ROTTEN_KEYS)) return script;
+  if (script.seed < CONVERSION_SEEDS_FROM || script.shape.hasLog !== true || script.swarm.includes(ROTTEN_KEYS))
+    return script;
   return { ...script, shape: { ...script.shape, conversionGapMs: durationMs / pick(random, [400, 1200]) } };
 }
 

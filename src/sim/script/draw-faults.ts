@@ -76,13 +76,16 @@ export const SECOND_MS = 1000;
 const STUTTER_GAP_MS = 5;
 const MINUTE_MS = 60 * SECOND_MS;
 
+export const ISOLATED_NODE = "isolated node";
+export const CLOCK_JUMP = "clock jump";
+
 /** All kinds by name, each with the function that draws its faults. */
 const KINDS: readonly (readonly [name: string, draw: Draw])[] = [
   ["loss", weather((random) => ({ lossRate: 0.3 * fraction(random) }))],
   ["duplication", weather((random) => ({ duplicateRate: 0.5 * fraction(random) }))],
   ["reorder", weather((random) => ({ delayMsMax: pick(random, [5, 20, 50]), togetherRate: 0 }))],
   ["delay", weather((random) => slower(pick(random, [5, 50, 400])))],
-  ["isolated node", cuts(isolated)],
+  [ISOLATED_NODE, cuts(isolated)],
   ["halves", cuts(halves)],
   ["one-way cut", cuts(oneWay)],
   ["ring", cuts(ring)],
@@ -94,7 +97,7 @@ const KINDS: readonly (readonly [name: string, draw: Draw])[] = [
   ["old copy", repeatedly(8 * SECOND_MS, oldCopy)],
   ["pause", repeatedly(4 * SECOND_MS, pause)],
   ["gray node", repeatedly(5 * SECOND_MS, gray)],
-  ["clock jump", repeatedly(5 * SECOND_MS, jump)],
+  [CLOCK_JUMP, repeatedly(5 * SECOND_MS, jump)],
   ["failing disk", repeatedly(4 * SECOND_MS, disk)],
   ["failing reads", failingReads],
   ["damage", damage],
@@ -140,7 +143,7 @@ export const LOSING_KINDS: readonly string[] = [
  */
 function isPossible(name: string, shape: Shape): boolean {
   if (name === "damage") return shape.replication !== 1;
-  return !collectsWithinSeconds(shape) || name !== "clock jump";
+  return !collectsWithinSeconds(shape) || name !== CLOCK_JUMP;
 }
 
 /** Enables each kind with this chance, and draws its faults. */
@@ -156,6 +159,18 @@ export function drawFaults(
   const excluded = happens(random, 0.5) ? ["damage"] : LOSING_KINDS.filter((name) => name !== "damage");
   const rots = drawn.some(([name]) => name === "damage");
   const enabled = drawn.filter(([name]) => !rots || !excluded.includes(name));
+  const faults = enabled.flatMap(([name, draw]) => stepsOf(draw(random, shape, durationMs), name));
+  return { swarm: enabled.map(([name]) => name), faults };
+}
+
+/** Draws the faults of one kind, if it fits the cluster. */
+export function drawKind(
+  random: Random,
+  kind: string,
+  shape: Shape,
+  durationMs: number,
+): { swarm: string[]; faults: ScriptStep[] } {
+  const enabled = KINDS.filter(([name]) => name === kind && isPossible(name, shape));
   const faults = enabled.flatMap(([name, draw]) => stepsOf(draw(random, shape, durationMs), name));
   return { swarm: enabled.map(([name]) => name), faults };
 }

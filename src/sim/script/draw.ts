@@ -21,6 +21,7 @@ import {
   withIds,
 } from "./draw-changes.js";
 import { withAgreedClients, withConversions, withDrops, withFeeds, withIndex, withSessions } from "./draw-clients.js";
+import { withPutsAfterJumps } from "./draw-clock-steps.js";
 import {
   DATACENTER_CUT,
   drawFaults,
@@ -34,6 +35,7 @@ import {
 } from "./draw-faults.js";
 import { withHeavyCaller } from "./draw-heavy.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
+import { REDIS_SEEDS_FROM, withRedisKeys } from "./draw-redis.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
 import {
@@ -58,7 +60,8 @@ const COLLECTS_SOON_CHANCE = 0.3;
 /** The script of a seed. `size` replaces the one that the seed would draw. */
 export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partitions">): Script {
   const random = new SimRandom(seed);
-  const changesLayout = seed >= LAYOUT_SEEDS_FROM;
+  const hasRedisKeys = seed >= REDIS_SEEDS_FROM;
+  const changesLayout = hasRedisKeys ? seed % 3 === 2 : seed >= LAYOUT_SEEDS_FROM;
   const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape"), changesLayout, size));
   const collection = random.fork("memory");
   const shape = happens(collection, COLLECTS_SOON_CHANCE) ? withShortLimits(collection, drawn) : drawn;
@@ -88,11 +91,12 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
   const inOrder = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
   const cleared = withClears(random.fork("clears"), withReverseRanges(random.fork("directions"), inOrder));
-  const steps = withBrokenConnections(random.fork("broken connections"), cleared);
+  const steps = withBrokenConnections(random.fork("broken connections"), withPutsAfterJumps(cleared));
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
   const last = random.fork(changesLayout ? "layouts" : "night");
   const hedge = pick(random.fork("hedge"), HEDGES);
-  const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
+  const segmented = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
+  const script = hasRedisKeys ? withRedisKeys(random.fork("redis"), segmented, durationMs) : segmented;
   const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
   const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
   const dropped = withDrops(random.fork("drops"), followed, durationMs);
@@ -328,6 +332,7 @@ function withNight(random: Random, script: Script): Script {
   const { shape, swarm, steps } = script;
   const isPossible =
     !collectsWithinSeconds(shape) &&
+    shape.redisGapMs === undefined &&
     shape.nodes <= NIGHT_NODES_MAX &&
     !SHORT_KINDS.some((kind) => swarm.includes(kind));
   if (!happens(random, NIGHT_CHANCE) || !isPossible || steps.length === 0) return script;

@@ -40,12 +40,14 @@ export interface Shape {
   readonly conversionGapMs?: number;
   /** The mean time between the calls of session-clients.ts, in runs with sessions. */
   readonly sessionGapMs?: number;
+  /** The mean time between the calls of redis-clients.ts, in runs with merged Redis keys. */
+  readonly redisGapMs?: number;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
   readonly feeds?: FeedReading;
   /** Set if clients read single elements of sets and maps. */
   readonly cacheBounds?: CacheBounds;
-  /** How many nodes, the first ones, are of a release without conditional reads, conditional ranges and fast-forwards. */
-  readonly nodesWithoutDigests?: number;
+  /** How many nodes, the first ones, tell the version of the previous release. */
+  readonly nodesOfPreviousRelease?: number;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;

@@ -30,9 +30,9 @@ const PAGE_OVERDUE_MS = 90_000;
 /** Returns the cluster with short limits. */
 export function withShortLimits(random: Random, shape: Shape): Shape {
   const short = {
-    carrierAgeMaxMs: pick(random, [600, 2000]),
+    writeAgeMsMax: pick(random, [600, 2000]),
     clockSkewMsMax: CLOCK_SKEW_MS,
-    reapIntervalMs: pick(random, [20, 200]),
+    tombstoneCollectionIntervalMs: pick(random, [20, 200]),
   };
   const clocks = shape.clocks.map(({ offsetMs, driftPpm }) => ({ offsetMs: offsetMs % (CLOCK_SKEW_MS / 2), driftPpm }));
   // Stamps are bounded by a value on disk, at most a quarter of the clock skew ahead. On a slow disk it would always
@@ -41,10 +41,10 @@ export function withShortLimits(random: Random, shape: Shape): Shape {
 }
 
 /** Returns the cluster with this maximum age of entries, and clocks that are right within the limit. */
-export function forgetsWithin(shape: Shape, carrierAgeMaxMs: number): Shape {
+export function forgetsWithin(shape: Shape, writeAgeMsMax: number): Shape {
   const { clockSkewMsMax: _, ...limits } = shape.limits;
   const clocks = shape.clocks.map(({ offsetMs }) => ({ offsetMs: offsetMs % (CLOCK_SKEW_MS / 2), driftPpm: 0 }));
-  return { ...shape, limits: { ...limits, carrierAgeMaxMs }, clocks };
+  return { ...shape, limits: { ...limits, writeAgeMsMax }, clocks };
 }
 
 /** Returns the cluster with limits under which it also forgets the ids of changes within the run. */
@@ -58,7 +58,7 @@ function forgetsIds({ idKeptMs }: Limits): boolean {
 }
 
 export function collectsWithinSeconds({ limits }: Shape): boolean {
-  return limits.carrierAgeMaxMs !== undefined;
+  return limits.writeAgeMsMax !== undefined;
 }
 
 /**
@@ -72,7 +72,11 @@ export function forgetMsMax(limits: Limits, { commitMs, distanceMs }: Shape, row
   // the other replicas and then here.
   const slices = Math.ceil(rowsMax / limits.scanRowsMax) + 1;
   const passMs =
-    slices * (limits.reapIntervalMs * (1 + COLLECT_INTERVAL_SPREAD) + 2 * commitMs + EXCHANGES_MS + 4 * distanceMs);
+    slices *
+    (limits.tombstoneCollectionIntervalMs * (1 + COLLECT_INTERVAL_SPREAD) +
+      2 * commitMs +
+      EXCHANGES_MS +
+      4 * distanceMs);
   const votedMs = skewMsMax(limits) + entriesGoneAfterMs(limits) + 2 * passMs;
   // A record that is kept only for its ids is dead when they are forgotten.
   return forgetsIds(limits) ? limits.idKeptMs + 2 * votedMs : votedMs;

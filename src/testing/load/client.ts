@@ -23,7 +23,7 @@ export class ClientSender implements Sender {
     this.bucket = this.client.bucket(bucket);
     this.sessions = plan.inSessions ? [] : undefined;
     this.reading = { ...(readLevel && { consistency: readLevel }), ...(hedge && { hedge }) };
-    this.writing = { ...(writeLevel && { consistency: writeLevel }) };
+    this.writing = { ...(writeLevel && { consistency: writeLevel }), ...(hedge === "never" && { hedge }) };
   }
 
   get hedges(): ClientHedges {

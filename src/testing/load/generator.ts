@@ -129,12 +129,7 @@ export class Generator {
     const record: OnEnded = (errorCode, replicas) => {
       side.lastResponseMs = this.elapsedMs;
       this.requests.onEnded(request);
-      tally.record(
-        request.value === undefined ? (round ?? 0) : undefined,
-        side.lastResponseMs - dueMs,
-        errorCode,
-        replicas,
-      );
+      tally.record(round ?? 0, request.value !== undefined, side.lastResponseMs - dueMs, errorCode, replicas);
       if (errorCode === undefined || errorCode === NO_VALUE) this.answered++;
       else this.failed++;
     };

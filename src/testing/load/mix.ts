@@ -17,6 +17,7 @@ export const MIXES: Readonly<Record<string, Mix>> = {
   E: { readShare: 0.95, reads: "scan", writes: "insert" },
   F: { readShare: 0.5, writes: "read-modify-write" },
   reads: { readShare: 1 },
+  writes: { readShare: 0 },
 };
 
 /** The longest scan of YCSB's workload E. All lengths up to it are equally probable. */

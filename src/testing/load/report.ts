@@ -113,6 +113,8 @@ export function samplesFor(share: number): number {
 export interface LoadReport {
   /** Latencies of each round, from when a request is due until it ends. Refused requests are left out. */
   readonly readRounds: readonly Counts[];
+  readonly writeRounds: readonly Counts[];
+  /** The writes of all rounds. */
   readonly writes: Counts;
   /** Times from due to sent. They are the delay of the generator itself. */
   readonly waits: Counts;
@@ -122,7 +124,7 @@ export interface LoadReport {
   readonly missing: number;
   /** Spare replicas that nodes have asked, as their responses tell. */
   readonly nodeHedges: number;
-  /** Reads that the client has sent to a second node. */
+  /** Reads and writes that the client has sent to a second node. */
   readonly clientHedges: number;
   readonly clientHeldBack: Omit<ClientHedges, "sent">;
   /** The time of the side's slots, and of the wait for its last responses. */

@@ -4,7 +4,7 @@
  */
 import type { Replica } from "../../client/types/options.js";
 import { type MachineTime, NO_TIME } from "./machine-time.js";
-import { Histogram, type LoadReport } from "./report.js";
+import { Histogram, type LoadReport, merged } from "./report.js";
 import { type ClientHedges, type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from "./sender.js";
 
 export class Tally {
@@ -14,7 +14,7 @@ export class Tally {
   cpuMicros = 0;
   machineTime: MachineTime = NO_TIME;
   private readonly readRounds: readonly Histogram[];
-  private readonly writes = new Histogram();
+  private readonly writeRounds: readonly Histogram[];
   private readonly errors = new Map<string, number>();
   private answered = 0;
   private missing = 0;
@@ -22,26 +22,35 @@ export class Tally {
 
   constructor(rounds: number) {
     this.readRounds = Array.from({ length: rounds }, () => new Histogram());
+    this.writeRounds = Array.from({ length: rounds }, () => new Histogram());
   }
 
-  /** Records a request that has ended. `round` is undefined for a write. */
-  record(round: number | undefined, latencyMs: number, errorCode: ErrorCode, replicas?: readonly Replica[]): void {
+  /** Records a request that has ended. */
+  record(
+    round: number,
+    isWrite: boolean,
+    latencyMs: number,
+    errorCode: ErrorCode,
+    replicas?: readonly Replica[],
+  ): void {
     if (errorCode === undefined || errorCode === NO_VALUE) {
       this.answered++;
       if (errorCode === NO_VALUE) this.missing++;
-      if (round !== undefined && replicas !== undefined) this.nodeHedges += hedgesAmong(replicas);
+      if (!isWrite && replicas !== undefined) this.nodeHedges += hedgesAmong(replicas);
     } else {
       this.errors.set(errorCode, (this.errors.get(errorCode) ?? 0) + 1);
       if (!SILENT.has(errorCode)) return;
     }
-    (round === undefined ? this.writes : (this.readRounds[round] as Histogram)).record(latencyMs);
+    ((isWrite ? this.writeRounds : this.readRounds)[round] as Histogram).record(latencyMs);
   }
 
   report(overrunMs: number, { sent: clientHedges, ...clientHeldBack }: ClientHedges, loopLagMs: number): LoadReport {
     const { answered, missing, nodeHedges, cpuMicros, machineTime } = this;
+    const writeRounds = this.writeRounds.map((writes) => writes.toCounts());
     return {
       readRounds: this.readRounds.map((reads) => reads.toCounts()),
-      writes: this.writes.toCounts(),
+      writeRounds,
+      writes: merged(writeRounds).toCounts(),
       waits: this.waits.toCounts(),
       errors: [...this.errors],
       seconds: (this.slotsMs + overrunMs) / 1000,

@@ -9,6 +9,7 @@ const TOKEN = "murmur-token";
 /** The timeout of requests. It is above the longest time that a node lets a request of this page take. */
 const TIMEOUT_MS = 15_000;
 const LASTING_MS = 60_000;
+const UNANSWERED_MS = 2000;
 let token = remembered("sessionStorage", TOKEN) ?? "";
 
 export const hasToken = (): boolean => token !== "";
@@ -45,14 +46,8 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
   }
 }
 
-/**
- * The error of a response. It is only for routes that every node of this release has: 404 or 405 means an earlier
- * release.
- */
 export async function refusalInResponse(response: Response): Promise<Refusal> {
   const { status } = response;
-  if (status === 404 || status === 405)
-    return new Refusal(404, "this node runs an earlier release, which cannot tell this");
   const problem = await response.json().catch(() => undefined);
   const detail = String(problem?.detail ?? `the answer has the status ${status}`);
   return new Refusal(status, detail, problem?.mayHaveApplied ?? status >= 500);
@@ -119,7 +114,7 @@ export interface Loaded<Value> {
 
 /**
  * Returns what `load` gives. `load` is called anew when `name` changes, and every `everyMs` while the tab is seen. A
- * new `round` calls it again too, and keeps the last value meanwhile.
+ * new `round` calls it again too, and keeps the last value meanwhile. So does a node that has not answered.
  */
 export function useLoaded<Value>(
   name: string,
@@ -135,7 +130,9 @@ export function useLoaded<Value>(
       setLast({ name, ...loaded });
       // A role or a route that is missing does not come soon.
       const isLasting = loaded.error instanceof Refusal && [403, 404].includes(loaded.error.status);
-      if (everyMs !== undefined) timer = setTimeout(again, isLasting ? LASTING_MS : everyMs);
+      const isUnanswered = loaded.error instanceof Refusal && loaded.error.status === 0;
+      if (everyMs !== undefined || isUnanswered)
+        timer = setTimeout(again, isLasting ? LASTING_MS : (everyMs ?? UNANSWERED_MS));
     };
     const begin = () =>
       void load().then(
@@ -143,7 +140,7 @@ export function useLoaded<Value>(
         (error: Error) => tell({ error }),
       );
     const again = () => {
-      if (document.hidden) timer = setTimeout(again, everyMs);
+      if (document.hidden) timer = setTimeout(again, everyMs ?? UNANSWERED_MS);
       else begin();
     };
     begin();

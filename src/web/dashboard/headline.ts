@@ -46,8 +46,17 @@ export function headlineOf({ overview, limit }: Live, nodes: readonly NodeView[]
   if (limit !== undefined) return withoutFindings(nodes, limit);
   if (worst === undefined) return allIsWell(overview, nodes);
   if (worst.kind === "down") return down(worst, nodes, overview.cluster.self);
+  const areLinksUp = overview.vitals.every((each) => each.nodes.every(({ state }) => state !== "down"));
+  if (worst.kind === "cut-off" && areLinksUp) return brokenLately(worst);
   const title = TITLES[worst.kind]?.(worst) ?? "Something needs a look.";
   return { level: worst.level, title, text: worst.sentence, command: worst.command };
+}
+
+/** Links count as cut for a while after they have broken several times. Nobody knows yet whether they will hold. */
+function brokenLately({ level, nodes: ids }: Finding): Headline {
+  const text = "They have broken several times, so they count as cut until they have held for 30 seconds.";
+  const title = `${are(ids)} up, but its links broke a moment ago.`;
+  return { level, title, text, command: "murmur status", why: "says what to check if that goes on" };
 }
 
 function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly NodeView[], self: string): Headline {
@@ -59,15 +68,23 @@ function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly
     silentMs >= 1000 && `Silent for ${duration(silentMs / 1000)}.`,
     level === "warning" && hints > 0 && `${counted(hints, "write waits", "writes wait")} for ${them}.`,
     level === "error" ? effectOf(sentence) : "Only consistency levels above QUORUM may fail.",
+    `If the process of ${ids[0]} has ended, \`murmur node ${ids[0]}\` on its host starts it again.`,
     2 * ids.length > nodes.length && `Perhaps ${self} is the one that is cut off.`,
   ];
-  const title = `${are(ids)} down. ${level === "error" ? "Some keys may not answer." : "Every key still answers."}`;
-  return { level, title, text: sentences.filter(Boolean).join(" "), command, why: "starts it again, on its own host" };
+  const title = `${are(ids)} down or cut off. ${level === "error" ? "Some keys may not answer." : "Every key still answers."}`;
+  return {
+    level,
+    title,
+    text: sentences.filter(Boolean).join(" "),
+    command,
+    why: "tells which, because it asks each node itself",
+  };
 }
 
-/** The part of a finding ("n1 is down, so QUORUM fails in …: run …") that the title and the command do not say. */
+/** The part of a finding ("n1 is down, so QUORUM fails in …: …") that the title and the command do not say. */
 function effectOf(sentence: string): string {
-  return sentence.replace(/: [^:]*$/, ".").replace(/^.*, (?:so|and) (?=QUORUM)/, "");
+  const effect = sentence.replace(/: [^:]*$/, ".").replace(/^.*?, (?:so|and) (?=QUORUM|some keys)/, "");
+  return effect.replace(/^s/, "S");
 }
 
 function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): Headline {
@@ -91,7 +108,7 @@ function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): 
 
 function withoutFindings(nodes: readonly NodeView[], limit: string): Headline {
   const gone = nodes.filter(({ state }) => state === "down").map(({ id }) => id);
-  const title = gone.length === 0 ? "All nodes are up." : `${are(gone)} down.`;
+  const title = gone.length === 0 ? "All nodes are up." : `${are(gone)} down or cut off.`;
   const text = `Requests, times, disks and hints cannot be shown here: ${limit}.`;
   return { level: gone.length === 0 ? "ok" : "warning", title, text, command: "murmur status", why: "tells more" };
 }

@@ -8,6 +8,7 @@ import type { ValueResponse } from "#built/api/responses.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
+import { useUnsavedText } from "../parts/unsaved-text.js";
 import { dotText, duration } from "../parts/words.js";
 import { Refusal } from "./api.js";
 import { makeChange, type Outcome, type Shown, type ValueChange } from "./key-change.js";
@@ -16,6 +17,8 @@ import { base64Of, sizeOf, textOf, Value } from "./values.js";
 
 interface KeyValueProps extends Shown {
   readonly nowMs: number;
+  /** Why the latest read has failed. `stored` is then of an earlier read, and is not shown. */
+  readonly failure: Error | undefined;
   /** The key has to be read again. */
   onChanged(outcome: Outcome): void;
 }
@@ -36,7 +39,7 @@ const OUTLIVED = "What you had seen is deleted, but a newer value was written me
 
 // biome-ignore lint/complexity/noExcessiveCognitiveComplexity: This function is older than the limit.
 export function KeyValue(props: KeyValueProps): VNode {
-  const { settings, stored, nowMs, onChanged } = props;
+  const { settings, stored, failure, nowMs, onChanged } = props;
   const [mode, setMode] = useState<"shown" | "edited" | "deleted">("shown");
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<Error | undefined>(undefined);
@@ -108,15 +111,16 @@ export function KeyValue(props: KeyValueProps): VNode {
     ? "The change may have been made, so read again before you repeat it"
     : "The change has failed";
   const note = contents.length === 1 && first && `${first.contentType}, ${sizeOf(first)}${expiry ?? ""}`;
-  return h(
-    Section,
-    { title: contents.length > 1 ? "Siblings" : "Value", note, actions },
-    html`<div class="stack" ref=${body} tabindex="-1">
-      ${timesOutdated > 0 && html`<p class="wrong" role="alert" key=${timesOutdated}>${first === undefined ? GONE : OUTDATED}</p>`}
+  const values = html`${timesOutdated > 0 && html`<p class="wrong" role="alert" key=${timesOutdated}>${first === undefined ? GONE : OUTDATED}</p>`}
       ${isOutlived && first && html`<p class="wrong" role="alert">${OUTLIVED}</p>`}
       ${contents.length > 1 && h(Fork, {}, contents.map(branch))}
       ${contents.length === 1 && first && h(Value, { content: first, form: "full" })}
-      ${first === undefined && mode === "shown" && html`<p class="quiet">Nothing is stored here.</p>`}
+      ${first === undefined && mode === "shown" && html`<p class="quiet">Nothing is stored here.</p>`}`;
+  return h(
+    Section,
+    failure ? { title: "Value" } : { title: contents.length > 1 ? "Siblings" : "Value", note, actions },
+    html`<div class="stack" ref=${body} tabindex="-1">
+      ${failure ? h(Failure, { what: "The read has failed", error: failure }) : values}
       ${mode === "edited" && h(Editor, { text: example ?? text ?? "", contentType, isBusy, mayForce, cancel, onSave: save })}
       ${error && h(Failure, { what: failed, error })}
     </div>`,
@@ -164,7 +168,9 @@ function Editor({ text: first, contentType: firstType, isBusy, mayForce, cancel,
   const [contentType, setContentType] = useState(firstType ?? "application/json");
   const field = useRef<HTMLTextAreaElement>(null);
   useEffect(() => field.current?.focus(), []);
+  useUnsavedText(text !== first);
   const mistake = /[/+]json\b/.test(contentType) ? jsonMistake(text) : undefined;
+  const advice = firstType === undefined ? "" : " For plain text, change the content type to text/plain.";
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     onSave(text, contentType, event.submitter?.getAttribute("name") === "force");
@@ -179,7 +185,7 @@ function Editor({ text: first, contentType: firstType, isBusy, mayForce, cancel,
       <button type="submit" class="main" disabled=${isBusy || mistake !== undefined}>Save</button>
       ${mayForce && html`<button type="submit" name="force" disabled=${isBusy || mistake !== undefined}>Save over whatever is there</button>`}
       ${cancel}
-      <span class="quiet small" role="status">${mistake && `This is no JSON: ${mistake}`}</span>
+      <span class="quiet small" role="status">${mistake && `This is no JSON: ${mistake}.${advice}`}</span>
     </div>
   </form>`;
 }

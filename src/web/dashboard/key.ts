@@ -5,13 +5,13 @@
 import type { ReplicasReport } from "#built/api/reports/reports.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import type { EnvelopeResponse } from "#built/api/responses.js";
-import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
+import { type ComponentChildren, h, html, useRef, useState, type VNode } from "../lib/preact.js";
 import { Choice, Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { callsOf, needOf, type TimedCall } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
 import { counted, dotText, list, shellWord } from "../parts/words.js";
-import { ask, type Loaded, queryOf, refusalInResponse, send, useLoaded } from "./api.js";
+import { ask, type Loaded, queryOf, Refusal, refusalInResponse, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";
 import { KeyValue } from "./key-value.js";
@@ -41,7 +41,25 @@ const HOLDS: Readonly<Record<Replica["state"], string>> = {
   damaged: "has a damaged record",
 };
 
-export function Key({ overview, name }: { readonly overview: Overview; readonly name: KeyName }): VNode {
+interface KeyProps {
+  readonly overview: Overview;
+  readonly name: KeyName;
+  /** How often the user has looked the key up again. */
+  readonly looks: number;
+}
+
+/** Reads the key. Once it has been read, a failed read leaves `lastStored`, on which an open edit is based. */
+function useInspection(name: KeyName, level: string, keepsSiblings: boolean, round: string) {
+  const loaded = useLoaded("", () => inspect(name, level, keepsSiblings), { round: `${level} ${round}` });
+  const last = useRef<Stored | undefined>(undefined);
+  last.current = loaded.value?.stored ?? last.current;
+  const { error } = loaded;
+  const failed = { level, replicas: loaded as Loaded<never>, stored: undefined, failure: error, calls: [], takenMs: 0 };
+  const inspection: Loaded<Inspection> = error !== undefined && last.current !== undefined ? { value: failed } : loaded;
+  return { inspection, lastStored: last.current };
+}
+
+export function Key({ overview, name, looks }: KeyProps): VNode {
   const { cluster, at } = overview;
   const [level, setLevel] = useState("QUORUM");
   const [round, setRound] = useState(0);
@@ -49,7 +67,7 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
   const again = () => setRound((last) => last + 1);
   const settings = settingsOf(cluster, name.bucket);
   const keepsSiblings = (settings.cells ?? settings.type) === "siblings";
-  const inspection = useLoaded("", () => inspect(name, level, keepsSiblings), { round: `${level} ${round}` });
+  const { inspection, lastStored } = useInspection(name, level, keepsSiblings, `${round} ${looks}`);
   if (inspection.value === undefined) return html`${whenLoaded(inspection, () => null)}`;
   const { replicas, stored, failure, calls, takenMs } = inspection.value;
   const owners = replicas.value ?? [];
@@ -82,11 +100,11 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
     <div class="key-parts">
       <div class="two">
         ${
-          stored === undefined
+          lastStored === undefined
             ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
             : html`<div class="stack">
-                ${h(KeyValue, { name, settings, stored, level: inspection.value.level, nowMs: at, onChanged })}
-                ${keepsSiblings && h(VectorClock, { replicas: owners, siblings: stored.contents })}
+                ${h(KeyValue, { name, settings, stored: lastStored, failure, level: inspection.value.level, nowMs: at, onChanged })}
+                ${keepsSiblings && stored && h(VectorClock, { replicas: owners, siblings: stored.contents })}
               </div>`
         }
         ${h(
@@ -96,7 +114,11 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
             note: html`what each one holds, and <a href=${linkTo("ring", name.bucket, name.key)}>where the key is on the ring</a>`,
             actions: isBehind && html`<button type="button" onClick=${repair}>Repair</button>`,
           },
-          whenLoaded(replicas, (all) => html`<ul class="holders">${all.map((replica) => holderOf(replica, at))}</ul>`),
+          whenLoaded(
+            replicas,
+            (all) =>
+              html`<ul class="holders">${all.map((replica) => holderOf(replica, at, reached.length === all.length))}</ul>`,
+          ),
           repairFailure && h(Failure, { what: "The repair has failed", error: repairFailure }),
         )}
       </div>
@@ -132,13 +154,14 @@ function commandOf({ bucket, key, sort }: KeyName): string {
   return `murmur get ${hasDash ? `${options} -- ${names}` : `${names} ${options}`}`;
 }
 
-function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): ComponentChildren {
+function sentenceOf({ replicas: { value: owners = [] }, stored, failure }: Inspection): ComponentChildren {
   const idsOf = (fits: (replica: Replica) => boolean) => owners.filter(fits).map(({ node }) => node);
   const behind = idsOf(({ state }) => state === "behind");
   const unknown = idsOf(({ state }) => state !== "behind" && state !== "same");
   const rest = unknown.length > 0 ? `Nothing is known of ${list(unknown)}.` : "";
   const say = (title: string, text: string) => html`<b>${title}</b> ${text} ${rest}`;
   const values = stored?.contents.length;
+  if (failure instanceof Refusal && failure.status === 0) return say("This key cannot be read at present.", "");
   if (values === undefined) return say("This key does not answer at this consistency level.", "");
   if (values > 1) {
     const text =
@@ -154,14 +177,21 @@ function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): C
       "Read repair or anti-entropy will repair that.",
     );
   }
+  const answered = owners.length - unknown.length;
+  if (unknown.length > 0) {
+    const found = values === 0 ? "The read has found no such key." : "";
+    return say(`Only ${answered} of ${owners.length} replicas ${answered === 1 ? "has" : "have"} responded.`, found);
+  }
   if (values === 0) return say("There is no such key.", "");
   if (owners.length === 0) return say("This key has one value.", "");
   return say("The replicas are in sync.", `${counted(owners.length, "node stores", "nodes store")} this key.`);
 }
 
-function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number): VNode {
+function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number, areAllKnown: boolean): VNode {
   const isKnown = state === "same" || state === "behind";
-  const holds = state === "same" && values.length === 0 ? "has no value" : HOLDS[state];
+  // A replica that has not responded may have a newer value.
+  const ofValue = state === "same" && !areAllKnown ? "has this value" : HOLDS[state];
+  const holds = state === "same" && values.length === 0 ? "has no value" : ofValue;
   const nothing = written !== undefined ? "deleted or expired" : state === "behind" && "nothing";
   return html`<li class=${state}>
     <b class="mono">${node}</b>
@@ -190,15 +220,6 @@ function read(
   });
 }
 
-async function readWithoutRepair(name: KeyName, level: string, asksTimes: boolean): Promise<Response> {
-  if (asksTimes) {
-    const response = await read(name, level, { readRepair: "never", written: "true" });
-    // A node before release 0.9.0 refuses the parameter.
-    if (response.status !== 400) return response;
-  }
-  return read(name, level, { readRepair: "never" });
-}
-
 /** A key without a value, or with several, has an envelope too. */
 const hasEnvelope = (response: Response) => response.headers.get("content-type")?.startsWith(ENVELOPE) === true;
 
@@ -208,7 +229,7 @@ async function inspect(name: KeyName, level: string, keepsSiblings: boolean): Pr
     (report) => ({ value: report.replicas }),
     (error: Error) => ({ error }),
   );
-  const response = await readWithoutRepair(name, level, keepsSiblings);
+  const response = await read(name, level, { readRepair: "never", ...(keepsSiblings && { written: "true" }) });
   const about = { level, replicas, calls: callsOf(response.headers.get("server-timing")), takenMs: performance.now() };
   if (!hasEnvelope(response)) {
     const failure = await refusalInResponse(response);
@@ -224,6 +245,10 @@ async function inspect(name: KeyName, level: string, keepsSiblings: boolean): Pr
   }
   return readStored(name, level).then(
     (stored) => ({ ...about, stored, failure: undefined }),
-    (failure: Error) => ({ ...about, stored: undefined, failure }),
+    (failure: Error) => {
+      // Only a thrown error makes the screen ask a silent node again.
+      if (failure instanceof Refusal && failure.status === 0) throw failure;
+      return { ...about, stored: undefined, failure };
+    },
   );
 }

@@ -10,13 +10,13 @@ import { linkTo, Section } from "../parts/shell.js";
 import { ask, filledPage, listKeys, queryOf, useLoaded } from "./api.js";
 import { BucketLinks, bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
+import { OpenCell, rowOrCellOf, rowPath } from "./cell-names.js";
 import { Changes, useChanges } from "./changes.js";
 import { Key } from "./key.js";
 import { previewTable, readPreviews, shortValues } from "./key-previews.js";
 import { Lookup } from "./lookup.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded } from "./texts.js";
-import { key64Of } from "./values.js";
 
 export const PAGE_ITEMS = 60;
 /** Each listed key costs a read of its whole value. */
@@ -35,7 +35,11 @@ export function Keys({
   const hasFeed = settingsOf(cluster, bucket).feed === true;
   const only = key === "" ? undefined : key;
   const followed = useChanges(bucket, only, hasFeed);
-  const { round } = followed;
+  const [looks, setLooks] = useState(0);
+  const round = followed.round + looks;
+  const resolve = async (inBucket: string, name: string) =>
+    settingsOf(cluster, inBucket).type === "row" ? rowOrCellOf(inBucket, name) : [name];
+  const lookup = h(Lookup, { screen: "keys", address, resolve, onAgain: () => setLooks(looks + 1) });
   const content = () => {
     if (bucket === "") {
       return html`<div class="stack">
@@ -54,14 +58,14 @@ export function Keys({
     const cell = html`<p class="quiet key">
       The cell <span class="mono">${keyText(sort ?? "")}</span> of <a href=${linkTo("keys", bucket, key)}>this row</a>
     </p>`;
-    return [sort !== undefined && cell, h(Key, { key: place, overview, name: { bucket, key, sort } })];
+    return [sort !== undefined && cell, h(Key, { key: place, overview, name: { bucket, key, sort }, looks })];
   };
   const unknown =
     bucket !== "" &&
     !bucketNames(cluster).includes(bucket) &&
     html`<p class="quiet key">No bucket <bdi class="mono">${bucket}</bdi> is known here. Check its spelling: a write would begin it, with the default settings.</p>`;
   const changes = hasFeed && h(Changes, { bucket, only, followed });
-  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { screen: "keys", bucket, name: key })}${unknown}${content()}${changes}</div>`;
+  return html`<div class="stack"><h1 class="hidden">Keys</h1>${lookup}${unknown}${content()}${changes}</div>`;
 }
 
 interface Pages {
@@ -143,7 +147,7 @@ function Cells({
   readonly row: string;
   readonly round: number;
 }): VNode {
-  const path = `v1/buckets/${encodeURIComponent(bucket)}/partitions64/${key64Of(key)}`;
+  const path = rowPath(bucket, key);
   const columns: Column<CellResponse>[] = [
     {
       title: "Cell",
@@ -153,13 +157,16 @@ function Cells({
   ];
   const { actions, content, start, goTo } = usePages(
     (pageStart) => cellsAt(path, cellQueryOf(pageStart)),
-    ({ cells, next }) => (cells.length === 0 ? emptyPage(next, "No cells here.") : table("Cells", cells, columns)),
+    ({ cells, next }) =>
+      cells.length === 0
+        ? emptyPage(next, "No cells here. To write one, open it by its sort key.")
+        : table("Cells", cells, columns),
     round,
   );
   const query = cellQueryOf(start);
   const choice = h(CellChoice, { path, query, onChoice: (chosen: CellQuery) => goTo(JSON.stringify(chosen)) });
   const note = `in the ${query.reverse === undefined ? "" : "reverse "}order of their sort keys`;
-  return h(Section, { title: "Cells", note, actions: [choice, actions] }, content);
+  return h(Section, { title: "Cells", note, actions: [choice, actions] }, content, h(OpenCell, { bucket, row: key }));
 }
 
 /** The start of a page of cells is its whole query, so that going back also restores the prefix and the direction. */

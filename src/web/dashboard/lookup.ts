@@ -3,26 +3,34 @@
  */
 import { html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { linkTo } from "../parts/shell.js";
+import { keyOfWords, keyWords } from "./texts.js";
 
 interface LookupProps {
   /** The screen that shows the key. */
   readonly screen: "keys" | "ring";
-  readonly bucket: string;
-  readonly name: string;
+  /** What the screen shows now: a bucket, a key and a sort key, as far as it has them. */
+  readonly address: readonly string[];
+  /** The user has asked for what the screen shows already. */
+  onAgain(): void;
+  /** The key, or the row and the sort key, that a typed name means. */
+  resolve?(bucket: string, name: string): Promise<readonly string[]>;
 }
 
-export function Lookup({ screen, bucket, name }: LookupProps): VNode {
-  const given = bucket === "" ? "" : `${bucket}/${name}`;
+export function Lookup({ screen, address, onAgain, resolve }: LookupProps): VNode {
+  const [bucket = "", ...names] = address.filter((part) => part !== "");
+  const given = bucket === "" ? "" : `${bucket}/${names.map(keyWords).join("/")}`;
   const [text, setText] = useState(given);
   useEffect(() => setText(given), [given]);
-  const submit = (event: SubmitEvent) => {
+  const submit = async (event: SubmitEvent) => {
     event.preventDefault();
+    if (text === given) return onAgain();
     // The name of a bucket has no slash. A key may have many.
     const [first = "", ...rest] = text.split("/");
-    location.hash = linkTo(
-      screen,
-      ...[first.trim(), rest.join("/")].filter((part, index) => index === 0 || part !== ""),
-    );
+    const name = keyOfWords(rest.join("/"));
+    const parts = name === "" ? [] : ((await resolve?.(first.trim(), name)) ?? [name]);
+    const link = linkTo(screen, first.trim(), ...parts);
+    if (link === linkTo(screen, bucket, ...names)) onAgain();
+    else location.hash = link;
   };
   const type = (event: InputEvent) => setText((event.target as HTMLInputElement).value);
   return html`<form class="lookup" role="search" onSubmit=${submit}>

@@ -49,11 +49,8 @@ export function LostUpdates({
   const draw = ({ conflicts, missing }: ClusterConflicts) => {
     const lost = conflicts.filter(({ kind }) => kind !== "blind");
     const overwrites = conflicts.filter(({ kind }) => kind === "blind");
-    // Nodes before release 0.9.0 report only their newest entries, so overwrites may have taken the place of a loss.
-    const none =
-      overwrites.length === 0 ? "None since the nodes have started." : "None is known among the last entries.";
     return html`
-      ${lost.length === 0 ? html`<p>${none}</p>` : table("Lost updates", lost, columns)}
+      ${lost.length === 0 ? html`<p>None since the nodes have started.</p>` : table("Lost updates", lost, columns)}
       ${overwrites.length > 0 && h(Section, OVERWRITES, table(OVERWRITES.title, overwrites, overwriteColumns))}
       ${h(MissingNodes, { missing })}
     `;

@@ -2,7 +2,7 @@
  * The screen of the ring: where a key lies, and which nodes store its partition. It reads no value.
  */
 import type { ClusterStatus, OwnersStatus, RingStatus } from "#built/api/reports/reports.js";
-import { h, html, type VNode } from "../lib/preact.js";
+import { h, html, useState, type VNode } from "../lib/preact.js";
 import { Ring } from "../parts/ring.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { list, replicaCountsText } from "../parts/words.js";
@@ -24,8 +24,9 @@ export function RingScreen({ cluster, address: [bucket = "", key = ""] }: RingSc
     everyMs: RETRY_MS,
     round: `${cluster.layout.digest} ${cluster.step}`,
   });
+  const [looks, setLooks] = useState(0);
   const path = `v1/owners64/${encodeURIComponent(bucket)}/${key64Of(key)}`;
-  const found = useLoaded(path, async () => (key === "" ? undefined : ask<OwnersStatus>(path)));
+  const found = useLoaded(path, async () => (key === "" ? undefined : ask<OwnersStatus>(path)), { round: looks });
   const { placement = 0, replication } = settingsOf(cluster, bucket);
 
   const draw = ({ placements, alsoWritten }: RingStatus) => {
@@ -41,7 +42,7 @@ export function RingScreen({ cluster, address: [bucket = "", key = ""] }: RingSc
   const actions = found.value && html`<a href=${linkTo("keys", bucket, key)}>What the replicas hold</a>`;
   return html`<div class="stack">
     <h1 class="hidden">Ring</h1>
-    ${h(Lookup, { screen: "ring", bucket, name: key })}
+    ${h(Lookup, { screen: "ring", address: [bucket, key], onAgain: () => setLooks(looks + 1) })}
     ${key === "" && html`<p class="lead">Type a bucket and a key, such as users/ada, to see where the key is stored.</p>`}
     ${found.error && h(Failure, { what: "The key cannot be located", error: found.error })}
     ${h(Section, { title: "The ring", note, actions }, whenLoaded(ring, draw))}

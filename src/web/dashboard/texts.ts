@@ -35,12 +35,41 @@ export interface KeyName {
 /** Spaces at the ends or in a row, other white space, invisible characters, and a quote that would pass for ours. */
 const MISLEADING = /^$|^[ "]| $| {2}|[^\S ]|\p{C}/u;
 
+/** The scripts whose words are spelt with joiners and non-joiners. */
+const JOINING = "Arab Syrc Mong Deva Beng Guru Gujr Orya Taml Telu Knda Mlym Sinh Mymr Khmr"
+  .split(" ")
+  .map((script) => String.raw`\p{scx=${script}}`)
+  .join("");
+/** Invisible characters that are part of what the reader sees: of an emoji, of a flag, or of a word in such a script. */
+const SPELLING = new RegExp(
+  [
+    String.raw`(?<=[\p{Extended_Pictographic}\p{Emoji_Modifier}\ufe0f])\u200d(?=\p{Extended_Pictographic})`,
+    String.raw`(?<=\u{1f3f4})[\u{e0030}-\u{e007a}]{3,7}\u{e007f}`,
+    String.raw`(?<=[${JOINING}])[\u200c\u200d]`,
+  ].join("|"),
+  "gu",
+);
+const UNSEEN = new RegExp(String.raw`(${SPELLING.source})|[^\S ]|\p{C}`, "gu");
+
 /** A key or a sort key. One that the eye could take for another is in quotes, with escapes as in JSON. */
-export function keyText(key: string): VNode {
-  if (!MISLEADING.test(key)) return html`<bdi>${key}</bdi>`;
+export function keyWords(key: string): string {
+  if (!MISLEADING.test(key.replace(SPELLING, ""))) return key;
   const unit = (each: string) => `\\u${each.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  const quoted = JSON.stringify(key).replace(/[^\S ]|\p{C}/gu, (each) => each.split("").map(unit).join(""));
-  return html`<bdi class="quoted">${quoted}</bdi>`;
+  return JSON.stringify(key).replace(UNSEEN, (each, spelling) => spelling ?? each.split("").map(unit).join(""));
+}
+
+/** The inverse of `keyWords`, so that a key can be pasted as a screen shows it. */
+export function keyOfWords(words: string): string {
+  try {
+    return words.startsWith('"') ? JSON.parse(words) : words;
+  } catch {
+    return words;
+  }
+}
+
+export function keyText(key: string): VNode {
+  const words = keyWords(key);
+  return html`<bdi class=${words === key ? undefined : "quoted"}>${words}</bdi>`;
 }
 
 export function KeyLink({ name: { bucket, key, sort } }: { readonly name: KeyName }): VNode {
@@ -52,7 +81,7 @@ export function KeyLink({ name: { bucket, key, sort } }: { readonly name: KeyNam
 const WHY_MISSING: Readonly<Record<Missing["why"], string>> = {
   down: "down",
   silent: "no answer in time",
-  unable: "an earlier release, which cannot tell",
+  unable: "no readable report",
 };
 
 /** Names the nodes that a report lacks. */

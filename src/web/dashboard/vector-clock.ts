@@ -20,11 +20,6 @@ const ABOUT_UNKNOWN = "An id in place of a name is a store that no node is known
 export function VectorClock({ replicas, siblings }: VectorClockProps): ComponentChildren {
   if (replicas.every(({ written }) => written === undefined)) return null;
   const clocks = replicas.flatMap(({ vectorClock }) => vectorClock ?? []);
-  if (clocks.length === 0) {
-    const words = "This node runs a release before 0.10.0, which does not report vector clocks.";
-    return h(Section, { title: "Vector clock" }, html`<p class="quiet">${words}</p>`);
-  }
-
   const { vector, dots } = joinedClock(clocks);
   const item = (entry: StampReport, words: string | false) =>
     html`<li><code>${dotText(entry)}</code><span class="quiet small">${words}</span></li>`;

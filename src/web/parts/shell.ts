@@ -14,6 +14,7 @@ import {
   type VNode,
 } from "../lib/preact.js";
 import { Icon, Logo } from "./marks.js";
+import { mayLeaveScreen } from "./unsaved-text.js";
 
 export interface Screen {
   /** The first part of the screen's address. The first screen has "", and is also shown for unknown addresses. */
@@ -48,7 +49,8 @@ export function Shell({ title, screens, links = [], end, notice }: ShellProps): 
   const [path, ...rest] = hash.slice(2).split("/").map(decoded);
   const screen = screens.find((each) => each.path === path) ?? (screens[0] as Screen);
   useEffect(() => {
-    const follow = () => {
+    const follow = ({ oldURL }: HashChangeEvent) => {
+      if (!mayLeaveScreen()) return history.pushState(null, "", oldURL);
       setHash(location.hash);
       forgetError();
       // A screen reader then begins at the new screen, as it does on a new page.

@@ -45,7 +45,7 @@ export function Play(): VNode {
       scene !== undefined &&
       html`<div class="two bench">${h(Nodes, { scene, refresh, toggle })}${h(Requests, { scene })}</div>
         ${h(KeyOnRing, { scene })}
-        <div class="two">${h(Freshness, {})}${h(Hedging, {})}</div>`
+        <div class="two">${h(Freshness, { scene })}${h(Hedging, { scene })}</div>`
     }
   `;
 }
@@ -171,24 +171,25 @@ function Overlap({ written, read, copies }: { written: number; read: number; cop
 }
 
 /** A button that runs an experiment, and its last result. */
-function useExperiment<Result>(name: string, word: string) {
+function useExperiment<Result>(name: string, word: string, { isMeasuring }: PlayScene) {
   const [result, setResult] = useState<Result | undefined>(undefined);
   const { isBusy, failure, run } = useWork();
   const start = () => run(async () => setResult(await post<Result>(name)));
   const actions = html`<button type="button" aria-disabled=${isBusy} onClick=${start}>${isBusy ? "Running…" : word}</button>`;
-  return { result, actions, failure: h(Failure, { text: failure }) };
+  const isOver = !isMeasuring && failure?.startsWith("another measurement");
+  return { result, actions, failure: h(Failure, { text: isOver ? undefined : failure }) };
 }
 
-function Freshness(): ComponentChildren {
-  const { result, actions, failure } = useExperiment<FreshPicture>("measure", "Measure");
+function Freshness({ scene }: { readonly scene: PlayScene }): ComponentChildren {
+  const { result, actions, failure } = useExperiment<FreshPicture>("measure", "Measure", scene);
   const words =
     "Each dot is a read right after a write, through another node. A red ring: it got an older value. Meanwhile each message between nodes takes 5 ms.";
   const picture = h(Fresh, { levels: result?.levels });
   return h(Section, { title: "Fresh or fast?", actions }, html`<p class="about quiet">${words}</p>`, failure, picture);
 }
 
-function Hedging(): ComponentChildren {
-  const { result, actions, failure } = useExperiment<TailPicture>("race", "Race");
+function Hedging({ scene }: { readonly scene: PlayScene }): ComponentChildren {
+  const { result, actions, failure } = useExperiment<TailPicture>("race", "Race", scene);
   const words =
     "500 reads without hedging, and 500 that ask a spare replica when one is late. Meanwhile 2 % of all messages are 60 ms late.";
   const picture = h(Race, { picture: result });

@@ -211,7 +211,7 @@ describe("Hocuspocus", () => {
     await eventually(() => near.errors.length === 1);
   });
 
-  test("broadcasts share messages, unless a server of release 0.2.0 listens, which would drop those", async (context) => {
+  test("broadcasts share messages, and a server of the previous release is told that it may share them too", async (context) => {
     const words = Array.from({ length: 20 }, (_, index) => String(index));
     const own = newClient();
     const near = await opened(context, "batches", own);
@@ -226,13 +226,13 @@ describe("Hocuspocus", () => {
     });
     assert.deepEqual(far.heard, words);
 
-    // A message has eight bytes of its sender, and then its kind. 2 is one stateless message.
-    const heardByOld: string[] = [];
-    const listen = (message: Uint8Array) => message[8] === 2 && heardByOld.push(String(message.subarray(9)));
-    await client.subscribe(channelOf("recent", "presence", "beside old"), listen);
-    const { document } = await opened(context, "beside old");
-    for (const word of words) document.broadcastStateless(word);
-    await eventually(() => heardByOld.join() === words.join());
+    // A message has eight bytes of its sender, and then its kind. 0 is a hello, and 3 the reply of one that reads batches.
+    const channel = channelOf("recent", "presence", "batches");
+    const sender = Buffer.from("previous");
+    let replies = 0;
+    await client.subscribe(channel, (message) => message[8] === 3 && sender.equals(message.subarray(9)) && replies++);
+    await client.publish(channel, Buffer.concat([sender, Uint8Array.of(0, 1)]));
+    await eventually(() => replies === 2);
   });
 
   test("a closed client is an error for a direct connection, and no unhandled rejection for others", async (context) => {

@@ -1,4 +1,4 @@
-/** Uses of the client's types that release 0.3.0 accepts. typed.long.ts compiles this program, and nothing runs it. */
+/** Uses of the client's types that the last release accepts. typed.long.ts compiles this program, and nothing runs it. */
 import { type Bucket, type BucketOptions, type GetOptions, type GetResult, type Index, MurmurClient } from "murmurdb/client";
 import type { BatchOptions, BatchResult, TransactItems, Transaction, TransactionRead, TransactResult } from "murmurdb/client";
 import { MurmurError } from "murmurdb/client";

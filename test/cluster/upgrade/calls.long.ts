@@ -1,7 +1,4 @@
-/**
- * Ranges, queries and changes of counters, sets and maps have faster ways between nodes and clients that know them. Here
- * both clients make these calls through each node of a cluster in which one node is of the last release.
- */
+/** The clients of both releases make ranges, queries and changes of counters, sets and maps through nodes of both. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
@@ -11,8 +8,7 @@ import { PATIENCE_MS } from "../../patience.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
-/** The last release without those ways. */
-const release = RELEASES.find(({ commit }) => commit === "0204d292") as Release;
+const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
 
 const BUCKETS = {

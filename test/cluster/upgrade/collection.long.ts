@@ -1,11 +1,10 @@
-/** Tombstone collection beside nodes of 0.3.0, which keep no schedule and strip no values. */
+/** Tombstone collection in the stores of 0.3.0, which have no schedule, and after a restore. */
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestCluster } from "../../../src/testing/test-cluster.js";
-import type { TestNode } from "../../../src/testing/test-node.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { createCluster } from "../../unstarted-cluster.js";
@@ -15,7 +14,7 @@ const release = RELEASES.find(({ hasTransactions }) => hasTransactions) as Relea
 const skip = reasonToSkip(release) ?? false;
 
 const BUCKETS = { plain: {}, followed: { feed: true, indexes: { byOwner: ["owner"] } } };
-const LIMITS = { carrierAgeMaxMs: 2000, hintAgeMsMax: 2000, clockSkewMsMax: 300, reapIntervalMs: 100 };
+const LIMITS = { writeAgeMsMax: 2000, hintAgeMsMax: 2000, clockSkewMsMax: 300, tombstoneCollectionIntervalMs: 100 };
 const VALUE = { owner: "a", text: "x".repeat(2000) };
 /** With so many keys of each kind, every node leads some. */
 const KEYS = 12;
@@ -73,7 +72,7 @@ async function falseDeletesDuring(db: MurmurClient, act: () => Promise<void>): P
   return seen.filter((change) => change.startsWith("delete expired"));
 }
 
-test("all is collected beside 0.3.0, after a way back to it, and after a restore", { skip }, async (context) => {
+test("what 0.3.0 has left is collected, and so is what a restore brings", { skip }, async (context) => {
   const { cluster, nodes } = await createCluster({
     buckets: BUCKETS,
     limits: LIMITS,
@@ -81,32 +80,29 @@ test("all is collected beside 0.3.0, after a way back to it, and after a restore
     deadlineMs: 120_000,
   });
   context.after(() => cluster.stop());
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  const old = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
-  const [n1, , n3] = nodes as [TestNode, TestNode, TestNode];
-  const restartAs = async (node: TestNode, launch: TestNode["launch"]) => {
-    await cluster.drain(node.id);
-    node.launch = launch;
-    await cluster.start(node.id);
-  };
-  n3.launch = old;
+  // That release has other names for these limits. With their defaults it collects nothing during the test.
+  const file = JSON.parse(readFileSync(cluster.file, "utf8"));
+  const limits = { ...file.limits, writeAgeMsMax: undefined, tombstoneCollectionIntervalMs: undefined };
+  writeFileSync(cluster.file, JSON.stringify({ ...file, limits }));
+  for (const node of nodes) node.launch = { processFile: fileOf(release, "node-process.js") };
+  await cluster.start();
+  const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");
+  const oldDb = new OldClient({ nodes: cluster.urls, timeoutMs: 30_000 });
+  context.after(() => oldDb.close());
+  for (const name of Object.keys(BUCKETS)) await untilDone(() => oldDb.bucket(name).put("living", VALUE));
+  await writeDying(oldDb, "old", "ALL");
+
+  for (const node of nodes) node.launch = undefined;
+  for (const { id } of nodes) await cluster.drain(id);
+  writeFileSync(cluster.file, JSON.stringify(file));
   await cluster.start();
   const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 30_000 });
   context.after(() => db.close());
-  for (const name of Object.keys(BUCKETS)) await untilDone(() => db.bucket(name).put("living", VALUE));
+  await allCollected(cluster, db);
 
-  await writeDying(db, "mixed", "ALL");
+  await writeDying(db, "new", "ALL");
   assert.deepEqual(await falseDeletesDuring(db, () => allCollected(cluster, db)), []);
   assert.ok((await metricOfAll(cluster, "murmur_stripped_values_total")).some((count) => count > 0));
-
-  // While n3 is down nothing is collected, so n1 comes back with dead rows that its schedule lacks.
-  await cluster.drain("n3");
-  await restartAs(n1, old);
-  await writeDying(db, "back");
-  await restartAs(n1, undefined);
-  n3.launch = undefined;
-  await cluster.start("n3");
-  await allCollected(cluster, db);
 
   const backups = join(temporaryFolder(), "backups");
   const run = async (...words: string[]) => {

@@ -1,14 +1,12 @@
 /** Drops at a node of 0.4.0, and the rows that it has stored for requests which met one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MurmurClient } from "../../../src/client/client.js";
-import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { holdBody } from "../../held-request.js";
-import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { startOldCluster } from "./old-cluster.js";
+import { RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const release = RELEASES.find(({ commit }) => commit === "0c7edef3") as Release;
 const skip = reasonToSkip(release) ?? false;
@@ -16,15 +14,13 @@ const skip = reasonToSkip(release) ?? false;
 test("a node starts with the rows that 0.4.0 has stored across a drop, and shelves only those", {
   skip,
 }, async (context) => {
-  const { cluster, nodes } = await createCluster({ nodes: 1, partitions: 4, deadlineMs: 120_000 });
-  context.after(() => cluster.stop());
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
+  const { cluster, nodes, oldClient, ourClient, oldCommand } = await startOldCluster(context, release, {
+    nodes: 1,
+    partitions: 4,
+  });
   const node = nodes[0] as TestNode;
-  node.launch = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
-  await cluster.start();
   const url = cluster.urls[0] as string;
-  const db = new MurmurClient({ nodes: [url], timeoutMs: 30_000 });
-  context.after(() => db.close());
+  const db = oldClient();
   const run = async (...words: string[]) => {
     const { code, stderr } = await murmur([...words, "--config", cluster.file]);
     assert.equal(code, 0, stderr);
@@ -37,7 +33,7 @@ test("a node starts with the rows that 0.4.0 has stored across a drop, and shelv
   assert.deepEqual(await db.dropIndex("photos", "byName"), { changed: true });
   assert.deepEqual(await db.alterBucket("photos", { feed: false }), { changed: true });
   assert.deepEqual(await db.dropBucket("photos"), { changed: true });
-  await run("bucket", "drop", "notes", "--yes");
+  await oldCommand("bucket", "drop", "notes", "--yes", "--config", cluster.file);
   for (const bucket of ["photos", "notes"]) await db.createBucket(bucket);
   // The row that does not fit is the first of one bucket, and the second of the other.
   await db.bucket("notes").put("bob", 1);
@@ -47,7 +43,8 @@ test("a node starts with the rows that 0.4.0 has stored across a drop, and shelv
   await cluster.drain("n1");
   node.launch = undefined;
   await cluster.start("n1");
-  const keysOf = async (bucket: string) => (await db.bucket(bucket).keys()).keys.join();
+  const ourDb = ourClient();
+  const keysOf = async (bucket: string) => (await ourDb.bucket(bucket).keys()).keys.join();
   await eventually(async () => (await keysOf("photos")) === "bob");
   await run("repair");
   await eventually(async () => (await keysOf("notes")) === "bob");

@@ -1,7 +1,6 @@
-/** Installing a package never harms a running node: neither one of an earlier release, nor one of this release. */
+/** Installing a package never harms a running node: neither one of the last release, nor one of this release. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomUUID } from "node:crypto";
 import {
   cpSync,
   existsSync,
@@ -15,19 +14,15 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, relative } from "node:path";
+import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { KIB, MIB } from "../../../src/core/config/limits.js";
-import type * as index from "../../../src/index.js";
-import type * as storage from "../../../src/server/storage/storage.js";
-import type * as testing from "../../../src/testing/start-cluster.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
-import { utf8 } from "../../../src/util/bytes.js";
 import { eventually } from "../../eventually.js";
 import { RawClient } from "../../server/redis/harness.js";
 import { createCluster } from "../../unstarted-cluster.js";
-import { fileOf, packageOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { packageOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 const checkout = fileURLToPath(new URL("../../../../", import.meta.url));
 const scratch = mkdtempSync(join(tmpdir(), "murmur-install-"));
@@ -69,11 +64,6 @@ class Project {
 
   uninstall(): void {
     rmSync(this.installed, { recursive: true, force: true });
-  }
-
-  /** Loads a module of the installed release into this process. */
-  load<Module>(release: Release, name: string): Promise<Module> {
-    return import(pathToFileURL(join(this.installed, relative(packageOf(release), fileOf(release, name)))).href);
   }
 
   /** The paths at which the installed release serves its own web files. */
@@ -147,71 +137,24 @@ async function assertCreatesBucket(node: TestNode): Promise<void> {
   assert.equal(await create(), 200, node.lastLines);
 }
 
-/**
- * Each early release loads other files late, so each is tried. The later ones all keep to their own files by the same
- * rule, so the first and the last stand for them.
- */
-const later = RELEASES.filter(({ hasTransactions }) => hasTransactions);
-const tried = RELEASES.filter((release) => !later.slice(1, -1).includes(release));
+const release = RELEASES.at(-1) as Release;
 
-for (const release of tried) {
-  const options = { skip: reasonToSkip(release) ?? false };
-
-  test(`a node of ${release.commit} goes on when the packed package is installed over it`, options, async (context) => {
-    const project = new Project();
-    project.install(packageOf(release));
-    const node = await startInstalled(context, project);
-    const webPaths = project.webPaths();
-    // Such a node lists its web files at the first request, and ends if one of them is missing later.
-    if (release.hasLog) assert.equal(await statusOf(node, "/web/parts/icon.svg"), 200);
-    project.install(packed);
-    await assertCheckpoints(node);
-    await endMergeThread(node);
-    if (release.hasTransactions) await assertStartsNoThread(node);
-    else await assertMergesAgain(node);
-    await assertServed(node, webPaths);
-    if (release.hasLog) await assertCreatesBucket(node);
-    node.signal("SIGTERM");
-    assert.equal(await node.ended(), 0, node.lastLines);
-  });
-
-  // Later releases do not use the files of another one.
-  if (release.hasTransactions) continue;
-
-  test(
-    `a store and a test cluster of ${release.commit} work with the files of the packed package`,
-    options,
-    async (context) => {
-      const project = new Project();
-      project.install(packageOf(release));
-      const { openStorage } = await project.load<typeof storage>(release, "storage.js");
-      const { DEFAULT_LIMITS: limits } = await project.load<typeof index>(release, "index.js");
-      const { startCluster } = await project.load<typeof testing>(release, "start-cluster.js");
-      project.install(packed);
-
-      const warnings: unknown[] = [];
-      const log = { info() {}, warn: (...warning: unknown[]) => void warnings.push(warning) };
-      const store = openStorage({ dir: join(project.folder, "store"), durability: "os", limits, log });
-      // The first release had another name for it.
-      const rebuild = store.rebuild ?? (store as unknown as { salvage: typeof store.rebuild }).salvage;
-      const rows = await new Promise((resolve) => {
-        store.commit([{ key: utf8("key"), value: utf8("value") }], () => rebuild.call(store, resolve));
-        store.release();
-      });
-      if (release.hasLog) {
-        store.ahead.onGet(utf8("slow"), 60_000);
-        await new Promise<void>((resolve) => assert.ok(store.readAhead([utf8("other key")], resolve)));
-      }
-      const value = String(Buffer.from(store.durable(utf8("key")) ?? []));
-      await new Promise<void>((resolve) => store.close(resolve));
-      assert.deepEqual({ rows, value, warnings }, { rows: 1, value: "value", warnings: [] });
-
-      const cluster = await startCluster({ nodes: 1 });
-      context.after(() => cluster.stop());
-      await put(cluster.nodes[0] as TestNode, "users/keys/ada", "Ada");
-    },
-  );
-}
+test("a node of the last release goes on when the packed package is installed over it", {
+  skip: reasonToSkip(release) ?? false,
+}, async (context) => {
+  const project = new Project();
+  project.install(packageOf(release));
+  const node = await startInstalled(context, project);
+  const webPaths = project.webPaths();
+  project.install(packed);
+  await assertCheckpoints(node);
+  await endMergeThread(node);
+  await assertStartsNoThread(node);
+  await assertServed(node, webPaths);
+  await assertCreatesBucket(node);
+  node.signal("SIGTERM");
+  assert.equal(await node.ended(), 0, node.lastLines);
+});
 
 test("a node of this release needs no file of its package, and starts no thread of another release", async (context) => {
   const project = new Project();
@@ -235,24 +178,6 @@ test("a node of this release needs no file of its package, and starts no thread 
   project.install(packed);
   await assertMergesAgain(node);
   await eventually(async () => (await redis.ask(script)) === 1);
-});
-
-const FIRST = RELEASES[0] as Release;
-
-test("a node of an earlier release ends before it opens its store with a second SQLite", {
-  skip: reasonToSkip(FIRST) ?? false,
-}, async (context) => {
-  const project = new Project();
-  project.install(packageOf(FIRST));
-  const node = await startInstalled(context, project);
-  project.install(packed);
-  project.installSqlite();
-  const options = { method: "PUT", body: "x".repeat(200 * KIB) };
-  await eventually(async () => {
-    await fetch(`${node.url}/v1/buckets/files/keys/${randomUUID()}`, options).catch(() => undefined);
-    return node.state === "down";
-  });
-  assert.match(node.lastLines, /another better-sqlite3 was installed/);
 });
 
 test("a store of this release starts no thread after better-sqlite3 was installed anew", () => {

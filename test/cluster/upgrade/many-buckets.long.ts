@@ -1,4 +1,4 @@
-/** More buckets than fit beside the facts of a handshake, on real processes and beside a node and a client of 0.4.0. */
+/** More buckets than fit beside the facts of a handshake, on real processes and beside a node and a client of the last release. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
@@ -8,7 +8,7 @@ import type { TestNode } from "../../../src/testing/test-node.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
-const release = RELEASES.find(({ commit }) => commit === "0c7edef3") as Release;
+const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
 
 const nameOf = (number: number) => `t-${createHash("sha256").update(String(number)).digest("hex").slice(0, 12)}`;

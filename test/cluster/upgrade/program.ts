@@ -34,9 +34,9 @@ export class Program {
   /** How many calls failed and were repeated. */
   failures = 0;
 
-  /** `name` is in the names of its buckets, so that several programs can share a cluster. */
+  /** `name` is in the names of its buckets, so that programs can share a cluster. An upgrade replaces `db`. */
   constructor(
-    private readonly db: MurmurClient,
+    public db: MurmurClient,
     private readonly name: string,
     private readonly hasAgreement: boolean,
   ) {}

@@ -18,8 +18,8 @@ export interface Release {
   readonly hasLog: boolean;
   /** Whether it has transactions, feeds and indexes, and starts no thread from the files of another release. */
   readonly hasTransactions: boolean;
-  /** Whether a write can ask for `ttl: none`. */
-  readonly hasTtlNone?: true;
+  /** Whether its client has sessions. */
+  readonly hasSessions?: true;
 }
 
 /** Each release gets a line here. */
@@ -29,12 +29,13 @@ export const RELEASES: readonly Release[] = [
   { commit: "c0f2a781", hasAgreement: true, hasLog: true, hasTransactions: false },
   { commit: "3466d746", hasAgreement: true, hasLog: true, hasTransactions: true },
   { commit: "0c7edef3", hasAgreement: true, hasLog: true, hasTransactions: true },
-  { commit: "7ec91094", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
-  { commit: "ba4bcde2", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
-  { commit: "ec7d7813", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
-  { commit: "71799e79", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
-  { commit: "0204d292", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
-  { commit: "323300c2", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
+  { commit: "7ec91094", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "ba4bcde2", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "ec7d7813", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "71799e79", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "0204d292", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "323300c2", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
+  { commit: "de1328bc", hasAgreement: true, hasLog: true, hasTransactions: true, hasSessions: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */

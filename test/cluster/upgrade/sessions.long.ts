@@ -1,4 +1,4 @@
-/** Sessions on real processes: beside a node of 0.4.0, with a replica that has missed a write, and without that write. */
+/** Sessions on real processes: beside a node of the last release, with a replica that has missed a write, and without that write. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient, UnavailableError } from "../../../src/client/client.js";
@@ -7,7 +7,7 @@ import type { TestNode } from "../../../src/testing/test-node.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
-const release = RELEASES.find(({ commit }) => commit === "0c7edef3") as Release;
+const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
 
 test("a session never reads stale, whichever node it meets", { skip }, async (context) => {
@@ -25,25 +25,18 @@ test("a session never reads stale, whichever node it meets", { skip }, async (co
     context.after(() => db.close());
     return db;
   };
-  const [first, second, old] = [clientOf(0), clientOf(1), clientOf(2)];
+  const [first, second] = [clientOf(0), clientOf(1)];
 
-  await assert.rejects(old.session().bucket("b").get("k"), /does not know sessions: it needs release 0\.5\.0/);
   const mixed = clientOf(2, 1).session();
   for (let count = 1; count <= 10; count++) {
     await mixed.bucket("tags").addTo("k", `tag ${count}`);
     assert.equal(await mixed.bucket("tags").size("k"), count);
   }
 
-  // The earlier node ignores the header that makes an expiry exact, and counts the time that is left.
-  const expiresAt = new Date(Date.now() + 3_600_000);
-  const patiently = { timeoutMs: 30_000 };
-  await old.batch({ writes: [{ bucket: "b", key: "brief", value: 1, expiresAt }] }, patiently);
-  assert.ok(Number((await old.bucket("b").get("brief", patiently)).expiresAt) >= Number(expiresAt));
-
   await first.bucket("b").put("k", "old", { consistency: "ALL", timeoutMs: 30_000 });
   await cluster.partition(["n1"], ["n2", "n3"]);
   const writer = first.session();
-  await writer.bucket("b").put("k", "new");
+  await writer.bucket("b").put("k", "new", { consistency: "ONE" });
   const reader = second.session(writer.token()).bucket("b");
   assert.equal((await second.bucket("b").get("k", { consistency: "ONE" })).value, "old");
   await assert.rejects(reader.get("k"), (error: UnavailableError) => {

@@ -1,4 +1,4 @@
-/** A store that 0.5.0 has damaged and no longer starts with, and its shelf through a downgrade and a restore. */
+/** A store that 0.5.0 has damaged and no longer starts with, and its shelf through a way back to the last release and a restore. */
 import assert from "node:assert/strict";
 import { readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -15,7 +15,7 @@ const release = RELEASES.find(({ commit }) => commit === "7ec91094") as Release;
 const skip = reasonToSkip(release) ?? false;
 const KEYS = 300;
 
-test("rows that 0.5.0 has left in the wrong placement are shelved, survive that release, and come back by an import", {
+test("rows that 0.5.0 has left in the wrong placement are shelved, survive the last release, and come back by an import", {
   skip,
 }, async (context) => {
   const { cluster, nodes } = await createCluster({
@@ -25,8 +25,11 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive that 
     deadlineMs: 120_000,
   });
   context.after(() => cluster.stop());
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  const launch = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
+  const launchOf = async (earlier: Release) => {
+    const { loadClusterFile } = await moduleOf<typeof clusterFile>(earlier, "cluster-file.js");
+    return { processFile: fileOf(earlier, "node-process.js"), config: loadClusterFile(cluster.file) };
+  };
+  const [launch, lastRelease] = [await launchOf(release), await launchOf(RELEASES.at(-1) as Release)];
   const startAll = (as: TestNode["launch"]) => {
     for (const node of nodes) node.launch = as;
     return cluster.start();
@@ -38,7 +41,9 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive that 
     return stdout;
   };
   const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 60_000 });
-  context.after(() => db.close());
+  const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");
+  const oldDb = new OldClient({ nodes: cluster.urls, timeoutMs: 60_000 });
+  context.after(() => Promise.all([db.close(), oldDb.close()]));
 
   await startAll(launch);
   // Beside more than 1,000 buckets, that release takes each bucket for empty.
@@ -48,8 +53,8 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive that 
     value: index,
   }));
   for (let at = 0; at < writes.length; at += 100)
-    await db.batch({ writes: writes.slice(at, at + 100), partial: false });
-  await db.createBucket("orders", { replication: 1 });
+    await oldDb.batch({ writes: writes.slice(at, at + 100), partial: false });
+  await oldDb.createBucket("orders", { replication: 1 });
   await stopAll();
   await assert.rejects(cluster.start("n1"), /orders was stored as/);
 
@@ -63,12 +68,7 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive that 
     (text) => !/bucket-purge +busy/.test(text),
   );
   await stopAll();
-  await cluster.start("n1");
-  await startAll(launch);
-  const creation = () => fetch(`${cluster.node("n1").url}/v1/buckets?name=fresh&type=set`, { method: "POST" });
-  await eventually(async () => /n2 may have keys of fresh/.test(await (await creation()).text()));
-  await cluster.drain("n1");
-  await startAll(launch);
+  await startAll(lastRelease);
   await run("repair");
   await stopAll();
 

@@ -1,4 +1,4 @@
-/** Transfers go on through rolling upgrades, and what only 0.4.0 stores outlasts a move and a restore. */
+/** Transfers go on through rolling upgrades, and busy keys and indexes outlast a move and a restore. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -15,13 +15,12 @@ import { createCluster } from "../../unstarted-cluster.js";
 import { BankLoad } from "../torture/bank-load.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
-const release = RELEASES.find(({ hasTransactions }) => hasTransactions) as Release;
+const release = RELEASES.at(-1) as Release;
 const skip = reasonToSkip(release) ?? false;
-const lastRelease = RELEASES.at(-1) as Release;
 
-async function launchOf(earlier: Release, file: string) {
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(earlier, "cluster-file.js");
-  return { processFile: fileOf(earlier, "node-process.js"), config: loadClusterFile(file) };
+async function launchOf(file: string) {
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
+  return { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(file) };
 }
 
 async function someTransfers(bank: BankLoad, violations: readonly string[]): Promise<void> {
@@ -31,7 +30,7 @@ async function someTransfers(bank: BankLoad, violations: readonly string[]): Pro
 }
 
 test("transfers stay whole while a node is killed, and changes from the last release and back", {
-  skip: reasonToSkip(lastRelease) ?? false,
+  skip,
 }, async (context) => {
   const { cluster, nodes } = await createCluster({
     buckets: { accounts: { writes: "agreed" } },
@@ -42,7 +41,7 @@ test("transfers stay whole while a node is killed, and changes from the last rel
   const violations: string[] = [];
   const bank = new BankLoad("accounts", violations, { timeoutMs: PATIENCE_MS });
   context.after(() => bank.end().finally(() => cluster.stop()));
-  const old = await launchOf(lastRelease, cluster.file);
+  const old = await launchOf(cluster.file);
   const [node] = nodes;
   assert.ok(node !== undefined);
   node.launch = old;
@@ -78,7 +77,7 @@ test("transfers, a busy key and an index on an array pass an upgrade, a move and
       () => murmur([...words, "--config", cluster.file]),
       ({ code }) => code === 0,
     );
-  const old = await launchOf(release, cluster.file);
+  const old = await launchOf(cluster.file);
   for (const node of nodes) node.launch = old;
   await cluster.start();
   const [dynamo, TableName] = [new RawDynamo(cluster.urls[0] as string), "Orders"];
@@ -88,11 +87,6 @@ test("transfers, a busy key and an index on an array pass an upgrade, a move and
     await cluster.drain(node.id);
     node.launch = undefined;
     await cluster.start(node.id);
-    if (node !== nodes[0]) continue;
-    await eventually(
-      () => dynamo.result("CreateTable", tableNamed(TableName)),
-      (result) => /^ValidationException: a table needs release 0.4.0/.test(result),
-    );
   }
   await someTransfers(bank, violations);
   await bank.end();
@@ -105,17 +99,12 @@ test("transfers, a busy key and an index on an array pass an upgrade, a move and
   for (let round = 0; round < 10; round++) {
     await Promise.all(Array.from({ length: 30 }, () => products.put("busy", { tags: ["old"] }, { ttl: "1h" })));
   }
-  const { expiresAt, replicas } = await products.get("busy");
+  const { expiresAt } = await products.get("busy");
   await cluster.add();
   const backups = join(temporaryFolder(), "backups");
   await run("backup", backups);
   await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
   await run("restore", backups, "--replace");
-  const owner = nodes.find(({ id }) => id === replicas[0]?.node);
-  assert.ok(owner !== undefined);
-  owner.launch = old;
-  await assert.rejects(cluster.start(owner.id), /has format 6/);
-  owner.launch = undefined;
   await cluster.start();
   await bank.audit(cluster.urls, COMMAND_MS_MAX);
   assert.deepEqual(violations, []);

@@ -70,14 +70,14 @@ beforeEach(() => {
     self: "n1",
     isAlive: () => true,
     lastProposers: { isOutbid: () => false },
-    can: () => true,
+    isConnected: () => true,
     ring: { topologyVersion: 1, topology, partitions: 1, writeReplicaSetsOf: () => [OWNERS] },
     topologyVersionOf: () => 1,
     replicaLag: { proposersInOrder: (nodes: string[]) => nodes },
     responseTimes: new ResponseTimes(),
     later,
   };
-  cells = new AgreedCells({ ...deps, idPages: new IdPages({ ...deps, mayCut: () => false }) });
+  cells = new AgreedCells({ ...deps, idPages: new IdPages(deps) });
 });
 
 function settled(): void {
@@ -217,7 +217,7 @@ function beginTwo(): { asks: readonly Asked[]; sent: Agreed } {
   settled();
   const sent = acceptedIn((asked.splice(0)[0] as { request: Request }).request);
   // Nobody responds, and the next try begins.
-  passUntil(DEFAULT_LIMITS.mintRepeatAfterMs);
+  passUntil(DEFAULT_LIMITS.updateRetryAfterMs);
   return { asks, sent };
 }
 

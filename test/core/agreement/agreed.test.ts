@@ -51,23 +51,11 @@ test("of two clients that create a key one succeeds, and a change needs the pres
   assert.deepEqual(lastStampOf(late.failure.context ?? EMPTY_CONTEXT), get(cluster, "n2").version);
 });
 
-test("a replica that has died does not pass for an old release, although its abilities came after it was up", () => {
-  const cluster = new SimCluster({ seed: "agreed", bucket: { isAgreed: true } });
-  cluster.network.lacking.set("n2", ["agreement"]);
-  cluster.startAll();
-  cluster.network.lacking.clear();
-  cluster.run(3000);
-  cluster.crash("n2");
-  cluster.network.lacking.set("n2", ["agreement"]);
-  assert.equal(kindOf(put(cluster, "n1", "a", ABSENT)), "ok");
-});
-
 test("a node's first write goes on without a replica that has just died, and still counts as up", () => {
   const cluster = clusterOf();
   cluster.run(3000);
   cluster.crash("n2");
-  // The real transport forgets a peer's abilities as soon as its connection ends.
-  cluster.network.lacking.set("n2", ["agreement"]);
+  cluster.network.unconnected.add("n2");
   assert.equal(kindOf(put(cluster, "n1", "a", ABSENT)), "ok");
 });
 
@@ -278,7 +266,7 @@ test("a majority decides without an owner that takes only ballots from the futur
   cluster.startAll();
   assert.equal(kindOf(put(cluster, "n2", "a")), "ok");
   cluster.crash("n3");
-  cluster.network.lacking.set("n3", ["agreement"]);
+  cluster.network.unconnected.add("n3");
   const outcome = put(cluster, "n2", "b");
   assert.ok(!outcome.ok);
   assert.match(outcome.failure.detail, /n1 made a promise while a clock was far ahead/);

@@ -41,7 +41,7 @@ test("a change without an id that is sent again as its value expires is known as
 });
 
 test("the writes of a transaction expire, and its checks and reads see that", () => {
-  const cluster = TransactionCluster.started({ limits: { reapIntervalMs: 3_600_000 } });
+  const cluster = TransactionCluster.started({ limits: { tombstoneCollectionIntervalMs: 3_600_000 } });
   const keys = ["a", "b", "c"];
   const op = putUntil(cluster.clock.wallMs() + 500);
   assert.equal(kindOf(cluster.transact("n1", { writes: keys.map((key) => ({ ...keyOf(key), op })) })), "ok");
@@ -53,7 +53,11 @@ test("the writes of a transaction expire, and its checks and reads see that", ()
 });
 
 test("a value that a transaction has checked expires only when its lock is gone, which a read brings about", () => {
-  const cluster = TransactionCluster.started({ nodes: 4, spares: 1, limits: { reapIntervalMs: 3_600_000 } });
+  const cluster = TransactionCluster.started({
+    nodes: 4,
+    spares: 1,
+    limits: { tombstoneCollectionIntervalMs: 3_600_000 },
+  });
   cluster.put("n1", "a", "", { op: putUntil(cluster.clock.wallMs() + 1000) });
   // Checks get locks only if one of their keys keeps changing.
   cluster.network.distanceMs = (from) => (from === "n4" ? 20 : 0);

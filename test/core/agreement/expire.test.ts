@@ -9,7 +9,6 @@ import { type Context, highestTimeUs, lastStampOf } from "../../../src/core/crdt
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { jsonOf, stringValue } from "../../../src/core/crdt/redis/redis-value.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
-import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { below, between, happens, pick } from "../../../src/util/seeded-random.js";
@@ -66,7 +65,7 @@ for (const [observer, finds] of Object.entries(OBSERVERS)) {
 test("a range through many cells that are due can answer with a part, and skips no living cell", () => {
   for (const isReverse of [false, true]) {
     // Under this limit a range responds after its first page, as it does when its time is mostly over.
-    const limits = { reapIntervalMs: HOUR_MS, listRowsMax: 100 };
+    const limits = { tombstoneCollectionIntervalMs: HOUR_MS, listRowsMax: 100 };
     const cluster = new ExpiringCluster({ limits }, { type: "row", cells: "register" });
     const sorts = Array.from({ length: 210 }, (_, n) => `${100 + n}`);
     const writes = sorts.map((sort, n) => ({ ...putOf("k", n, n % 2 ? 1 : undefined), sort: utf8(sort) }));
@@ -87,7 +86,7 @@ test("a range through many cells that are due can answer with a part, and skips 
 
 test("a query through many keys that are due can answer with a part, and skips no living key", () => {
   // Under this limit a query responds after its first round, as it does when its time is mostly over.
-  const cluster = new ExpiringCluster({ limits: { reapIntervalMs: HOUR_MS, listRowsMax: 100 } }).build();
+  const cluster = new ExpiringCluster({ limits: { tombstoneCollectionIntervalMs: HOUR_MS, listRowsMax: 100 } }).build();
   const writes = Array.from({ length: 130 }, (_, n) => putOf(`k${n}`, { n }, n % 50 ? 1 : undefined));
   assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
   cluster.run(1000);
@@ -154,7 +153,7 @@ test("a proposer whose clock is off by an hour neither hastens an expiry nor del
 });
 
 test("the sweep frees the room of values that nobody reads, those of Redis' clients too", () => {
-  const cluster = new ExpiringCluster({ limits: { ...LIMITS, reapIntervalMs: 1000 } });
+  const cluster = new ExpiringCluster({ limits: { ...LIMITS, tombstoneCollectionIntervalMs: 1000 } });
   const expiresAtMs = cluster.timeIn(2000);
   for (let n = 0; n < 80; n++) cluster.put(`k${n}`, n, n % 2 ? { expiresAtMs } : { op: redisPut(expiresAtMs) });
   cluster.set(1, 500);
@@ -171,19 +170,11 @@ test("a feed tells of an agreed expiry as a delete", () => {
   assert.deepEqual([...new Set(follower.followFor(2000))], ["k=1", "k deleted"]);
 });
 
-test("a ttl is refused until all members know it, and only its use bars earlier releases", () => {
+test("a value expires by the time in its JSON", () => {
   const cluster = new ExpiringCluster();
-  const barring = () => cluster.ids.filter((id) => requiredAbilitiesIn(cluster.storage(id)).length > 0);
-  cluster.network.lacking.set(cluster.proposer, ["agreed-expiry"]);
-  assert.equal(cluster.set(1, 500), "unavailable");
   assert.equal(cluster.set(1, undefined, { op: redisPut(cluster.timeIn(100)) }), "ok");
   cluster.run(100);
   assert.equal(cluster.get(), undefined);
-  assert.deepEqual(barring(), []);
-  cluster.network.lacking.clear();
-  assert.equal(cluster.set(1, 500), "ok");
-  cluster.run(100);
-  assert.deepEqual(barring(), cluster.ids);
 });
 
 /** The most by which a clock is wrong in a walk, but for one that is off by an hour. */
@@ -223,7 +214,7 @@ class ReadChecker {
 /** Returns how many expiries the readers have seen. */
 function walk(seed: string): number {
   const random = new SimRandom(seed);
-  const cluster = new ExpiringCluster({ seed, limits: { reapIntervalMs: 200 } });
+  const cluster = new ExpiringCluster({ seed, limits: { tombstoneCollectionIntervalMs: 200 } });
   cluster.network.weather = { ...cluster.network.weather, delayMsMax: 10, lossRate: 0.02, duplicateRate: 0.02 };
   const checker = new ReadChecker(cluster);
   const unreliable = pick(random, cluster.ids);

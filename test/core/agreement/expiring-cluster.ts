@@ -22,7 +22,10 @@ export class ExpiringCluster extends IndexedCluster {
 
   /** Nothing is swept, unless the options have limits of their own. */
   constructor(options: Partial<SimClusterOptions> = {}, settings: Partial<BucketConfig> = {}) {
-    super({ partitions: 4, limits: { reapIntervalMs: HOUR_MS }, ...options }, { isAgreed: true, ...settings });
+    super(
+      { partitions: 4, limits: { tombstoneCollectionIntervalMs: HOUR_MS }, ...options },
+      { isAgreed: true, ...settings },
+    );
     const { owners, partitions } = this.layout;
     [this.proposer, this.other] = (owners[0]?.[partitionOf(partitions, tokenOf(KEY.key))] ?? []) as [NodeId, NodeId];
   }

@@ -7,7 +7,6 @@ import { agreed } from "../../../src/core/crdt/agreement/agreed.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import { isPageKey } from "../../../src/core/replica/agreement/page-records.js";
 import { StoredBuckets } from "../../../src/core/replica/buckets/stored-buckets.js";
-import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
@@ -69,8 +68,6 @@ test("a busy key stays small, and the next proposer gives each repeated put its 
   const cluster = new PagedCluster();
   cluster.putMore(60);
   assert.ok(cluster.states().every((state) => agreed.encode(state).length < 500));
-  assert.ok(requiredAbilitiesIn(cluster.storage("n1")).includes("id-pages"));
-  assert.ok(formatFor("id-pages") > formatFor("transactions"));
   cluster.assertRemembered(undefined, 50);
   cluster.killProposer();
   cluster.run(20_000);
@@ -110,17 +107,6 @@ test("a page is read from another owner, and a lost one stops only writes with i
   assert.equal(kindOf(cluster.put(second, HOT, "without an id")), "ok");
   cluster.run(30_000);
   cluster.putMore(1);
-});
-
-test("no page is cut while a member could not read it", () => {
-  const cluster = new PagedCluster();
-  cluster.network.lacking.set(cluster.owners[2], ["id-pages"]);
-  cluster.putMore(10);
-  assert.deepEqual(cluster.pagesAt("n1"), []);
-  cluster.network.lacking.clear();
-  cluster.putMore(3);
-  assert.ok(cluster.pagesAt("n1").length > 0);
-  cluster.assertRemembered();
 });
 
 test("a first key takes more transactions than keptIdsMax, and each counts once", () => {

@@ -49,7 +49,7 @@ test("each owner gets its states once, and an accept does not wait for them", ()
 });
 
 test("a message is bounded in states and in bytes, but carries one state of any size", () => {
-  const { clock, sent, merge } = proposerWith({ gatherItemsMax: 2, gatherBytesMax: 8 });
+  const { clock, sent, merge } = proposerWith({ peerBatchItemsMax: 2, peerBatchBytesMax: 8 });
   for (const state of ["1", "2", "3", "very large", "5"]) merge("n2", state.slice(0, 1), state);
   clock.runUntil(100);
   assert.deepEqual(sent, ["n2 merge 1 2", "n2 merge 3", "n2 merge very large", "n2 merge 5"]);

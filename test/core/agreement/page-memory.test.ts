@@ -33,7 +33,7 @@ test("the pages in memory are bounded, and go when their time is over", () => {
         ? { kind: "read-reply", responses: [{ status: "found", isReady: true, state: agreed.encode(CUT.page) }] }
         : { kind: "merge-reply", results: [{ status: "ok", isReady: true, stamp: undefined }] },
     );
-  const node = { self: "n1", ring: ringOf(["n1"]), meter: new SimMeter(), can: () => true, mayCut: () => true };
+  const node = { self: "n1", ring: ringOf(["n1"]), meter: new SimMeter(), isConnected: () => true };
   const pages = new IdPages({ ...node, limits, call, clock, hybridClock: clock, entryAges: clock } as never, 500);
   for (let key = 0; key < 10; key++) pages.onDecided(storageKeyOf(key), BUSY);
   assert.deepEqual(

@@ -42,7 +42,7 @@ test("a write through a distant node does not starve, with an id, without, or in
 
 const KEYS = [..."abcdefghij"];
 
-test("the keys of a transaction share their messages, but for reads at an earlier release", () => {
+test("the keys of a transaction share their messages", () => {
   const cluster = new BusyCluster({ partitions: 1 });
   const [node] = cluster.owners;
   const commit = () => assert.ok(cluster.transact(node, { writes: KEYS.map((key) => putOf(key, key)) }).ok);
@@ -50,8 +50,6 @@ test("the keys of a transaction share their messages, but for reads at an earlie
   assert.ok(countOf(cluster.messagesOf(commit), "accept") <= 6);
   cluster.run(100);
   assert.ok(countOf(cluster.messagesOf(read), "prepare") <= 4);
-  for (const id of cluster.ids) cluster.network.lacking.set(id, ["gathered-rounds"]);
-  assert.ok(countOf(cluster.messagesOf(read), "prepare") >= KEYS.length);
 });
 
 test("large values do not share a reply", () => {

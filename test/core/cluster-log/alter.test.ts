@@ -67,20 +67,9 @@ for (const nodes of [1, 3]) {
   });
 }
 
-test("nothing is altered while a member runs an earlier release or has not shown its release", () => {
+test("a feed is switched on while a member is down", () => {
   const cluster = new SimCluster({ seed: 1, hasLog: true, types: ["register"], bucket: { feed: true } });
-  cluster.network.lacking.set("n3", ["feed", "indexes"]);
   cluster.startAll();
-  settle(cluster);
-  const refusal = () => JSON.stringify(propose(cluster, "n1", { kind: "alter", changes: [FEED_ON] }));
-  assert.match(refusal(), /an earlier release runs on n3: upgrade it first/);
-  assert.match(cluster.member("n2").whyNotInEffect(), /an earlier release runs on n3/);
-  cluster.crash("n3");
-  cluster.run(15_000);
-  assert.match(refusal(), /start or upgrade n3/);
-  assert.equal(cluster.member("n1").features().size, 0);
-  cluster.network.lacking.delete("n3");
-  cluster.start("n3");
   settle(cluster);
   cluster.crash("n3");
   cluster.run(15_000);

@@ -70,17 +70,7 @@ test("there is no log before all members run, and the node says who is missing",
   for (const id of ["n1", "n2"]) cluster.start(id);
   cluster.run(10_000);
   assert.equal(clusterLogOf(cluster, "n1").state, undefined);
-  assert.match(clusterLogOf(cluster, "n1").whyNoState, /start or upgrade n3$/);
-});
-
-test("nothing is changed while a member has gone back to an earlier release", () => {
-  const cluster = founded();
-  cluster.network.old.add("n3");
-  const bucket = { kind: "bucket", name: "tags", settings: cluster.config.defaults } as const;
-  const message = "an earlier release runs on n3: upgrade it first";
-  assert.deepEqual(propose(cluster, "n2", bucket), { kind: "refused", message });
-  cluster.network.old.clear();
-  assert.deepEqual(propose(cluster, "n2", bucket), { kind: "done" });
+  assert.match(clusterLogOf(cluster, "n1").whyNoState, /are up: start n3$/);
 });
 
 test("a leader is elected though a round trip takes longer than the election timer", () => {

@@ -9,7 +9,6 @@ import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/r
 import { lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import { register } from "../../../src/core/crdt/register.js";
 import { BackgroundRequest } from "../../../src/core/queue/background-queue.js";
-import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_RECORDS } from "../../../src/core/replica/storage-keys.js";
 import type { MergeResult } from "../../../src/core/rpc/messages.js";
 import { putOf, textIn, unchangedSince } from "../../../src/sim/agreed/load.js";
@@ -76,20 +75,6 @@ test("conditions see the keys from before, which keep their bytes, versions, exp
   assert.ok(areEqual(cluster));
 });
 
-test("only the switch gives a store its new format, and it waits for the upgrade of all members", () => {
-  const cluster = new ConvertingCluster();
-  cluster.network.lacking.set("n3", ["conversion"]);
-  assert.match(JSON.stringify(propose(cluster, "n1", cluster.command)), /an earlier release runs on n3/);
-  cluster.network.lacking.clear();
-  cluster.holdInSettle();
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n2")), []);
-  cluster.loses = () => false;
-  cluster.reach("agreed");
-  cluster.run(100);
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n2")), ["conversion"]);
-  assert.equal(formatFor("conversion"), 8);
-});
-
 test("the pause refuses the writes of its bucket as not applied, and nothing else", () => {
   const cluster = new ConvertingCluster();
   cluster.put("k", "before");
@@ -127,7 +112,7 @@ test("all replicas have the same values at the switch, also of writes that only 
   assert.equal(cluster.phaseAt("n1"), "prepare");
   cluster.put("new", "1", { level: "ONE", ...PATIENT });
   cluster.put("gone", "", { level: "ONE", ...PATIENT, ...DELETE });
-  cluster.loses = (_from, _to, { kind }) => kind === "merge";
+  cluster.loses = (_from, _to, message) => message.kind === "merge" && message.cause !== "sync";
   cluster.reach("agreed");
 
   assert.ok(areEqual(cluster));
@@ -367,7 +352,6 @@ for (const [name, reason, act] of OBSTACLES) {
     assert.match(cluster.reason, reason);
     const at = cluster.running[0] as string;
     cluster.put("k", "1", { level: "ANY" }, at);
-    assert.ok(!requiredAbilitiesIn(cluster.storage(at)).includes("conversion"));
   });
 }
 
@@ -451,8 +435,31 @@ test("a plain value that an index query has found expired after the switch stays
   assert.deepEqual([foundAtFastClock(), cluster.get("k", "n2")], [0, ""]);
 });
 
+test("a converted bucket clears the expired values that it has inherited, with their index entries", () => {
+  const settings = { indexes: { byN: ["n"] } };
+  const cluster = new ConvertingCluster({ buckets: { [USERS]: settings } });
+  cluster.runUntil(() => cluster.ids.every((id) => cluster.member(id).indexStatus()[0]?.isBuilt === true));
+  const json = (afterMs?: number) => ({
+    ...putOf('{"n":1,"name":"Ada"}', afterMs && Math.floor(cluster.clock.wallMs()) + afterMs),
+    contentType: "application/json",
+  });
+  cluster.put("brief", "", { op: json(30_000) });
+  cluster.put("named", "", { op: json(30_000), id: ID });
+  cluster.put("later", "", { op: json(90_000) });
+  cluster.put("lasting", "", { op: json() });
+  cluster.convert();
+  const leftAt = (id: string) => [
+    recordsAt(cluster, id).filter(({ value }) => Buffer.from(value).includes("Ada")).length,
+    expiriesOfEntries(cluster.disk(id)).length,
+  ];
+  for (const left of [2, 1]) {
+    cluster.run(60_000);
+    for (const id of cluster.ids) assert.deepEqual(leftAt(id), [left, left], id);
+  }
+});
+
 test("plain tombstones, expired values and idempotency keys are collected after the switch", () => {
-  const limits = { carrierAgeMaxMs: 2000, clockSkewMsMax: 500, reapIntervalMs: 200, idKeptMs: 60_000 };
+  const limits = { writeAgeMsMax: 2000, clockSkewMsMax: 500, tombstoneCollectionIntervalMs: 200, idKeptMs: 60_000 };
   const cluster = new ConvertingCluster({ limits });
   const { context } = cluster.put("kept", "1", { id: ID });
   cluster.put("gone", "", { ...DELETE, id: ID });

@@ -13,8 +13,8 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-cont
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
 import { BackgroundRequest } from "../../../src/core/queue/background-queue.js";
-import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { bucketIn, SPACE } from "../../../src/core/replica/storage-keys.js";
+import { hasNote } from "../../../src/core/replica/store-notes.js";
 import { awaitsFence, isForgotten, storedNameOf } from "../../../src/core/ring/generations.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
@@ -131,7 +131,7 @@ test("no old row returns by a hint, a late node or a restored disk, and no new r
   assert.deepEqual([scene.oldRecords, whyDiverged(scene), scene.keys("n2")], [0, undefined, ["k0"]]);
   for (const node of scene.ids) {
     assert.deepEqual([scene.stored(node).length, scene.stored(node, SPACE.directory).length], [1, 1]);
-    assert.deepEqual(requiredAbilitiesIn(scene.storage(node)), ["drop"]);
+    assert.ok(hasNote(scene.storage(node), "drop"));
   }
 });
 
@@ -404,13 +404,8 @@ for (const [name, settings] of Object.entries({ registers: {}, "agreed keys": { 
   });
 }
 
-test("a drop waits for the end of an upgrade, and disposable names leave a bounded state", () => {
+test("disposable names leave a bounded state", () => {
   const scene = new Scene();
-  scene.network.lacking.set("n3", ["drop"]);
-  assert.match(
-    JSON.stringify(propose(scene, "n1", scene.member("n1").dropCommand(TRIAL))),
-    /earlier release runs on n3/,
-  );
   const after = (state: ClusterState, command: Command) =>
     apply(state, { ...command, after: state.revision, by: "", atMs: 0 }) as ClusterState;
   const create = (state: ClusterState, name: string) =>

@@ -67,7 +67,7 @@ class RecordedRun {
     const { clock, config, layout, ids } = this.cluster;
     const storage = new SimStorage({ clock, disk: new SimDisk(), commitMs: 1 });
     const log = { info() {}, warn() {} };
-    const world = { clock, storage, log, random: new SimRandom(seed), transport: { can: () => true } };
+    const world = { clock, storage, log, random: new SimRandom(seed), transport: { isConnected: () => true } };
     const rpc = {
       tell: (to: NodeId, told: MessageOf<"log-tell">) => this.send(told.body, () => this.at(to).onTell(told)),
       call: (to: NodeId, asked: MessageOf<"log-ask">, _timeoutMs: number, onReply: (reply: Reply) => void) => {
@@ -76,7 +76,6 @@ class RecordedRun {
       },
     };
     const clusterLog = new ClusterLog({
-      memberAbilities: { lacking: () => [] },
       world: world as unknown as World,
       rpc: rpc as unknown as Rpc,
       limits: config.limits,

@@ -16,9 +16,9 @@ import { tokenOf } from "../../../src/util/hash.js";
 const KEY = utf8("ada");
 /** Ids are kept for one second, and removed 700 ms after the owners first agree, at the earliest. */
 const FORGETFUL = {
-  carrierAgeMaxMs: 500,
+  writeAgeMsMax: 500,
   clockSkewMsMax: 100,
-  reapIntervalMs: 50,
+  tombstoneCollectionIntervalMs: 50,
   settleMs: 100,
   idKeptMs: 1000,
 } as const;

@@ -1,4 +1,4 @@
-/** Repeated writes of registers on virtual time: a second attempt replaces what is older than the call, and nothing newer. */
+/** Writes with `Murmur-Began` alone, on virtual time: a second attempt replaces what is older than the call, and nothing newer. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -74,7 +74,7 @@ test("a first attempt that comes late does not replace what its client has writt
 });
 
 test("a write that is repeated so late that a later delete may be forgotten does not bring the key back", () => {
-  const { cluster, write, read, nowUs } = clusterOf("forgotten", { carrierAgeMaxMs: 2000, clockSkewMsMax: 200 });
+  const { cluster, write, read, nowUs } = clusterOf("forgotten", { writeAgeMsMax: 2000, clockSkewMsMax: 200 });
   const begunUs = nowUs();
   cluster.run(1000);
   assert.ok(write("n2", DELETE).ok);
@@ -169,14 +169,6 @@ test("a repeated write replaces an earlier one whose stamp was ahead, when the k
   assert.equal(read(stranger), "newest");
 });
 
-test("owners of an earlier release are not asked about their clocks: the stamp alone decides", () => {
-  const { cluster, write, read, owners, stranger, begunUs } = clusterWithStampAhead("stranger");
-  for (const owner of owners) cluster.network.lacking.set(owner, ["clock-check"]);
-  cluster.run(AHEAD_MS + 10);
-  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
-  assert.equal(read(), "old");
-});
-
 const JUMP_MS = 2000;
 
 /** The only owner's clock jumps ahead, and it writes "old" before any ping has shown that. */
@@ -233,7 +225,9 @@ test("no attempt is acknowledged and left out because the clock of its client is
         cluster.run(repeatedMs ?? 0);
         const outcome = write("n2", op, { begunUs: begunUs - behindMs * 1000, repeatedMs });
         if (!outcome.ok) {
-          assert.deepEqual([outcome.failure.mayHaveApplied, read()], [false, "old"]);
+          // The caller of a retry is in doubt anyway.
+          assert.ok(repeatedMs !== undefined || !outcome.failure.mayHaveApplied);
+          assert.equal(read(), "old");
           assert.ok(write("n2", op, { begunUs, repeatedMs }).ok);
         }
         assert.equal(read(), op === DELETE ? "" : "new", `${behindMs} ms behind, repeated after ${repeatedMs} ms`);

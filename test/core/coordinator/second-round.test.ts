@@ -9,7 +9,7 @@ const WRITE = { bucket: BUCKET, key: utf8("ada"), op: put("1"), context: EMPTY_C
 
 /** The owners have a stamp from a clock that is ahead. `stranger` is no owner, so it has not seen that stamp. */
 function withStampAhead() {
-  const cluster = new FeedCluster({ nodes: 4, bucket: {}, limits: { clockSkewMsMax: 5000, carrierAgeMaxMs: 60_000 } });
+  const cluster = new FeedCluster({ nodes: 4, bucket: {}, limits: { clockSkewMsMax: 5000, writeAgeMsMax: 60_000 } });
   const first = cluster.write("n1", { ...WRITE, level: "ALL" });
   assert.ok(first.ok);
   const owners = first.replicas.map(({ node }) => node) as [string, string, string];

@@ -484,7 +484,7 @@ test("the changes of one batch share their messages, and each has its own outcom
 });
 
 test("changes with states too large for one answer are made a few at a time, each once", () => {
-  const limits = { syncBatchBytesMax: 2 ** 16, gatherBytesMax: 2 ** 20 };
+  const limits = { syncBatchBytesMax: 2 ** 16, peerBatchBytesMax: 2 ** 20 };
   const cluster = clusterOf("siblings", { limits });
   const keys = Array.from({ length: 12 }, (_, index) => utf8(`key ${index}`));
   for (const letter of ["a", "b", "c"]) {
@@ -605,7 +605,7 @@ test("one owner that is down or silent does not block the first change of a new 
   cluster.network.pause(silent);
   const beforeMs = cluster.clock.nowMs();
   okOf(cluster.write(at, change(add(1))));
-  assert.ok(cluster.clock.nowMs() - beforeMs < 2 * DEFAULT_LIMITS.mintReadMs);
+  assert.ok(cluster.clock.nowMs() - beforeMs < 2 * DEFAULT_LIMITS.firstUpdateReadMs);
   cluster.network.resume(silent);
   cluster.crash(silent);
   untilDown(cluster, at, [silent]);

@@ -23,7 +23,7 @@ function set(text: string): Op {
 const edit = (only: Edit) => (nowMs: number) => ({ kind: "edit-redis", nowMs, edits: [only] }) as const;
 
 /** Sets the key to "large" through n1, which is no replica. "old" was set through n2, whose clock is 50 ms ahead. */
-function valueAfter(meanwhile: (nowMs: number) => Op, sender?: Sender): string | undefined {
+function valueAfter(meanwhile: readonly ((nowMs: number) => Op)[], sender?: Sender): string | undefined {
   const cluster = new SimCluster({
     seed: 1,
     nodes: 4,
@@ -50,7 +50,8 @@ function valueAfter(meanwhile: (nowMs: number) => Op, sender?: Sender): string |
   const outcomes: WriteOutcome[] = [];
   node.write({ ...address, op: set("large".padEnd(LARGE)), sender }, (outcome) => outcomes.push(outcome));
   cluster.run(300);
-  assert.ok(cluster.write("n3", { ...address, op: meanwhile(Math.floor(cluster.clock.wallMs())) }).ok);
+  for (const opAt of meanwhile)
+    assert.ok(cluster.write("n3", { ...address, op: opAt(Math.floor(cluster.clock.wallMs())) }).ok);
   assert.equal(outcomes.length, 0, "the SET still waits");
   cluster.storage("n1").delaySyncs(0);
   cluster.runUntil(() => outcomes.length > 0);
@@ -64,15 +65,15 @@ function valueAfter(meanwhile: (nowMs: number) => Op, sender?: Sender): string |
 const expire = (nowMs: number) => edit({ kind: "expire", atMs: nowMs + 3_600_000, when: "always" })(nowMs);
 
 test("a SET that has waited replaces an older value that was edited meanwhile", () => {
-  assert.equal(valueAfter(expire), "large");
+  assert.equal(valueAfter([expire]), "large");
 });
 
-test("a SET whose caller has left does not undo the edit of a value that may be its second copy", () => {
-  assert.equal(valueAfter(expire, { waitedMs: 0, hasLeft: () => true }), "old");
+test("a SET whose caller has left does not undo the edit of its second copy", () => {
+  assert.equal(valueAfter([() => set("copy"), expire], { waitedMs: 0, hasLeft: () => true }), "copy");
 });
 
 test("a SET that has waited leaves the result of a later SET or DEL", () => {
   const setLater = () => set("later");
-  assert.equal(valueAfter(setLater), "later");
-  assert.equal(valueAfter(edit({ kind: "delete" })), undefined);
+  assert.equal(valueAfter([setLater]), "later");
+  assert.equal(valueAfter([edit({ kind: "delete" })]), undefined);
 });

@@ -10,7 +10,6 @@ import {
   encodeContext,
   encodeContextToken,
   isContextOf,
-  isUncheckedContext,
 } from "../../../src/core/crdt/causal-context.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { at, context } from "./arbitraries.js";
@@ -29,7 +28,6 @@ describe("a context's token", () => {
         const token = encodeContextToken(ada, seen);
         assert.deepEqual(decodeContextToken(token), seen);
         assert.ok(isContextOf(ada, token));
-        assert.ok(!isUncheckedContext(token));
       }),
     );
   });
@@ -43,14 +41,12 @@ describe("a context's token", () => {
     for (const other of others) assert.ok(!isContextOf(other, token), JSON.stringify(other));
   });
 
-  test("is refused when no node can have written it, and recognised when it comes from an old version", () => {
+  test("is refused when no node can have written it", () => {
     const bare = encodeContext(contextOfDot(at(1)));
     const token = encodeContextToken(ada, contextUpTo(at(1)));
     for (const bytes of [new Uint8Array(0), Uint8Array.of(3), token.subarray(0, 5), token.subarray(0, -1), bare]) {
       assert.equal(decodeContextToken(bytes), undefined);
     }
-    assert.ok(isUncheckedContext(bare));
-    assert.ok(!isUncheckedContext(token.subarray(0, 5)));
   });
 
   test("has an encoding that never changes", () => {

@@ -82,7 +82,7 @@ test("a delete wins over each put with the same stamp of a client, and is collec
   }
 
   const lattice = latticeNamed("register") as AnyLattice;
-  const due = dueOf(lattice, register.encode(deleted), { idKeptMs: 0, floorLagMs: 0 });
+  const due = dueOf(lattice, register.encode(deleted), { idKeptMs: 0, floorLagMs: 0, voteLagMs: 0 });
   assert.deepEqual(due, { work: "vote", atMs: 5, writtenMs: 5 });
   assert.ok(!isStrippedRegister(lattice, deleted), "a feed must see a delete, and not an expiry");
 });

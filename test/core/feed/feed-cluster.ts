@@ -15,9 +15,9 @@ export const BUCKET = "register";
 export const CARRIER_MS = 2000;
 /** Limits under which hours pass in seconds. */
 export const SHORT_LIMITS = {
-  carrierAgeMaxMs: CARRIER_MS,
+  writeAgeMsMax: CARRIER_MS,
   clockSkewMsMax: 100,
-  reapIntervalMs: 100,
+  tombstoneCollectionIntervalMs: 100,
   syncIntervalMs: 500,
   feedKeptMs: 30_000,
 };

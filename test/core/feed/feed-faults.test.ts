@@ -249,7 +249,7 @@ test("commits that fail leave no gap in a journal", () => {
 });
 
 test("a journal gives its room to writes when the disk is full, and keeps what the last minute has brought", () => {
-  const limits = { feedKeptMs: 3_600_000, reapIntervalMs: 1000, syncIntervalMs: 10_000 };
+  const limits = { feedKeptMs: 3_600_000, tombstoneCollectionIntervalMs: 1000, syncIntervalMs: 10_000 };
   const cluster = new FeedCluster({ nodes: 1, limits });
   const away = new Follower(cluster);
   for (const key of KEYS) cluster.put(key, "1");

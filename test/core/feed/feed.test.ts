@@ -7,7 +7,6 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { ChangesOutcome, ChangesPage } from "../../../src/core/feed/feed-api.js";
 import { ALL_JOURNALS } from "../../../src/core/feed/journal.js";
-import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
@@ -150,12 +149,11 @@ test("values that are too large for one page come on several", () => {
 test("a feed is switched on for a bucket with data, and switching it off removes the journals", () => {
   const cluster = new FeedCluster({ bucket: {} });
   cluster.put("old", "0", "n1", "ALL");
-  assert.deepEqual([recordsOf(cluster, "n1"), requiredAbilitiesIn(cluster.storage("n1"))], [0, []]);
+  assert.equal(recordsOf(cluster, "n1"), 0);
   switchFeed(cluster, "feed-on");
   const reader = new Follower(cluster);
   for (let index = 0; index < 300; index++) cluster.put("new", String(index), "n1", "ALL");
   assert.deepEqual([...new Set(reader.catchUp())], ["new=299"]);
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n1")), ["feed"]);
 
   cluster.crash("n3");
   switchFeed(cluster, "feed-off");
@@ -250,7 +248,7 @@ test("a journal is trimmed by age and by size, and readers that needed those ent
 });
 
 test("trimming keeps up with bulk writes", () => {
-  const cluster = new FeedCluster({ nodes: 1, limits: { feedBytesMax: 2000, reapIntervalMs: 1 } });
+  const cluster = new FeedCluster({ nodes: 1, limits: { feedBytesMax: 2000, tombstoneCollectionIntervalMs: 1 } });
   const how = { bucket: BUCKET, op: put("v"), context: EMPTY_CONTEXT, level: "ONE", timeoutMs: 2000 } as const;
   const writes = Array.from({ length: 1000 }, (_, index) => ({ ...how, key: utf8(`k${index}`) }));
   for (let batches = 0; batches < 15; batches++) {

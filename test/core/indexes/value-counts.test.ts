@@ -55,7 +55,7 @@ test("a write that fails on a full disk does not count", () => {
 test("the counts of an earlier release, which have missed writes, are made anew", () => {
   const cluster = new IndexedCluster().build();
   const key = keyAt(1);
-  const ofEarlier = ownRecord(key, (readOwnRecord(cluster.storage("n1"), key) as Uint8Array).subarray(0, -1));
+  const ofEarlier = ownRecord(key, (readOwnRecord(cluster.storage("n1"), key) as Uint8Array).subarray(0, -2));
   cluster.fill(3).crash("n1");
   cluster.disk("n1").write(new Map([[bytesToMapKey(key), ofEarlier]]));
   cluster.start("n1");

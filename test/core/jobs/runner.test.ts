@@ -64,9 +64,9 @@ for (const lagMs of [0, 30, 500]) {
     const yielding = [0.1, 1, 5, 20].map((workMs) => node.endless("yielding", workMs));
     const steady = [0.1, 5, 20].map((workMs) => node.endless("steady", workMs));
     node.pass(120_000);
-    const longestRoundMs = yielding.length * 2 * (DEFAULT_LIMITS.upkeepRestMsMax + lagMs);
+    const longestRoundMs = yielding.length * 2 * (DEFAULT_LIMITS.backgroundPauseMsMax + lagMs);
     for (const { length } of [...yielding, ...steady]) assert.ok(length >= 120_000 / longestRoundMs, `${length} steps`);
-    assert.ok((100 * node.workedMs) / node.nowMs < DEFAULT_LIMITS.upkeepBusyPercent + 0.1);
+    assert.ok((100 * node.workedMs) / node.nowMs < DEFAULT_LIMITS.backgroundBusyPercent + 0.1);
   });
 }
 
@@ -132,10 +132,10 @@ test("damage and failed commits block a job, which is tried again after a pause"
   });
   node.pass(1);
   assert.match(run.status().waitsUntil ?? "", /damaged record/);
-  node.pass(DEFAULT_LIMITS.healRetryMs);
+  node.pass(DEFAULT_LIMITS.recordRepairRetryMs);
   node.commits.shift()?.({ kind: "full", detail: "" });
   assert.deepEqual([run.status().state, run.status().waitsUntil], ["blocked", "the disk can be written"]);
-  node.pass(DEFAULT_LIMITS.healRetryMs);
+  node.pass(DEFAULT_LIMITS.recordRepairRetryMs);
   node.commits.shift()?.();
   assert.deepEqual([run.status().state, steps.length], ["idle", 3]);
 });

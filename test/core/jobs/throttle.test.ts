@@ -5,7 +5,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Priority, pauseMs, Throttle } from "../../../src/core/jobs/throttle.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
-const LIMITS = { upkeepIdlePercent: 50, upkeepBusyPercent: 20, upkeepLagMs: 10, upkeepRestMsMax: 250 };
+const LIMITS = { backgroundIdlePercent: 50, backgroundBusyPercent: 20, backgroundLagMs: 10, backgroundPauseMsMax: 250 };
 
 test("a rest depends on the work done, on waiting clients and on the lag, and has an upper bound", () => {
   const cases: [workedMs: number, lagMs: number, isBusy: boolean, restMs: number][] = [
@@ -33,7 +33,7 @@ test("more load never means less rest", () => {
     fc.property(strain, fc.nat(50), fc.nat(50), (less, work, lag) => {
       const more = { workedMs: less.workedMs + work, lagMs: less.lagMs + lag, isBusy: true };
       const rests = [pauseMs(less, DEFAULT_LIMITS), pauseMs(more, DEFAULT_LIMITS)] as const;
-      assert.ok(rests[0] <= rests[1] && rests[1] <= DEFAULT_LIMITS.upkeepRestMsMax);
+      assert.ok(rests[0] <= rests[1] && rests[1] <= DEFAULT_LIMITS.backgroundPauseMsMax);
     }),
   );
 });
@@ -92,7 +92,7 @@ test("a busy node pauses for a step's commit too, and for timed work between ste
     [true, "yielding", 0, 0, 10],
     [true, "yielding", 3, 0, 25],
     [true, "yielding", 3, 1, 30],
-    [true, "yielding", 100, 0, 2 + LIMITS.upkeepRestMsMax],
+    [true, "yielding", 100, 0, 2 + LIMITS.backgroundPauseMsMax],
     [true, "steady", 3, 0, 10],
     [false, "yielding", 3, 0, 4],
   ];

@@ -220,6 +220,14 @@ class StallingPort implements Transport {
 
   onReconnected(): void {}
 
+  isConnected(to: NodeId): boolean {
+    return this.inner.isConnected(to);
+  }
+
+  versionOf(to: NodeId): number | undefined {
+    return this.inner.versionOf(to);
+  }
+
   release(): void {
     if (!this.isStalled) this.inner.release();
   }

@@ -47,13 +47,12 @@ function store(cluster: SimCluster, writes: readonly WriteRequest[]): number {
   return background.waitedMs;
 }
 
-test("a normal request makes its node and the peers busy for a while, but earlier releases are not told", () => {
+test("a normal request makes its node and the peers busy for a while", () => {
   const cluster = started();
-  cluster.network.lacking.set("n3", ["has-clients"]);
   makeBusy(cluster);
   assert.deepEqual(busyNodes(cluster), ["n1"]);
   cluster.run(LATELY_MS / 2);
-  assert.deepEqual(busyNodes(cluster), ["n1", "n2"]);
+  assert.deepEqual(busyNodes(cluster), ["n1", "n2", "n3"]);
   cluster.run(2 * LATELY_MS);
   assert.deepEqual(busyNodes(cluster), []);
 });

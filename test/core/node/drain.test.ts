@@ -128,15 +128,6 @@ test("a distant proposer that stops is waited for, so that an unmet condition is
   assert.deepEqual(unknownOf(failuresAroundStop(cluster, keysOf(cluster).map(ifAbsent), 2000)), []);
 });
 
-test("peers of an earlier release get time for their writes too", () => {
-  const cluster = clusterOf();
-  for (const id of cluster.ids) if (id !== LEAVER) cluster.network.lacking.set(id, ["stopping"]);
-  assert.deepEqual(
-    unknownOf(failuresAroundStop(cluster, [...singly(cluster, "counter"), ...singly(cluster, "agreed")])),
-    [],
-  );
-});
-
 test("a stop takes no time among idle peers, and a silent peer holds it up only until it counts as down", () => {
   assert.ok(stop(clusterOf()) < 200);
   const cluster = clusterOf();

@@ -5,15 +5,20 @@ import { EarlyRequests, WITH_TIMEOUT } from "../../../src/core/node/early-reques
 import { BATCH } from "../../../src/core/node/request-kinds.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
+const noJump = () => ({ isPending: false, beginIfDue() {}, stopWaiting() {} });
+
 test("a request that waited begins with the rest of its time, and with a millisecond if all of it is over", () => {
   const clock = new SimClock();
   const node = clock.nodeClock();
-  const early = new EarlyRequests(node, { topologyVersion: 1 }, () => true);
+  let isCompared = false;
+  const early = new EarlyRequests(node, { topologyVersion: 1 }, () => isCompared, noJump);
   const begun: number[] = [];
   const add = () => early.add(WITH_TIMEOUT, { timeoutMs: 1000 }, ({ timeoutMs }) => begun.push(timeoutMs));
   add();
   clock.runUntil(100);
+  isCompared = true;
   early.beginAll();
+  isCompared = false;
   add();
   clock.runUntil(600);
   add();
@@ -27,7 +32,7 @@ test("a request that waited begins with the rest of its time, and with a millise
 test("a batch without items, such as the delete of an empty range, does not wait for the node", () => {
   const clock = new SimClock();
   let isBegun = false;
-  new EarlyRequests(clock.nodeClock(), { topologyVersion: 1 }, () => false).add(
+  new EarlyRequests(clock.nodeClock(), { topologyVersion: 1 }, () => false, noJump).add(
     BATCH,
     { reads: [], writes: [] },
     () => {

@@ -89,15 +89,15 @@ test("the messages of a node that has started again are not taken for repeated o
   );
 });
 
-test("repeated frames are delivered once, and a node without the ability is sent nothing", () => {
+test("repeated frames are delivered once, and a node that is not connected is sent nothing", () => {
   const cluster = started();
   cluster.network.weather = { ...cluster.network.weather, duplicateRate: 1 };
-  cluster.network.lacking.set("n3", ["pubsub"]);
+  cluster.network.unconnected.add("n3");
   const able = listen(cluster, "n2", "a");
-  const old = listen(cluster, "n3", "a");
+  const unconnected = listen(cluster, "n3", "a");
   assert.deepEqual(publish(cluster, "n1", "a", "once").unreached, ["n3"]);
   cluster.run(1000);
-  assert.deepEqual([able.heard, old.heard], [["once"], []]);
+  assert.deepEqual([able.heard, unconnected.heard], [["once"], []]);
 });
 
 test("a full node refuses a subscription, until another one ends", () => {
@@ -154,4 +154,26 @@ test("a node to which all peers seem slow goes on waiting for them", () => {
   assert.deepEqual(publish(cluster, "n1", "a", "late").unreached, ["n2", "n3"]);
   cluster.network.distanceMs = () => 0;
   assert.deepEqual(publish(cluster, "n1", "a", "in time").unreached, []);
+});
+
+test("a batch whose matching takes long is delivered over several turns, in its order and with its counts", () => {
+  const cluster = started();
+  const heard = ["n1", "n2"].map((node) => {
+    for (let index = 0; index < 10; index++) listen(cluster, node, `*${"a".repeat(1000)}${index}`, "pattern");
+    return listen(cluster, node, "a*", "pattern").heard;
+  });
+  const texts = Array.from({ length: 20 }, (_, index) => String(index));
+  let outcome: PublishOutcome | undefined;
+  const batch = texts.map((text) => ({ channel: "a".repeat(1024), bytes: utf8(text) }));
+  cluster.member("n1").pubsub.publish(batch, (given) => {
+    outcome = given;
+  });
+  assert.ok((heard[0] as string[]).length < texts.length);
+  cluster.runUntil(() => outcome !== undefined);
+  assert.deepEqual(outcome, { receivers: texts.map(() => 2), unreached: [] });
+  for (const each of heard) assert.deepEqual(each, texts);
+
+  cluster.member("n1").pubsub.publish(batch, () => {});
+  publish(cluster, "n1", "a", "last");
+  assert.deepEqual(heard[0], [...texts, ...texts, "last"]);
 });

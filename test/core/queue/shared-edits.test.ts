@@ -118,7 +118,7 @@ test("a set takes as many of the shared additions as fit, and a refusal counts t
 });
 
 test("an id counts once if it is twice in a shared write, in those of other nodes, or at slow replicas", () => {
-  const cluster = started("map", { nodes: 4, commitMs: 30, limits: { mintRepeatAfterMs: 1 } });
+  const cluster = started("map", { nodes: 4, commitMs: 30, limits: { updateRetryAfterMs: 1 } });
   assert.ok(cluster.write("n1", change({ ...NOTHING, set: names(300).map((name) => [name, "1"]) })).ok);
   const edits = names(20).map((name) => withId(count("visits"), name));
   for (const node of cluster.ids) assert.deepEqual(failuresOf(cluster, [...edits, ...edits], node), []);
@@ -357,11 +357,4 @@ test("the edits of one session share writes, and each tells what the session has
   const tellSeen = outcomes.map((outcome) => outcome.ok && outcome.seen !== undefined);
   assert.deepEqual(tellSeen, [...names(20).map(() => true), false]);
   assert.equal(updatesOf(cluster), 1 + 3);
-});
-
-test("beside a replica of an earlier release, each edit is written by itself", () => {
-  const cluster = started("set");
-  cluster.network.lacking.set("n3", ["shared-edits"]);
-  assert.deepEqual(failuresOf(cluster, additions(10)), []);
-  assert.deepEqual([updatesOf(cluster), storedValue(cluster).length], [10, 10]);
 });

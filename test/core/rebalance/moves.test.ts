@@ -23,7 +23,7 @@ const FIVE = [...THREE, "n4", "n5"];
 /** n4 takes the place of n3. */
 const REPLACED = { members: ["n1", "n2", "n4"] };
 /** Hints do not expire during a test. */
-const PATIENT = { limits: { carrierAgeMaxMs: 3_600_000 } };
+const PATIENT = { limits: { writeAgeMsMax: 3_600_000 } };
 const AGREED = { bucket: { isAgreed: true }, ...PATIENT };
 
 /** A cluster, and what its log would do. */

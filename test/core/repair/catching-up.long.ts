@@ -13,7 +13,7 @@ const LIMITS = {
   treeLeavesMax: 16,
   syncBlockRowsMax: 8,
   hintRowsMax: 0,
-  treeNoteIntervalMs: 3000,
+  treeSaveIntervalMs: 3000,
 };
 
 function write(cluster: SimCluster, keys: number, value: string, at = "n1"): void {
@@ -88,14 +88,6 @@ test("differences that no node remembers are found by reading the leaves", () =>
     cluster.start(id);
   }
   readsOfStart(cluster);
-});
-
-test("a peer of an earlier release is repaired by reading the leaves", (t) => {
-  t.mock.method(TombstoneCollection.prototype, "start", () => {});
-  const cluster = filled(500);
-  for (const id of cluster.ids) cluster.network.lacking.set(id, ["recent-keys"]);
-  miss(cluster, 20);
-  assert.ok(readsOfStart(cluster).rows > 500);
 });
 
 test("a torn copy that was written over the store is not ready before it has the rows that its trees count", () => {

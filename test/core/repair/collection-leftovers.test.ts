@@ -60,7 +60,7 @@ test("deleted and expired keys of all types leave no row and no entry, with and 
 });
 
 test("a delete is collected although its commit was pending when the row was looked at", () => {
-  const limits = { idKeptMs: 2000, reapIntervalMs: 100 };
+  const limits = { idKeptMs: 2000, tombstoneCollectionIntervalMs: 100 };
   const cluster = clusterOf({ seed: "pending", nodes: 1, partitions: 1, commitMs: 45, limits });
   for (let index = 0; index < 100; index++) {
     change(cluster, "b", `${index}`, putOf("x"), "write");

@@ -135,7 +135,12 @@ test("tombstones are collected on a disk that has only its reserve, and after fa
 });
 
 test("deletes do not fill the reserve with entries, and are collected when there is room, also after a kill", () => {
-  const cluster = clusterOf({ seed: "reserve", nodes: 1, partitions: 4, limits: { reapIntervalMs: 5000 } });
+  const cluster = clusterOf({
+    seed: "reserve",
+    nodes: 1,
+    partitions: 4,
+    limits: { tombstoneCollectionIntervalMs: 5000 },
+  });
   cluster.run(100);
   cluster.disk("n1").hasReserveOnly = true;
   writeMany(cluster, "key", 200, DELETE);
@@ -151,7 +156,7 @@ test("deletes do not fill the reserve with entries, and are collected when there
 });
 
 test("agreed keys expire into their feed at once beside many other keys, also while their last replica is down", () => {
-  const limits = { scanRowsMax: 16, reapIntervalMs: 1000 };
+  const limits = { scanRowsMax: 16, tombstoneCollectionIntervalMs: 1000 };
   const cluster = new FeedCluster({
     partitions: 1,
     limits,

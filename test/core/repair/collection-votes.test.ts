@@ -24,7 +24,7 @@ import {
 } from "../replica/tombstone-cluster.js";
 
 const WAIT_MS = 20_000;
-const limits = { ...LIMITS, carrierAgeMaxMs: WAIT_MS, reapIntervalMs: 200 };
+const limits = { ...LIMITS, writeAgeMsMax: WAIT_MS, tombstoneCollectionIntervalMs: 200 };
 
 /** Deletes twenty keys, and lets half of the wait pass. */
 function halfWay(cluster: SimCluster): SimCluster {
@@ -62,9 +62,9 @@ test("a first vote waits in running time, whatever the wall clocks say after a r
   assert.deepEqual(recordsOfAll(cluster), [0, 0, 0]);
 });
 
-test("if carrierAgeMaxMs is raised between the votes, the tombstones wait for longer", () => {
+test("if writeAgeMsMax is raised between the votes, the tombstones wait for longer", () => {
   const cluster = halfWay(clusterOf({ seed: "raised", partitions: 4, limits }));
-  Object.assign(cluster.config.limits, { carrierAgeMaxMs: 1.5 * WAIT_MS });
+  Object.assign(cluster.config.limits, { writeAgeMsMax: 1.5 * WAIT_MS });
   assertWaitsAnew(cluster);
 });
 

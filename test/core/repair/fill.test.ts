@@ -13,7 +13,7 @@ const ROUND_TRIP_MS = 10;
 
 /** A cluster whose n2 has just started with an empty disk, and the number of records that it had. */
 function wiped(nodes: number): { cluster: SimCluster; records: number } {
-  const limits = { syncBatchRowsMax: PAGE_RECORDS, syncFetchRowsMin: 1, carrierAgeMaxMs: 60_000 };
+  const limits = { syncBatchRowsMax: PAGE_RECORDS, syncFetchRowsMin: 1, writeAgeMsMax: 60_000 };
   const cluster = clusterOf({ seed: 1, nodes, partitions: 16, limits });
   for (let batch = 0; batch < nodes; batch++) writeMany(cluster, `batch ${batch}`, 300, putOf("value"));
   cluster.run(500);
@@ -66,9 +66,8 @@ test("while the node's throttle gives no turn, it takes the rows of only one pee
   assert.equal(recordCountOf(cluster, "n2"), records);
 });
 
-test("the share of a source that dies is fetched from another, and a peer that cannot fetch takes none", () => {
+test("the share of a source that dies is fetched from another", () => {
   const { cluster, records } = wiped(6);
-  cluster.network.lacking.set("n3", ["fetch"]);
   cluster.runUntil(() => movedRecords(cluster) > records / 4);
   cluster.crash("n1");
   cluster.run(8000);

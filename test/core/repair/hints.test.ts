@@ -289,7 +289,7 @@ test("hints that are too old are dropped, and no more are kept until the owner i
 
 for (const offsetMs of [60_000, -60_000]) {
   test(`hints stay while the clocks of two nodes differ by ${offsetMs} ms, and arrive when these agree`, () => {
-    const cluster = clusterOf({ limits: { hintAgeMsMax: 15_000, carrierAgeMaxMs: 15_000, clockSkewMsMax: 5000 } });
+    const cluster = clusterOf({ limits: { hintAgeMsMax: 15_000, writeAgeMsMax: 15_000, clockSkewMsMax: 5000 } });
     lose(cluster, "n1", "n3");
     assert.ok(put(cluster, "n2", "ada", "x", "ONE").ok);
     cluster.runUntil(() => hintsOf(cluster) === "n2>n3:1 n2>n1:1");
@@ -304,7 +304,7 @@ for (const offsetMs of [60_000, -60_000]) {
 }
 
 test("a hint with a time in the future is dropped when its owner refuses it, and a sync brings the row", () => {
-  const cluster = clusterOf({ limits: { hintAgeMsMax: 15_000, carrierAgeMaxMs: 15_000, clockSkewMsMax: 5000 } });
+  const cluster = clusterOf({ limits: { hintAgeMsMax: 15_000, writeAgeMsMax: 15_000, clockSkewMsMax: 5000 } });
   lose(cluster, "n1", "n3");
   cluster.nodeClock("n2").jump(3_600_000);
   assert.ok(put(cluster, "n2", "ada", "x", "ONE").ok);

@@ -30,7 +30,7 @@ test("an idle node among 25 sends at most one and a half times the messages of o
 
 test("among 25 nodes, missed writes and deletes are repaired within ten seconds, and the tombstones are collected", () => {
   const { settleMs } = DEFAULT_LIMITS;
-  const limits = { hintRowsMax: 0, settleMs, carrierAgeMaxMs: 5000, reapIntervalMs: 500 };
+  const limits = { hintRowsMax: 0, settleMs, writeAgeMsMax: 5000, tombstoneCollectionIntervalMs: 500 };
   const cluster = clusterOf({ seed: 1, nodes: 25, partitions: 128, limits });
   const records = () => sumOf(recordsOfAll(cluster));
   // The cut is too short for a node to count as down, so no peer that comes back starts a sync.

@@ -13,7 +13,7 @@ import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { equalBytes, utf8 } from "../../../src/util/bytes.js";
 
 function counters(seed: string, syncIntervalMs = 3_000_000): SimCluster {
-  const limits = { syncIntervalMs, hintRowsMax: 0, healRetryMs: 100 };
+  const limits = { syncIntervalMs, hintRowsMax: 0, recordRepairRetryMs: 100 };
   const cluster = new SimCluster({ seed, nodes: 3, bucket: { type: "counter" }, limits });
   cluster.startAll();
   return cluster;

@@ -148,7 +148,7 @@ test("a row that has disappeared comes back, even if its leaf takes several turn
 });
 
 test("a key with damaged length fields stops neither tombstone collection nor a listing", () => {
-  const cluster = filled("lengths", { reapIntervalMs: 20 });
+  const cluster = filled("lengths", { tombstoneCollectionIntervalMs: 20 });
   const [first, second] = storageKeysOf(cluster, "n1") as [Uint8Array, Uint8Array];
   // The length of the bucket's name: the name would end behind the key.
   cluster.disk("n1").flipKey(first, 8 * 10 + 7);
@@ -208,7 +208,7 @@ test("the slow walk checks every row once in its interval, however often the nod
 });
 
 test("a row that the disk does not store is tried again at ever longer intervals", () => {
-  const cluster = filled("refused", { healRetryMs: 1000 });
+  const cluster = filled("refused", { recordRepairRetryMs: 1000 });
   const [storageKey] = storageKeysOf(cluster, "n2") as [Uint8Array];
   const attempts: number[] = [];
   const storage = cluster.storage("n2");
@@ -293,7 +293,7 @@ for (const [walk, begin] of Object.entries(WALKS)) {
 
 /** A search in the store of n2 does not find a record, a walk notices it, and there is no space for a new file. */
 function withFailedRebuild(seed: string): SimCluster {
-  const cluster = filled(seed, { salvageIntervalMs: 60_000 });
+  const cluster = filled(seed, { storeRebuildIntervalMs: 60_000 });
   const storage = cluster.storage("n2");
   const { durable, rebuild } = storage;
   const [missed] = storageKeysOf(cluster, "n2") as [Uint8Array];

@@ -14,10 +14,10 @@ import { clusterOf, DELETE, putOf, readOf, recordCountOf, restart, writeMany } f
 const DAY_SECONDS = 16;
 const DAY_MS = DAY_SECONDS * 1000;
 const limits = {
-  carrierAgeMaxMs: 1800,
+  writeAgeMsMax: 1800,
   hintAgeMsMax: 1800,
   clockSkewMsMax: 100,
-  reapIntervalMs: 200,
+  tombstoneCollectionIntervalMs: 200,
   feedKeptMs: DAY_MS,
   idKeptMs: DAY_MS,
 };

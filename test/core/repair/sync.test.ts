@@ -114,7 +114,7 @@ function refill(cluster: SimCluster, meanwhile = () => {}): number {
   return cluster.network.statistics.sent - before;
 }
 
-test("a wiped node fetches each row once without lists of them, and from nodes of earlier releases with lists", () => {
+test("a wiped node fetches each row once without lists of them", () => {
   const cluster = filled(2000, "fetched");
   cluster.run(5000);
   const searchedRecords = (work: () => void) => {
@@ -134,9 +134,6 @@ test("a wiped node fetches each row once without lists of them, and from nodes o
     "no row is searched for by its key",
   );
   assert.equal(movedRecords(cluster), 2000);
-  assert.ok(areEqual(cluster));
-  for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
-  assert.ok(searchedRecords(() => refill(cluster)) >= 2000);
   assert.ok(areEqual(cluster));
 });
 

@@ -11,7 +11,7 @@ import { utf8 } from "../../../src/util/bytes.js";
 import { clusterOf, DELETE, putOf, readOf, recordCountOf, write } from "../replica/tombstone-cluster.js";
 
 test("when more rows expire than regular slices could collect, slices come sooner, and the store does not grow", () => {
-  const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
+  const limits = { tombstoneCollectionIntervalMs: 1000, scanRowsMax: 16 };
   const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
   // In regular slices each owner would check 16 records a second, and 40 come.
   for (let count = 0; count < 1200; count++) {

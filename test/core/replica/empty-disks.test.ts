@@ -161,17 +161,6 @@ test("a new cluster has lost nothing, nor has one whose disks were copied or los
   assert.deepEqual(lostAt(cluster), [none, none, none], "no node remembers anything: it is a new cluster");
 });
 
-test("nodes of an older version are sent no losses, and nothing breaks", () => {
-  const cluster = clusterOf(3);
-  fill(cluster);
-  cluster.network.old.add("n1");
-  replaceAtOnce(cluster, "n2", "n3");
-  assert.equal(cluster.meter("n1").sum("murmur_malformed_frames_total"), 0);
-  cluster.network.old.clear();
-  cluster.run(5000);
-  assert.equal(lostAt(cluster)[0]?.partitions, 16, "it is known once the last node was upgraded");
-});
-
 test("a replaced disk is rebuilt first, though its node is still started with --new-cluster", () => {
   const cluster = clusterOf(3, { newCluster: true });
   fill(cluster);

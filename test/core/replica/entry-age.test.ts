@@ -12,7 +12,7 @@ import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
-const LIMITS = { carrierAgeMaxMs: 1000, clockSkewMsMax: 100 } as const;
+const LIMITS = { writeAgeMsMax: 1000, clockSkewMsMax: 100 } as const;
 const NOW_MS = 1_000_000;
 
 function entryAgesAt(correctionMs: number): EntryAges {

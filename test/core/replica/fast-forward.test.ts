@@ -42,12 +42,11 @@ function elementsAt(cluster: SimCluster, at: string): unknown {
 
 const recordsAt = (cluster: SimCluster, at: string) => cluster.storage(at).scan(ALL_RECORDS.from, ALL_RECORDS.to, 10);
 
-test("only peers with the ability get a base, and all replicas store the same bytes", () => {
+test("peers get a base, and all replicas store the same bytes", () => {
   const named: string[] = [];
   const cluster = clusterOf((to, { base }) => void (base && named.push(to)));
-  cluster.network.lacking.set("n3", ["fast-forward"]);
   assert.ok(add(cluster, "n1", "second", "ALL").ok);
-  assert.deepEqual(named, ["n2"]);
+  assert.deepEqual(named.sort(), ["n2", "n3"]);
   assert.deepEqual(elementsAt(cluster, "n2"), ["first", "second"]);
   for (const id of ["n2", "n3"]) assert.deepEqual(recordsAt(cluster, id), recordsAt(cluster, "n1"));
 });

@@ -7,7 +7,7 @@ import { utf8 } from "../../../src/util/bytes.js";
 
 const STORAGE_KEY = utf8("a row");
 const STATE = utf8("dead");
-const LIMITS = { peerSilenceMsMax: 100, reapRowsMax: 3 };
+const LIMITS = { peerSilenceMsMax: 100, collectedTombstonesMax: 3 };
 const digestOf = (storageKey: Uint8Array) => digestOfRecord(encodeRecord(storageKey, STATE));
 
 test("exactly the collected state of a row is remembered, and not for long", () => {

@@ -76,7 +76,6 @@ class Desk {
           ...deps,
           latticeOf: () => lattice,
           bucketRefusal: () => undefined,
-          requiredAbilities: { writesFor: () => [] },
           isAlive: () => false,
         },
         { onLoaded() {}, onKept() {}, onRestored() {}, onRemoved: (first, next) => this.settled.push([first, next]) },

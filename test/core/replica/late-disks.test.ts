@@ -102,7 +102,7 @@ for (const [type, before, meanwhile, both] of [
 }
 
 test("a write or a delete since the loss wins over the old value", () => {
-  const cluster = filled(putOf("old"), { limits: { reapIntervalMs: 600_000 } });
+  const cluster = filled(putOf("old"), { limits: { tombstoneCollectionIntervalMs: 600_000 } });
   startBare(cluster);
   const newer = KEYS.map((_, index) => (index % 2 === 0 ? "new" : undefined));
   for (const [index, key] of KEYS.entries())
@@ -142,7 +142,7 @@ test("the keys come back while the only node that could have noticed the loss is
 });
 
 test("the keys of an agreed bucket come back", () => {
-  const limits = { reapIntervalMs: 1000, pingIntervalMs: 1000, peerSilenceMsMax: 3000 };
+  const limits = { tombstoneCollectionIntervalMs: 1000, pingIntervalMs: 1000, peerSilenceMsMax: 3000 };
   const cluster = filled(putOf("kept"), { bucket: { isAgreed: true }, limits });
   const untilAdmitted = () => cluster.runUntil(() => BARE.every((id) => cluster.member(id).waitsFor() === undefined));
   startBare(cluster);

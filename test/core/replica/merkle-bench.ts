@@ -19,7 +19,7 @@ import { tokenOf } from "../../../src/util/hash.js";
 const PARTITIONS = 4;
 const COMMIT_MS = 5;
 export const KEY_MAX = 60;
-export const LIMITS: Limits = { ...DEFAULT_LIMITS, treeLeavesMax: 32, scanRowsMax: 40, treeNoteIntervalMs: 1000 };
+export const LIMITS: Limits = { ...DEFAULT_LIMITS, treeLeavesMax: 32, scanRowsMax: 40, treeSaveIntervalMs: 1000 };
 
 /** Three nodes. n1 owns everything, n3 only every second partition of the second placement. */
 export const OWNERS: Ownership = {
@@ -71,7 +71,14 @@ export class Bench {
     this.endTimers = () => clock.stop();
     this.storage = new SimStorage({ clock, disk: this.disk, commitMs: COMMIT_MS });
     const log = { info: () => {}, warn: () => {} };
-    const transport = { send: () => {}, onReceive: () => {}, onReconnected: () => {}, release: () => {} };
+    const transport = {
+      send: () => {},
+      onReceive: () => {},
+      onReconnected: () => {},
+      release: () => {},
+      isConnected: () => false,
+      versionOf: () => undefined,
+    };
     const random = new SimRandom(this.starts);
     this.turn = new Turn({ clock, storage: this.storage, meter: this.meter, log, transport, random, bootId: "1" });
     const jobs = new JobRunner({ ...this.turn.world, limits: this.limits, isBusy: () => false });

@@ -56,7 +56,7 @@ function take(bench: Bench, deed: Step): void {
     case "pass":
       return bench.pass(deed.ms);
     case "note":
-      return bench.pass(LIMITS.treeNoteIntervalMs + 50);
+      return bench.pass(LIMITS.treeSaveIntervalMs + 50);
     case "fail":
       return bench.disk.fail(deed.groups, "full");
     case "damage":
@@ -116,7 +116,7 @@ test("after a time without writes no row is read again, even after a crash", () 
   const bench = filled();
   bench.crash("lost");
   assert.equal(recordsReadAtStart(bench), 60);
-  bench.pass(LIMITS.treeNoteIntervalMs + 100);
+  bench.pass(LIMITS.treeSaveIntervalMs + 100);
   bench.crash("lost");
   assert.equal(recordsReadAtStart(bench), 0);
   bench.assertTrue();
@@ -134,7 +134,7 @@ test("each tree is stored once in an interval, however fast rows are written", (
     commit(batch, onDone);
   };
   const intervals = 3;
-  for (let ms = 0; ms < intervals * LIMITS.treeNoteIntervalMs; ms++) {
+  for (let ms = 0; ms < intervals * LIMITS.treeSaveIntervalMs; ms++) {
     for (let each = 0; each < 4; each++) bench.put(4 * ms + each, "new");
     bench.pass(1);
   }
@@ -201,7 +201,7 @@ test("a wrong leaf that a scrub has found is still known after an orderly restar
   const damage = (bench: Bench) => bench.damage(8);
   for (const harm of [lose, damage]) {
     const bench = filled();
-    bench.pass(LIMITS.treeNoteIntervalMs + 100);
+    bench.pass(LIMITS.treeSaveIntervalMs + 100);
     assert.equal(bench.records(), 8);
     const before = Buffer.from(bench.merkle.digestWith("n2"));
     harm(bench);
@@ -238,7 +238,7 @@ test("rows that could not be read for a moment are counted once they can be", ()
   bench.start(0);
   assert.equal(bench.merkle.unreadableLeaves, 1);
   bench.onDisk(8, record);
-  bench.pass(LIMITS.treeNoteIntervalMs + 100);
+  bench.pass(LIMITS.treeSaveIntervalMs + 100);
   assert.equal(bench.merkle.unreadableLeaves, 0);
   assert.deepEqual(Buffer.from(bench.merkle.digestWith("n2")), before);
 });

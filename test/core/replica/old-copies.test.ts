@@ -52,7 +52,7 @@ test("a restored disk does not bring back what all replicas have collected since
 });
 
 test("a restored disk does not bring back what was agreed on, and deleted since", () => {
-  const limits = { reapIntervalMs: 1000, pingIntervalMs: 1000, peerSilenceMsMax: 3000 };
+  const limits = { tombstoneCollectionIntervalMs: 1000, pingIntervalMs: 1000, peerSilenceMsMax: 3000 };
   const cluster = clusterOf({ seed: "agreed", partitions: 1, bucket: { isAgreed: true }, limits });
   assert.ok(write(cluster, "n1", "gone", putOf("zombie")).ok);
   // It is accepted, and not yet in the record.
@@ -297,7 +297,7 @@ test("a restored disk accepts no other state for an old row until it knows which
 });
 
 test("a hint that arrives before the sync does not revive the collected state that a restored disk has", () => {
-  const limits = { carrierAgeMaxMs: 3000, syncBatchRowsMax: 1, hintRetryMs: 40 };
+  const limits = { writeAgeMsMax: 3000, syncBatchRowsMax: 1, hintRetryMs: 40 };
   const cluster = clusterOf({ seed: "hint before sync", partitions: 1, bucket: { type: "counter" }, limits });
   restoreAfterCollection(cluster, 10_000);
   // These keep the sync busy.
@@ -309,7 +309,7 @@ test("a hint that arrives before the sync does not revive the collected state th
 });
 
 test("before a restored disk knows which replicas are ready, it accepts hints of other rows, and its old rows stay put", () => {
-  const limits = { carrierAgeMaxMs: 3000, hintBatchRows: 2, hintRetryMs: 40, syncIntervalMs: 500 };
+  const limits = { writeAgeMsMax: 3000, hintBatchRows: 2, hintRetryMs: 40, syncIntervalMs: 500 };
   const cluster = clusterOf({ seed: "pass by", partitions: 1, bucket: { type: "counter" }, limits });
   const olds = ["a", "b", "c"];
   for (const key of olds) assert.ok(write(cluster, "n1", key, { kind: "add", by: 1 }, "ALL").ok);

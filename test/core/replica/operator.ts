@@ -33,7 +33,7 @@ export class Operator {
   private isolated: NodeId | undefined;
 
   constructor(
-    private readonly options: SimClusterOptions,
+    options: SimClusterOptions,
     private readonly isCareful: boolean,
   ) {
     this.cluster = new SimCluster(options);
@@ -59,8 +59,6 @@ export class Operator {
       () => this.isolate(id),
       () => (this.isCareful ? this.cutPower(id) : this.accept(id)),
     ];
-    // An older peer does not contradict --new-cluster.
-    if (this.isCareful && !this.options.newCluster) steps.push(() => this.upgrade(id));
     this.oneOf(steps)();
     this.noteReady();
   }
@@ -70,7 +68,6 @@ export class Operator {
     const { cluster } = this;
     this.note("settle");
     this.heal();
-    cluster.network.old.clear();
     for (const id of cluster.ids) if (!cluster.runs(id)) cluster.start(id);
     cluster.runUntil(() => cluster.ids.every((id) => cluster.member(id).waitsFor() === undefined), 120_000);
     this.noteReady();
@@ -144,14 +141,6 @@ export class Operator {
   private heal(): void {
     this.isolated = undefined;
     this.cluster.network.heal();
-  }
-
-  /** Makes a node one of an older version, or upgrades it. */
-  private upgrade(id: NodeId): void {
-    const { old } = this.cluster.network;
-    if (this.cluster.runs(id)) return;
-    this.note(`other version ${id}`);
-    if (!old.delete(id)) old.add(id);
   }
 
   /** A node loses its last writes, and is rebuilt as if its disk had been replaced. */

@@ -9,7 +9,7 @@ import { bytesToMapKey, Writer } from "../../../src/util/bytes.js";
 import { type Bench, filled, LIMITS, OWNERS, recordsReadAtStart, storageKeyOf } from "./merkle-bench.js";
 
 /** Only the number of writes begins a round here. */
-const UNTIMED = { ...LIMITS, treeNoteIntervalMs: 3_600_000 };
+const UNTIMED = { ...LIMITS, treeSaveIntervalMs: 3_600_000 };
 
 function logKeys({ disk }: Bench): Uint8Array[] {
   return disk.keys(Uint8Array.of(SPACE.treeChanges), Uint8Array.of(SPACE.treeChanges + 1), 100_000);
@@ -140,19 +140,14 @@ test("a tree that is found wrong while it is being saved does not stay", () => {
   }
 });
 
-test("the trees of 0.3.0 are used until their partition is written", () => {
+test("the trees of 0.3.0 are computed anew", () => {
   const bench = savedAndChanged();
   const { leaves } = bench.merkle;
   for (const key of bench.disk.keys(ALL_TREES.from, ALL_TREES.to, 100)) {
     const record = new Writer().u8(2).u32(OWNERS.partitions).u32(leaves.perPartition).text(bench.disk.identity());
     onDisk(bench, ownRecord(key, record.words(leaves.leavesOf(key[1] as number, key[5] as number)).finish()));
   }
-  bench.crash("lost");
-  bench.start(0);
-  bench.put(8, "third");
-  bench.pass(50);
-  const read = recordsReadAfterKill(bench);
-  assert.ok(read > 0 && read < 30, `${read} rows`);
+  assert.ok(recordsReadAfterKill(bench) >= 30);
 });
 
 test("after a time under 0.3.0 only the partitions that it has written are read", () => {

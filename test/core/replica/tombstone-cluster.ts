@@ -13,7 +13,12 @@ import { utf8 } from "../../../src/util/bytes.js";
  * A tombstone is collected 700 ms after the first vote at the earliest: 500 for entries on their way, twice 100 for
  * clocks.
  */
-export const LIMITS = { carrierAgeMaxMs: 500, clockSkewMsMax: 100, reapIntervalMs: 50, settleMs: 100 } as const;
+export const LIMITS = {
+  writeAgeMsMax: 500,
+  clockSkewMsMax: 100,
+  tombstoneCollectionIntervalMs: 50,
+  settleMs: 100,
+} as const;
 export const WAIT_MS = 700;
 
 export function clusterOf(options: SimClusterOptions): SimCluster {

@@ -122,7 +122,7 @@ test("a message that arrives after the tombstone was collected brings no value b
 });
 
 test("if an owner crashes before it deletes the row, all owners collect it in the end", () => {
-  const cluster = clusterOf({ seed: "half", limits: { reapIntervalMs: 10 } });
+  const cluster = clusterOf({ seed: "half", limits: { tombstoneCollectionIntervalMs: 10 } });
   for (let key = 0; key < 50; key++) assert.ok(write(cluster, "n1", `k${key}`, DELETE, "ALL").ok);
   cluster.runUntil(() => recordsOfAll(cluster).some((records) => records < 50), 10_000);
   const late = cluster.ids.find((id) => recordCountOf(cluster, id) > 0);
@@ -143,7 +143,7 @@ test("across datacenters each row is collected once, whatever syncs come between
     distanceMs: 50,
     replication: { dc1: 3, dc2: 3 },
     place: (index) => ({ datacenter: index < 3 ? "dc1" : "dc2", rack: `r${index}` }),
-    limits: { syncIntervalMs: 20, carrierAgeMaxMs: 1000 },
+    limits: { syncIntervalMs: 20, writeAgeMsMax: 1000 },
   });
   for (let key = 0; key < 20; key++) assert.ok(write(cluster, "n1", `k${key}`, DELETE, "ALL").ok);
   cluster.runUntil(() => recordsOfAll(cluster).every((records) => records === 0));

@@ -30,7 +30,7 @@ const OPS: Readonly<Record<string, Op>> = {
 };
 
 /** So short that tombstones are collected, and a new disk takes part in agreements, within a run. */
-const LIMITS = { clockSkewMsMax: 200, carrierAgeMaxMs: 1000, reapIntervalMs: 100, syncIntervalMs: 500 };
+const LIMITS = { clockSkewMsMax: 200, writeAgeMsMax: 1000, tombstoneCollectionIntervalMs: 100, syncIntervalMs: 500 };
 const STEPS = 240;
 const STEP_MS = 25;
 /** Of the frames of the kinds that are changed in a run. */

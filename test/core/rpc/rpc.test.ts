@@ -58,7 +58,6 @@ function nodesOf(refusal?: Refused["reason"]) {
     topology,
     disk,
     network,
-    can: (to: NodeId) => [turn.world.transport.can?.(to, "tokens"), turn.world.transport.can?.(to, "agreement")],
   };
 }
 
@@ -87,11 +86,4 @@ test("a request that has waited for the disk is served, unless the topology has 
     for (const goOn of disk.waiting.splice(0)) goOn();
     assert.equal(served.splice(0).length, steps === 1 ? 2 : 0);
   }
-});
-
-test("a simulated peer can lack one ability and have the others", () => {
-  const { can, network } = nodesOf();
-  assert.deepEqual(can("n2"), [true, true]);
-  network.lacking.set("n2", ["tokens"]);
-  assert.deepEqual(can("n2"), [false, true]);
 });

@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { gunzipSync } from "node:zlib";
 import { cutNamed, instantText } from "../../../src/cli/stores/as-of.js";
 import { openPointInTime } from "../../../src/cli/stores/point-in-time.js";
 import type { Storage } from "../../../src/core/ports.js";
 import { storedTokens, tokensRecord } from "../../../src/core/replica/access-tokens/token-table.js";
-import { RequiredAbilities } from "../../../src/core/replica/required-abilities.js";
 import { ownRecord, SPACE } from "../../../src/core/replica/storage-keys.js";
+import { noteOf } from "../../../src/core/replica/store-notes.js";
 import { fold } from "../../../src/server/archive/fold.js";
 import { ArchiveFolder } from "../../../src/server/archive/folder.js";
 import { includes, Reach } from "../../../src/server/archive/reach.js";
@@ -166,6 +167,17 @@ test("a damaged or deleted file ends what its node reaches", async (context) => 
   assert.match(await assertRefused(cluster, 60, 40), /n1: .*3-\d+\.gz cannot be read/);
 });
 
+test("the file with the first new data has a format that the previous release refuses", async (context) => {
+  const cluster = await started(context);
+  await cluster.runTo(20);
+  const formats = () => cluster.nodes[0].files().map((file) => gunzipSync(readFileSync(file))[0]);
+  assert.deepEqual([...new Set(formats())], [1]);
+  await cluster.commit(noteOf("version-12"));
+  await cluster.runTo(40);
+  assert.deepEqual([...new Set(formats())], [1, 2]);
+  assert.equal(await cluster.values(40), await cluster.values(20));
+});
+
 test("a wrong clock, a jump and a rebuild each end the run", async (context) => {
   const cluster = await started(context, "1h");
   const [n1, n2, n3] = cluster.nodes;
@@ -256,7 +268,7 @@ test("a file goes only when no time within keep needs it", async (context) => {
 test("a restore says whether transactions are whole, and keeps later revocations", async (context) => {
   const cluster = await started(context);
   const [n1, , n3] = cluster.nodes;
-  await cluster.commit(...new RequiredAbilities(n1.storage, () => {}).writesFor("transactions"));
+  await cluster.commit(noteOf("transactions"));
   await cluster.runTo(30);
   n1.condition = { skewMs: 40, isWrong: false };
   await cluster.runTo(40);

@@ -22,7 +22,7 @@ import { ArchivedCluster, type ArchivedNode, QUIET, timeAt } from "./archived-cl
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
-const MEMBERSHIP: Membership = { clusterId: "id", members: ["n1", "n2"], earlierMembers: [] };
+const MEMBERSHIP: Membership = { clusterId: "id", members: ["n1", "n2"] };
 
 async function started(context: TestContext, keep = "7d"): Promise<ArchivedCluster> {
   const cluster = new ArchivedCluster(keep);
@@ -93,13 +93,10 @@ class Schedule {
   }
 }
 
-test("a copy waits for a ready node, a working folder, and all members' upgrade", () => {
+test("a copy waits for a ready node and a working folder", () => {
   const schedule = new Schedule();
   schedule.membership = undefined;
   assert.equal(schedule.run(MINUTE_MS), 0);
-  schedule.membership = { ...MEMBERSHIP, earlierMembers: ["n3"] };
-  assert.equal(schedule.run(MINUTE_MS), 0);
-  assert.match(schedule.backup.status().problem ?? "", /0\.7\.0 or later, also n3/);
   schedule.membership = MEMBERSHIP;
   schedule.recorder.isFolderWorking = false;
   assert.equal(schedule.run(MINUTE_MS), 0);

@@ -33,7 +33,6 @@ test("another store's name for a setting points to ours, and to its place", () =
     ["buckets: { b: { consistent: true } }", "did you mean writes: agreed?"],
     ["buckets: { b: { default_time_to_live: 60 } }", "did you mean ttl: 86400s?"],
     ["buckets: { b: { props: { n_val: 1 } } }", "write its settings directly in the bucket"],
-    ["limits: { read_request_timeout: 5 }", "did you mean requestDeadlineMs?"],
     ["security: { authenticator: a }", "did you mean tokensFile?"],
     [
       "gc_grace_seconds: 1",

@@ -312,13 +312,16 @@ test("the API's description has every query parameter", async () => {
     const names = parameters.filter((parameter) => parameter.in === "query").map(({ name }) => name);
     assert.ok(names.length >= 2, method);
     // Only row buckets have cells, only agreed ones take a fencing token, and only sets and maps are read in parts.
-    // They and sessions have tests of their own.
+    // They, sessions and the stamps of calls have tests of their own.
     const parts = ["has", "size", "field"];
-    const plain = names.filter((name) => !["sort", "fence", "seen", ...parts].includes(name));
+    const plain = names.filter((name) => !["sort", "fence", "seen", "actor", "above", ...parts].includes(name));
     assert.ok(names.includes("sort"), method);
     if (method === "get") for (const part of parts) assert.ok(names.includes(part), part);
     const query = plain.map((name) => `${name}=${values[name]}`).join("&");
-    const [bucket, sent] = method === "post" ? ["visits", ADD] : ["stamped", { headers: { "murmur-began": "1" } }];
+    const [bucket, sent] =
+      method === "post"
+        ? ["visits", ADD]
+        : ["stamped", { headers: { "murmur-began": "1", "murmur-attempt": "final" } }];
     const got = await edge.ask(method.toUpperCase(), `/v1/buckets/${bucket}/keys/b?${query}`, sent);
     assert.ok([200, 204, 404].includes(got.status), `${method} ${query}`);
   }

@@ -466,9 +466,3 @@ test("a put with the readAt of a read is backdated, and no other write takes tha
   for (const [write, reason] of mistakes) assert.match((await post({ writes: [write] })).body.toString(), reason);
   assert.equal(edge.store.writes.length, 1);
 });
-
-test("reads tell no readAt while a member would refuse it", async (context) => {
-  context.mock.method(edge.store, "canAllBackdate", () => false);
-  const { body } = await post({ reads: [{ bucket: "users", key: "k" }], details: true });
-  assert.deepEqual(Object.keys(JSON.parse(body.toString())), ["results", "missing"]);
-});

@@ -103,9 +103,10 @@ describe("the stream of events", () => {
       answered += requests.answered;
       assert.equal(requests.p99Ms !== undefined, requests.answered > 0);
       assert.ok((requests.p50Ms ?? 0) <= (requests.maxMs ?? 0));
-      const { reads, writes, hedges, mends, readRepairs } = perSecond;
-      assert.equal(mends, readRepairs);
-      const rates = { ...reads, put: writes.ok ?? 0, sent: hedges.sent ?? 0, mends };
+      const { reads, writes, hedges, readRepairs } = perSecond;
+      // The commands of the previous release read that name.
+      assert.equal(Reflect.get(perSecond, "mends"), readRepairs);
+      const rates = { ...reads, put: writes.ok ?? 0, sent: hedges.sent ?? 0, mends: readRepairs };
       for (const [name, rate] of Object.entries(rates)) {
         if (rate > 0) totals.set(name, (totals.get(name) ?? 0) + (rate * intervalMs) / 1000);
       }

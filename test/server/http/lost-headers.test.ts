@@ -8,11 +8,12 @@ const LOST = { 0: "Host", 1: "127.0.0.1", 2: "If-None-Match", 3: "*" };
 const WITH_TYPE = { ...LOST, "Content-Type": "application/json" };
 const CAUSE = /names 0, 1, 2.*OpenTelemetry.*upgrade the client/;
 
-test("a request that has lost its headers is refused if it could change data", async (context) => {
+test("a request that has lost its headers is refused, and changes nothing", async (context) => {
   const edge = await startEdge();
   context.after(() => edge.stop());
   const writes = (bucket: string): string => JSON.stringify({ writes: [{ bucket, key: "ada", json: 1 }] });
   const answers = [
+    await edge.ask("GET", ADA, { headers: LOST }),
     await edge.ask("PUT", ADA, { headers: LOST, body: "1" }),
     await edge.ask("POST", ADA, { headers: LOST, body: "{}" }),
     await edge.ask("DELETE", ADA, { headers: LOST }),
@@ -29,21 +30,8 @@ test("a request that has lost its headers is refused if it could change data", a
   assert.deepEqual(edge.store.writes, []);
 });
 
-test("reads that have lost their headers go on, and are logged once", async (context) => {
-  const edge = await startEdge();
-  context.after(() => edge.stop());
-  await edge.ask("PUT", ADA, { body: "1" });
-  assert.deepEqual(edge.warnings, []);
-  const body = JSON.stringify({ reads: [{ bucket: "users", key: "ada" }] });
-  assert.equal((await edge.ask("GET", ADA, { headers: LOST })).status, 200);
-  assert.equal((await edge.ask("POST", "/v1/batch", { headers: WITH_TYPE, body })).status, 200);
-  assert.equal(edge.warnings.length, 1);
-  assert.match(String(edge.warnings[0]), CAUSE);
-});
-
 test("the refusal names the cause also where the token is among the lost headers", async (context) => {
   const edge = await startEdge({ tokens: [] });
   context.after(() => edge.stop());
   assert.match(String((await edge.ask("PUT", ADA, { headers: LOST, body: "1" })).json.detail), CAUSE);
-  assert.equal((await edge.ask("GET", ADA, { headers: LOST })).status, 401);
 });

@@ -168,7 +168,7 @@ test("parameters reach the store", async () => {
   }
 });
 
-test("names of release 0.1.0 are still accepted, as parameters and in a batch", async () => {
+test("the names that the client of the previous release sends are accepted, as parameters and in a batch", async () => {
   await edge.ask("GET", "/v1/buckets/users/keys/a?mend=never");
   assert.equal(edge.store.reads.at(-1)?.readRepair, false);
   const body = '{"reads":[{"bucket":"users","key":"b"}],"mend":"never"}';
@@ -198,9 +198,13 @@ test("an unknown or wrong parameter is refused by name", async () => {
     [
       "PUT",
       "r=ONE",
-      /unknown parameter "r": a put takes w, timeout, ttl, stamp, repeated, fence, sort, seen; did you mean w\?/,
+      /unknown parameter "r": a put takes w, timeout, ttl, stamp, actor, repeated, above, fence, sort, seen; did you mean w\?/,
     ],
-    ["DELETE", "ttl=1s", /unknown parameter "ttl": a delete takes w, timeout, stamp, repeated, fence, sort/],
+    [
+      "DELETE",
+      "ttl=1s",
+      /unknown parameter "ttl": a delete takes w, timeout, stamp, actor, repeated, above, fence, sort/,
+    ],
     ["PUT", "repeated=1s", /needs Murmur-Began/],
     ["PUT", "repeated=true", /a duration such as 500ms, not "true"/],
     ["PUT", "stamp=1", /clientStamps: true in cluster\.yaml/],
@@ -265,27 +269,58 @@ test("a client may stamp its writes if the bucket allows it, above their context
 });
 
 test("a write says when its client began it, and how much later it was repeated", async () => {
-  const headers = { "murmur-began": "1700000000000001" };
+  const headers = { "murmur-began": "1700000000000001", "murmur-attempt": "final" };
   for (const method of ["PUT", "DELETE"]) {
     for (const [query, repeatedMs] of [
       ["", undefined],
       ["?repeated=500ms", 500],
     ] as const) {
       assert.equal((await edge.ask(method, `/v1/buckets/b/keys/k${query}`, { headers })).status, 204);
-      assert.deepEqual(edge.store.writes.at(-1)?.attempt, { begunUs: 1_700_000_000_000_001, repeatedMs });
+      assert.deepEqual(edge.store.writes.at(-1)?.attempt, {
+        begunUs: 1_700_000_000_000_001,
+        repeatedMs,
+        role: "final",
+      });
     }
   }
   const wrong = await edge.ask("PUT", "/v1/buckets/b/keys/k", { headers: { "murmur-began": "now" } });
   assert.equal(wrong.status, 400);
 });
 
+test("the retry of a client before the previous release is refused, since its first attempt may still come", async () => {
+  const plain = { "content-type": "application/json", "murmur-began": "1700000000000001" };
+  const headers = { ...plain, "murmur-cluster": String((await edge.ask("GET", "/v1/cluster")).json.cluster) };
+  const body = JSON.stringify({ writes: [{ bucket: "b", key: "k", value: "" }], repeated: "500ms" });
+  const { length } = edge.store.writes;
+  for (const { status, json } of [
+    await edge.ask("PUT", "/v1/buckets/b/keys/k?repeated=500ms", { headers, body: "1" }),
+    await edge.ask("DELETE", "/v1/buckets/b/keys/k?repeated=500ms", { headers }),
+    await edge.ask("POST", "/v1/batch", { headers, body }),
+  ]) {
+    assert.equal(status, 400);
+    assert.match(String(json.detail), /upgrade a client from before 0\.11\.0/);
+  }
+  assert.equal(edge.store.writes.length, length);
+
+  // A program with only Murmur-Began and repeated is served.
+  assert.equal(
+    (await edge.ask("PUT", "/v1/buckets/b/keys/k?repeated=500ms", { headers: plain, body: "1" })).status,
+    204,
+  );
+  assert.equal((await edge.ask("POST", "/v1/batch", { headers: plain, body })).status, 200);
+});
+
 test("a repeated batch needs writes that count once", async () => {
-  const headers = { "content-type": "application/json", "murmur-began": "1700000000000001" };
+  const headers = { "content-type": "application/json", "murmur-began": "1700000000000001", "murmur-attempt": "final" };
   const send = (writes: object[], more: object = {}) =>
     edge.ask("POST", "/v1/batch", { headers, body: JSON.stringify({ writes, repeated: "500ms", ...more }) });
   const put = { bucket: "b", key: "k", value: "" };
   assert.equal((await send([put])).status, 200);
-  assert.deepEqual(edge.store.writes.at(-1)?.attempt, { begunUs: 1_700_000_000_000_001, repeatedMs: 500 });
+  assert.deepEqual(edge.store.writes.at(-1)?.attempt, {
+    begunUs: 1_700_000_000_000_001,
+    repeatedMs: 500,
+    role: "final",
+  });
   const add = { bucket: "visits", key: "k", op: { add: 1 } };
   assert.equal((await send([{ ...add, idempotencyKey: "once" }])).status, 200);
   const refused = await send([put, add]);

@@ -185,10 +185,6 @@ test("a map takes all kinds of fields at once, each of them once", () => {
     ['{"counters":{"a":1.5}}', "400 counters.a: takes an integer from -9007199254740991 to 9007199254740991"],
     ['{"sets":{"my tags":{"add":[7]}}}', '400 sets["my tags"].add[0]: takes a text, not 7'],
     ['{"sets":{"a":{}}}', "400 sets.a: takes add, remove or both"],
-    [
-      '{"set":{"a":{"b":[0,9007199254740993]}}}',
-      "400 set.a.b[1]: an integer beyond what every program reads exactly; send it as a text",
-    ],
     ['{"set":{"a":{"b":-1e400}}}', "400 set.a.b: a number beyond what a double holds; send it as a text"],
     ['{"set":{"a":[1e-400]}}', "400 set.a[0]: a number beyond what a double holds; send it as a text"],
     [

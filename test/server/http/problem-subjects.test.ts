@@ -1,8 +1,8 @@
-/** Problems say in fields what they are about, and clients find the same in the words of earlier releases. */
+/** Problems say in fields what they are about. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ProblemSubject } from "../../../src/api/problem.js";
-import { problemSubjectOf } from "../../../src/client/requests/earlier-releases.js";
+import { problemSubjectOf } from "../../../src/client/problem-subjects.js";
 import { startEdge } from "./harness.js";
 
 const KEY = "/v1/buckets/users/keys/ada";
@@ -26,20 +26,13 @@ test("a refusal names its parameter, and what the node does not have", async (co
   for (const [method, target, sent, subject] of cases) {
     const { json } = await edge.ask(method, target, sent);
     assert.deepEqual(given(json), subject, target);
-    assert.deepEqual(given(problemSubjectOf({ detail: String(json.detail) })), subject, `the words of ${target}`);
   }
   const { json } = await edge.ask("GET", "/v1/conflicts?colour=red");
   assert.deepEqual(given(json), { missing: "parameter", parameter: "colour" });
 });
 
 test("the words of a problem count only if it has no fields", () => {
-  for (const [detail, subject] of [
-    ["there is no bucket carts: `murmur bucket list` shows the buckets", { missing: "bucket" }],
-    ["PUT /v1/settings/{bucket} takes no parameter but read and write", { missing: "parameter" }],
-    ["n4 is a member, or staged, already", { existing: "member" }],
-  ] as const) {
-    assert.deepEqual(given(problemSubjectOf({ detail })), subject);
-    assert.deepEqual(given(problemSubjectOf({ detail, parameter: "node" })), { parameter: "node" });
-    assert.deepEqual(given(problemSubjectOf({ detail: "other words", ...subject })), subject);
-  }
+  const detail = "w takes ONE, not MOST";
+  assert.deepEqual(given(problemSubjectOf({ detail })), { parameter: "w" });
+  assert.deepEqual(given(problemSubjectOf({ detail, missing: "bucket" })), { missing: "bucket" });
 });

@@ -7,6 +7,7 @@ import { parseQuery } from "../../../src/api/query.js";
 import { contextText } from "../../../src/api/value-json.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
+import { rememberingParser } from "../../../src/server/http/repeated-query.js";
 import { asBuffer, utf8 } from "../../../src/util/bytes.js";
 import { ACTOR, configOf, startEdge, type TestEdge } from "./harness.js";
 
@@ -221,4 +222,17 @@ test("a sort key is decoded once, byte for byte, as a key is", async () => {
     assert.deepEqual(asBuffer(query.from as Uint8Array).toString(), decodeURIComponent(sort.replace("+", " ")), sort);
   }
   for (const sort of ["%", "%C3", "%zz"]) assert.ok(range(sort) instanceof Problem, sort);
+});
+
+test("the parser that remembers a query gives each sort key the result of a fresh parse", () => {
+  const row = { ...configOf({}).defaults, type: "row", cells: "register" };
+  const parse = rememberingParser("put");
+  for (const before of ["", "w=ONE&", "w=NONE&", "seen=&", "sort=twice&", "re", "w="]) {
+    for (const sort of ["a", "b", "%C3%A9", "a+b", "a=b", "", "%FF", "x".repeat(5000)]) {
+      for (const behind of ["", "&timeout=5ms", "&timeout=never"]) {
+        const text = `${before}sort=${sort}${behind}`;
+        assert.deepEqual(parse(text, row, DEFAULT_LIMITS), parseQuery("put", text, row, DEFAULT_LIMITS), text);
+      }
+    }
+  }
 });

@@ -263,7 +263,7 @@ test("a write has the context that its client sent, and an impossible context is
     [contextAt(Date.UTC(2113, 0)), /future/],
     [contextText(ada, { vector, dots: [] }), /4806 bytes; the limit is 4096/],
     [contextAt(NOW_MS, "bob"), /^Murmur-Context is the context of another key: read this key again, and send/],
-    [unchecked, /^Murmur-Context was answered by an earlier version of MurmurDB: read this key again, and send/],
+    [unchecked, /not one/],
   ];
   for (const [context, detail] of table) {
     const put = await edge.ask("PUT", ADA, { body: "x", headers: { "murmur-context": context } });

@@ -120,7 +120,7 @@ test("murmur slow finds a peer's request by its id, and names the nodes that can
     stdout,
     new RegExp(`Z +n2 +[\\d,]+ +get ALL +users/ada +404 +n3 1,200 ms \\(went on without it\\) +${TRACE}\n$`),
   );
-  assert.deepEqual([code, stderr], [1, "n3 runs an earlier release, so its requests are missing\n"]);
+  assert.deepEqual([code, stderr], [1, "n3 has sent no readable report, so its requests are missing\n"]);
   assert.match((await slow()).stdout, /ada\\u001b.* x{200}…\n/);
 });
 

@@ -12,7 +12,7 @@ import { startEdge, type TestEdge } from "./harness.js";
 const BROWSER = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" };
 const OTHERS: Readonly<Record<string, PeerResponse>> = {
   n3: { missing: "down" },
-  n4: { missing: "unable" },
+  n4: { json: "{}" },
   n5: { json: '{"of": "another form"}' },
   n6: { json: "" },
 };

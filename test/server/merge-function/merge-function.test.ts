@@ -66,7 +66,7 @@ test("a merge function gets parsed values and the name of the key, and may be as
   opened.close();
 });
 
-test("a merge keeps the digits of numbers, warns once if it cannot, and fails if it spreads bytes", async () => {
+test("a merge keeps the digits of numbers, and fails if they are not certain or if it spreads bytes", async () => {
   const opened = await open(
     "digits.js",
     `export default (siblings) => {
@@ -77,42 +77,20 @@ test("a merge keeps the digits of numbers, warns once if it cannot, and fails if
   const merged = async (contentType: string, ...texts: string[]) =>
     textOf(await opened.merge(texts.map((text) => ({ contentType, value: utf8(text) }))));
   assert.equal(
-    await merged("application/json", '{"id":1726275868403174267,"far":1e400}', '{"next":1726275868403174268}'),
-    '{"id":1726275868403174267,"far":1e400,"next":1726275868403174268}',
+    await merged(
+      "application/json",
+      '{"id":1726275868403174267,"x":0.12345678901234567891}',
+      '{"next":1726275868403174268}',
+    ),
+    '{"id":1726275868403174267,"x":0.12345678901234567891,"next":1726275868403174268}',
   );
+  const union = await merged("application/json", "[1726275868403174267]", "[1726275868403174268,1726275868403174267]");
+  assert.equal(union, "[1726275868403174267,1726275868403174268]");
   assert.equal(opened.warnings.length, 0);
 
-  for (let round = 0; round < 2; round++) {
-    const union = await merged("application/json", "[1726275868403174267]", "[1726275868403174268]");
-    assert.equal(union, "[1726275868403174100]");
-  }
-  assert.equal(opened.warnings.length, 1);
-  assert.match(opened.warnings[0] as string, /digits\.js has rounded a number in the bucket b: /);
-
   assert.equal(await merged("application/ld+json", '{"a":1}', '{"bb":2}'), undefined);
-  assert.match(opened.warnings[1] as string, /the content type application\/ld\+json was read as bytes/);
-  opened.close();
-});
-
-test("keeping digits counts neither toward the time of the function, nor toward that of calls that wait", async () => {
-  // The result is written once for the function, and once more to find its ids. That second time is made to be slow.
-  const opened = await open(
-    "slow-digits.js",
-    `export default ([{ value }]) => {
-      let writes = 0;
-      const toJSON = () => {
-        if (++writes === 2) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200);
-        return value;
-      };
-      return value.length === 2 ? { toJSON } : value;
-    }`,
-    { mergeMsMax: 1000 },
-  );
-  const ids = { contentType: "application/json", value: utf8("[1726275868403174267,1726275868403174268]") };
-  await eventually(async () => {
-    const merged = await Promise.all([opened.merge([ids, json([])]), opened.merge(TWO)]);
-    return merged.map(textOf).join() === `${textOf(ids)},[1]`;
-  });
+  assert.match(opened.warnings[0] as string, /the content type application\/ld\+json was read as bytes/);
+  assert.equal(await merged("application/json", "[0.12345678901234567891]", "[0.12345678901234567892]"), undefined);
   opened.close();
 });
 
@@ -152,7 +130,9 @@ test("values are parsed by their content types, and the returned value is encode
     [{ contentType: "a/b", value: 1, more: 2 }, same, 'application/json {"contentType":"a/b","value":1,"more":2}'],
     [undefined, same, "it returned undefined, which is no value"],
     [() => 1, same, "it returned function, which is no value"],
-    [1n, same, "it returned what JSON cannot say: Do not know how to serialize a BigInt"],
+    [1n, same, "application/json 1"],
+    [[Number.NaN], same, "it returned what JSON cannot say: of NaN only null would be left"],
+    [[new (class Cart {})()], same, "it returned what JSON cannot say: of this Cart only {} would be left"],
     [new Set(["a"]), same, "it returned what JSON cannot say: of this Set only {} would be left"],
     [
       { contentType: "a\r\nb", value: "text" },

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { test } from "node:test";
-import { forgetWarnings } from "../../../src/client/checks/option-checks.js";
 import { MurmurClient } from "../../../src/client/client.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
@@ -65,17 +65,14 @@ test("databases and keys of any bytes are apart, and listings, export and import
     assert.equal((await murmur(["keys", "redis", "--json", "--node", url])).stdout.trim().split("\n").length, count);
   });
 
-  await context.test("eachKey warns once that it leaves out the keys that are not text", async (context) => {
+  await context.test("eachKey and entries throw rather than leave out the keys that are not text", async (context) => {
     const db = new MurmurClient({ nodes: [url] });
     context.after(() => db.close());
-    forgetWarnings();
-    const emitWarning = context.mock.method(process, "emitWarning", () => {});
-    const keys: string[] = [];
-    for await (const key of db.bucket("redis").eachKey({ limit: 2 })) keys.push(key);
-    assert.deepEqual(keys, ["k"]);
-    const warnings = emitWarning.mock.calls.map((call) => String(call.arguments[0]));
-    assert.equal(warnings.length, 1);
-    assert.match(String(warnings[0]), /^eachKey: .* bucket redis .* not text.*keys\(\).*keys64/);
+    const bucket = db.bucket("redis");
+    const refusal = { code: "bad-request", message: /bucket redis .* not text.*keys\(\).*keys64/ };
+    for (const all of [bucket.eachKey({ limit: 2 }), bucket.entries()])
+      await assert.rejects(Readable.from(all).toArray(), refusal);
+    assert.deepEqual(await Readable.from(bucket.eachKey({ prefix: "k" })).toArray(), ["k"]);
   });
 
   for (const format of ["ndjson", "csv"]) {

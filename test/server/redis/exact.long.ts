@@ -6,7 +6,7 @@ import { Deadline, eventually } from "../../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { ProcessCluster } from "../../process-cluster.js";
-import { lua, RawClient } from "./harness.js";
+import { lua, RawClient, type Shown } from "./harness.js";
 
 const portOf = (url: string): number => Number(new URL(url).port);
 
@@ -43,6 +43,26 @@ test("exact keys at three nodes", async (context) => {
     await last.expect(["GET to", String(3 * rounds)]);
   });
 
+  await context.test("an MSET and a MULTI of 1,000 keys race beside readers, and leave no mixture", async () => {
+    const keys = Array.from({ length: 1000 }, (_, index) => `cached${index}`);
+    const [one, other] = clients as [RawClient, RawClient];
+    let isDone = false;
+    const read = async (client: RawClient): Promise<void> => {
+      for (const deadline = new Deadline(); !isDone; deadline.check()) {
+        await client.expect(["MGET cached0 cached500 cached999", /^(\w*),\1,\1$/]);
+      }
+    };
+    const writing = Promise.all([
+      one.ask(["MSET", ...keys.flatMap((key) => [key, "mset"])]),
+      other.pipeline(["MULTI", ...keys.map((key) => `SET ${key} multi EX 1000`).reverse(), "EXEC"]),
+    ]).finally(() => {
+      isDone = true;
+    });
+    const [[set, replies]] = await Promise.all([writing, read(last)]);
+    assert.deepEqual([set, replies.at(-1)], ["+OK", keys.map(() => "+OK")]);
+    await last.expect([["MGET", ...keys], /^(mset|multi)(,\1){999}$/], [["DEL", ...keys], 1000]);
+  });
+
   await context.test("of clients that race with RENAME, MSETNX or WATCH, exactly one wins", async () => {
     const race = async (commands: (index: number) => string[]): Promise<string[]> => {
       const replies = await Promise.all(clients.map((client, index) => client.pipeline(commands(index))));
@@ -59,6 +79,25 @@ test("exact keys at three nodes", async (context) => {
       assert.deepEqual(await race((index) => ["MULTI", `INCR w${index}`, "EXEC"]), ["1", "null", "null"]);
       await last.expect(["DBSIZE", 4]);
     }
+  });
+
+  await context.test("RENAME collects each increment once, and INCR gives no number twice", async () => {
+    const [collector] = (await openAll()) as [RawClient];
+    let isCounting = true;
+    const count = async (client: RawClient): Promise<Shown[]> => {
+      const ids: Shown[] = [];
+      for (let left = 15; left > 0; left--) ids.push((await client.pipeline(["INCR hits", "INCR ids"]))[1] as Shown);
+      return ids;
+    };
+    const counting = Promise.all(clients.map(count)).finally(() => {
+      isCounting = false;
+    });
+    let collected = 0;
+    for (const deadline = new Deadline(); isCounting; deadline.check()) {
+      if ((await collector.ask("RENAME hits taken")) === "+OK") collected += Number(await collector.ask("GET taken"));
+    }
+    assert.equal(collected + Number(await collector.ask("GET hits")), 45);
+    assert.equal(new Set((await counting).flat()).size, 45);
   });
 
   await context.test("scripts that compete for a key publish once each, after their commit", async () => {

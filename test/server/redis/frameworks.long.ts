@@ -1,5 +1,9 @@
-/** Scripts, and unchanged frameworks that use them, through all three nodes at once, and while one is killed. */
+/**
+ * Scripts, and unchanged frameworks that use them, on a cluster with the settings of `murmur init`: through all three
+ * nodes at once, and while one is killed.
+ */
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
 import KeyvRedis from "@keyv/redis";
 import { createCache } from "cache-manager";
@@ -7,6 +11,7 @@ import { Redis } from "ioredis";
 import Keyv from "keyv";
 import { RateLimiterRedis } from "rate-limiter-flexible";
 import { Semaphore } from "redis-semaphore";
+import { murmurIn, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
@@ -29,7 +34,10 @@ async function burst(instances: readonly Limiter[], user: string, onAnswer = () 
 }
 
 test("frameworks for Redis", async (context) => {
-  const cluster = await startCluster({ redis: "exact", limits: { scriptMsMax: PATIENCE_MS } }, DETECTS_FAILURES_SLOWLY);
+  const project = temporaryFolder();
+  assert.equal((await murmurIn(project, ["init"])).code, 0);
+  const options = { config: join(project, "cluster.yaml"), nodes: 3, limits: { scriptMsMax: PATIENCE_MS } };
+  const cluster = await startCluster(options, DETECTS_FAILURES_SLOWLY);
   const addresses = cluster.urls.map((url) => ({ host: "127.0.0.1", port: Number(new URL(url).port) }));
   // Each client begins at a node of its own, and goes on at another when that one dies.
   const clients = addresses.map((first) =>

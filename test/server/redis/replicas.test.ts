@@ -1,4 +1,4 @@
-/** The type `redis` on simulated nodes: owners that have missed writes, wrong clocks, cuts, and earlier releases. */
+/** The type `redis` on simulated nodes: owners that have missed writes, wrong clocks, and cuts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -94,31 +94,11 @@ test("a change whose owner goes down is unknown, and does not wait for its deadl
     outcome = each;
   });
   cluster.run(300);
-  cluster.network.lacking.set(owner, ["redis"]);
+  cluster.network.unconnected.add(owner);
   cluster.run(300);
   assert.deepEqual(outcome?.ok === false && [outcome.failure.mayHaveApplied, outcome.failure.detail], [
     true,
     `${owner} went down with this change`,
   ]);
   assert.equal(answerOf(cluster.write(other, requestOf(INCR))), "5");
-});
-
-test("nothing is written before all members have named the ability, and then one may be down", () => {
-  const { cluster, write } = clusterOf();
-  cluster.network.lacking.set("n3", ["redis"]);
-  cluster.startAll();
-  const refused = cluster.write("n1", requestOf(set("1")));
-  assert.match(
-    refused.ok ? "" : refused.failure.detail,
-    /has the type redis, which all nodes must know: start n3 with/,
-  );
-  cluster.crash("n3");
-  cluster.run(5000);
-  assert.equal(write("n1", INCR), "unavailable");
-  cluster.network.lacking.delete("n3");
-  cluster.startAll(3000);
-  cluster.crash("n3");
-  cluster.network.lacking.set("n3", ["redis"]);
-  cluster.run(5000);
-  assert.equal(write("n1", INCR), "1");
 });

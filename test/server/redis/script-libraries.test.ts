@@ -84,7 +84,7 @@ test("the scripts of libraries", async (context) => {
       assert.deepEqual(await heard(), ["7"]);
       await client.expect(
         [lua("redis.call('GET', 'x:' .. KEYS[1] .. 1)", "1 x:d"), /without declaring it/],
-        [lua("for i = 1, 100 do redis.call('INCR', KEYS[1] .. i) end", "1 x:d"), /^-UNSUPPORTED .*100 keys/],
+        [lua("for i = 1, 1000 do redis.call('INCR', KEYS[1] .. i) end", "1 x:d"), /^-UNSUPPORTED .*1000 keys/],
         [lua("redis.call('INCR', KEYS[1] .. table.concat(redis.call('TIME')))", "1 x:d"), /^-TRYAGAIN .*in KEYS/],
         ["EXISTS x:d1", 0],
       );

@@ -114,9 +114,9 @@ test("scripts", async (context) => {
     const move = lua(`${WRITE} return redis.call('RENAME', KEYS[1], KEYS[2])`, "3 x:1 x:2 x:1");
     const replies = await client.pipeline([move, "APPEND x:2 !", move, "GET x:2"]);
     assert.deepEqual(replies, ["+OK", 8, "+OK", "written"]);
-    const many = Array.from({ length: 101 }, (_, index) => `x:${index + 1}`).join(" ");
+    const many = Array.from({ length: 1001 }, (_, index) => `x:${index + 1}`).join(" ");
     await client.expect(
-      [lua(WRITE, `101 ${many}`), /^-UNSUPPORTED .*100/],
+      [lua(WRITE, `1001 ${many}`), /^-UNSUPPORTED .*1000 keys/],
       [lua(WRITE, "2 x:1 merged"), /^-UNSUPPORTED EVAL needs/],
       [lua(`${WRITE} redis.call('DEL', KEYS[2]) redis.call('GET', 'other')`, "2 x:1 x:2"), /^-UNSUPPORTED/],
       ["MGET x:1 x:2", [null, "written"]],

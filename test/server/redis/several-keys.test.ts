@@ -8,7 +8,7 @@ import { folderFor, nodeFor } from "./harness.js";
 const names = (count: number): string[] => Array.from({ length: count }, (_, index) => `many${index}`);
 
 test("several exact keys", async (context) => {
-  const { open, warnings } = await nodeFor(context, "  keys: exact\n");
+  const { open } = await nodeFor(context, "  keys: exact\n");
   const client = await open();
   const other = await open();
   const exec = async (...commands: string[]) => (await client.pipeline(["MULTI", ...commands, "EXEC"])).at(-1);
@@ -62,22 +62,45 @@ test("several exact keys", async (context) => {
     assert.deepEqual(await client.pipeline(commands), [1, "+OK", 6, ["5", "6"], ["6", "5"], 2, 1, 0]);
   });
 
-  await context.test("a transaction that is too large runs in order and is logged, unless it has a WATCH", async () => {
-    const increments = names(101).map((name) => `INCR ${name}`);
-    await client.expect(["WATCH w1", "+OK"]);
-    assert.match(String(await exec(...increments)), /^-UNSUPPORTED .*at most 100 keys/);
-    assert.deepEqual(await exec(...increments.slice(1)), Array(100).fill(1));
-    assert.doesNotMatch(warnings.join(), /not atomic/);
-    assert.deepEqual(await exec(...increments), [1, ...Array(100).fill(2)]);
-    assert.match(warnings.join(), /MULTI was not atomic/);
-    await client.expect([["DEL", ...names(101)], 101], [["MSETNX", ...names(202)], /at most 100 keys/]);
+  await context.test("a change of 1,000 keys is made, and a larger one is refused whole", async () => {
+    const tooLarge = /^-UNSUPPORTED an atomic change has at most 1000 keys.*nothing was changed/;
+    const increments = names(1001).map((name) => `INCR ${name}`);
+    const pairs = names(1001).flatMap((name) => [name, "7"]);
+    assert.match(String(await exec(...increments)), tooLarge);
+    await client.expect(
+      [["MSET", ...pairs], tooLarge],
+      [["MSETNX", ...pairs], tooLarge],
+      [["WATCH", ...names(1001)], tooLarge],
+      ["UNWATCH", "+OK"],
+    );
+    assert.deepEqual(await exec(...increments.slice(1)), Array(1000).fill(1));
+  });
 
+  await context.test("beyond that, reads and deletes go key by key", async () => {
+    await client.expect(
+      [
+        ["MGET", ...names(1001)],
+        [null, ...Array(1000).fill("1")],
+      ],
+      [["UNLINK", ...names(1001)], 1000],
+    );
+  });
+
+  await context.test("a transaction that writes too many bytes is refused whole", async () => {
     const large = names(5).map((name) => `SETRANGE ${name} 999999 v`);
-    await client.expect(["WATCH w1", "+OK"]);
     assert.match(String(await exec(...large)), /^-UNSUPPORTED .*at most 4194304 bytes/);
     await client.expect([["EXISTS", ...names(5)], 0]);
-    assert.deepEqual(await exec(...large), Array(5).fill(1_000_000));
   });
+});
+
+test("keys that a rule makes exact are changed atomically or not at all, also with multi: ordered", async (context) => {
+  const client = await (await nodeFor(context, "  multi: ordered\n")).open();
+  const keys = names(1001).map((name) => `x:${name}`);
+  await client.expect([["MSET", ...keys.flatMap((key) => [key, "v"])], /^-UNSUPPORTED .*at most 1000 keys/]);
+  const large = keys.slice(0, 5).map((key) => `SETRANGE ${key} 999999 v`);
+  assert.match(String((await client.pipeline(["MULTI", ...large, "EXEC"])).at(-1)), /^-UNSUPPORTED an atomic change/);
+  await client.expect(["DBSIZE", 0]);
+  assert.deepEqual((await client.pipeline(["MULTI", "INCR x:a", "INCR x:b", "INCR c", "EXEC"])).at(-1), [1, 1, 1]);
 });
 
 test("RENAME of merged keys carries type and expiry, and keeps the source if it fails", async (context) => {

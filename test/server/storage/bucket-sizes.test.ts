@@ -41,7 +41,9 @@ test("counting needs no temporary file, as SQLite sorts nothing for it", (contex
   const prepare = context.mock.method(Object.getPrototypeOf(connection) as typeof connection, "prepare");
   bucketSizesIn(store);
   const queries = prepare.mock.calls.map((call) => String(call.arguments[0]));
-  const plans = queries.map((query) => connection.prepare(`EXPLAIN QUERY PLAN ${query}`).all(0, 1));
+  const plans = queries.map((query) =>
+    connection.prepare(`EXPLAIN QUERY PLAN ${query}`).all(...(query.includes("?") ? [0, 1] : [])),
+  );
   connection.close();
   assert.match(JSON.stringify(plans), /USING PRIMARY KEY/);
   assert.doesNotMatch(JSON.stringify(plans), /TEMP/);

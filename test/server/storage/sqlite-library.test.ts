@@ -66,7 +66,6 @@ test("a thread loads the version of its node, even if the other one has been ins
     fs.writeFileSync(${BINARY_13}, "${BOTH[13]}");
     answer = () => new Worker(new URL(import.meta.url)).on("message", (version) => parentPort.postMessage(version));`;
   assert.equal(await versionOn("Node.js 22", { ...BOTH, 13: OLD_GLIBC }, steps), 12);
-  assert.equal(await versionOn("Node.js 22", BOTH, "library.loadSqliteOfEarlierRelease();"), 12);
 });
 
 test("no thread starts after the binary of version 13 was removed", async () => {

@@ -4,8 +4,8 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { ClusterVersion } from "../../../src/core/membership/cluster-version.js";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
-import { RequiredAbilities, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import {
   ALL_RECORDS,
   encodeRecord,
@@ -13,6 +13,7 @@ import {
   isSoundRecord,
   orderedToken,
 } from "../../../src/core/replica/storage-keys.js";
+import { hasNote, newDataNoteIn } from "../../../src/core/replica/store-notes.js";
 import { copyChanges, copyState } from "../../../src/server/storage/backup-entries.js";
 import { backupFormatOf, readPart } from "../../../src/server/storage/backup-parts.js";
 import { bucketSizesIn } from "../../../src/server/storage/bucket-sizes.js";
@@ -236,14 +237,14 @@ describe("large values", () => {
 });
 
 describe("formats", () => {
-  test("a store keeps its tables and pages through a change of the cluster and a rebuild", async () => {
+  test("a store keeps its tables and pages through a change of its format and a rebuild", async () => {
     for (const [format, expected] of [
-      [1, { format: 2, pageBytes: 8192 }],
-      [3, { format: 3, pageBytes: 4096 }],
+      [1, { format: 8, pageBytes: 8192 }],
+      [3, { format: 8, pageBytes: 4096 }],
     ] as const) {
       const dir = await filled(format);
       await using(dir, async (storage) => {
-        await write(storage, [{ ...putAt(0), format: 2 }]);
+        await write(storage, [{ ...putAt(0), format: 8 }]);
         assert.equal(await rebuild(storage), ROWS);
       });
       assert.deepEqual([headerOf(dir), await using(dir, unsound)], [expected, []]);
@@ -251,7 +252,7 @@ describe("formats", () => {
   });
 
   for (const format of FORMATS) {
-    test(`the backups of format ${format} have format 1, and are restored in format 3`, async () => {
+    test(`the backups of format ${format} have one table, and are restored with two`, async () => {
       const [dir, full, increment, restored] = [await filled(format), ...[1, 2, 3].map(temporaryFolder)] as string[];
       const fileOf = (folder?: string) => join(folder as string, "store.db");
       copyChanges(fileOf(dir), () => ({ files: [], target: fileOf(full) }));
@@ -261,7 +262,8 @@ describe("formats", () => {
       const { written, gone } = copyChanges(fileOf(dir), () => ({ files: [fileOf(full)], target: fileOf(increment) }));
       assert.deepEqual([written, gone], [1, 1]);
       copyState([fileOf(full), fileOf(increment)], fileOf(restored));
-      assert.deepEqual([headerOf(full as string).format, headerOf(restored as string).format], [1, 3]);
+      assert.deepEqual([headerOf(full as string).format, headerOf(restored as string).format], [8, 8]);
+      assert.equal(sql(full as string, "SELECT count(*) FROM sqlite_schema"), 1);
       assert.equal(sql(restored as string, "SELECT count(*) FROM large"), ROWS - 1);
       await using(restored as string, (storage) => {
         assert.deepEqual([unsound(storage), storage.durable(rowAt(0))], [[1], putAt(0, 2 * LARGE).value]);
@@ -270,18 +272,21 @@ describe("formats", () => {
   }
 });
 
-describe("format 4", () => {
+describe("format 9", () => {
   const fileOf = (dir: string) => join(dir, "store.db");
-  const requireClear = (dir: string) =>
+  const storeNewData = (dir: string) =>
     using(dir, async (storage) => {
-      const required = new RequiredAbilities(storage, () => {});
-      await write(storage, [...required.writesFor("clear"), putAt(0)]);
-      assert.deepEqual(required.writesFor("clear"), []);
+      const version = new ClusterVersion(newDataNoteIn(storage), [], {
+        isUpgraded: () => true,
+        refusePreviousRelease() {},
+      });
+      await write(storage, [...version.writesForNewData(), putAt(0)]);
+      assert.deepEqual(version.writesForNewData(), []);
     });
-  /** The header of a store, what it requires, and its rows that are not sound. */
+  /** The header of a store, whether it has the note, and its rows that are not sound. */
   const describeStore = async (dir: string) => [
     headerOf(dir),
-    ...(await using(dir, (storage) => [requiredAbilitiesIn(storage), unsound(storage)])),
+    ...(await using(dir, (storage) => [hasNote(storage, "version-12"), unsound(storage)])),
   ];
 
   for (const [format, pageBytes] of [
@@ -291,56 +296,43 @@ describe("format 4", () => {
   ] as const) {
     test(`a store of format ${format} gets it in place, and keeps it through a rebuild and an upgrade`, async () => {
       const dir = await filled(format);
-      await requireClear(dir);
-      assert.deepEqual(await describeStore(dir), [{ format: 4, pageBytes }, ["clear"], []]);
+      await storeNewData(dir);
+      assert.deepEqual(await describeStore(dir), [{ format: 9, pageBytes }, true, []]);
       assert.equal(bucketSizesIn(fileOf(dir))[0]?.rows, ROWS);
       await using(dir, async (storage) => {
-        await write(storage, [{ ...putAt(1), format: 2 }]);
+        await write(storage, [{ ...putAt(1), format: 8 }]);
         assert.equal(await rebuild(storage), ROWS + 1);
       });
-      assert.deepEqual(await describeStore(dir), [{ format: 4, pageBytes }, ["clear"], []]);
+      assert.deepEqual(await describeStore(dir), [{ format: 9, pageBytes }, true, []]);
       assert.equal(upgradeStore(dir).isCopied, format < 3);
-      assert.deepEqual(await describeStore(dir), [{ format: 4, pageBytes: 4096 }, ["clear"], []]);
+      assert.deepEqual(await describeStore(dir), [{ format: 9, pageBytes: 4096 }, true, []]);
       assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS);
     });
   }
 
-  test("transactions raise it to 5, also in a store that is restored", async () => {
-    const [dir, restored] = [await filled(1), temporaryFolder()];
-    await using(dir, (storage) =>
-      write(storage, [...new RequiredAbilities(storage, () => {}).writesFor("transactions")]),
-    );
-    await requireClear(dir);
-    assert.deepEqual(await describeStore(dir), [{ format: 5, pageBytes: 8192 }, ["clear", "transactions"], []]);
-    const backup = fileOf(temporaryFolder());
-    copyChanges(fileOf(dir), () => ({ files: [], target: backup }));
-    copyState([backup], fileOf(restored));
-    assert.equal(headerOf(restored).format, 5);
-  });
-
   test("a rebuild keeps it although the note is lost", async () => {
     const dir = await filled(1);
-    await requireClear(dir);
+    await storeNewData(dir);
     sql(dir, "DELETE FROM rows WHERE key < x'01'");
     await using(dir, rebuild);
-    assert.equal(headerOf(dir).format, 4);
+    assert.equal(headerOf(dir).format, 9);
   });
 
   test("a backup has it from then on, and so has the store that is restored from it", async () => {
     const dir = await filled(1);
     const [full, first, second] = [1, 2, 3].map(() => fileOf(temporaryFolder())) as [string, string, string];
     copyChanges(fileOf(dir), () => ({ files: [], target: full }));
-    await requireClear(dir);
+    await storeNewData(dir);
     copyChanges(fileOf(dir), () => ({ files: [full], target: first }));
     copyChanges(fileOf(dir), () => ({ files: [full, first], target: second }));
-    for (const [files, backupFormat, storeFormat, required] of [
-      [[full], 1, 3, []],
-      [[full, first, second], 4, 4, ["clear"]],
+    for (const [files, backupFormat, storeFormat, isNoted] of [
+      [[full], 8, 8, false],
+      [[full, first, second], 9, 9, true],
     ] as const) {
       const restored = temporaryFolder();
       copyState(files, fileOf(restored));
       assert.equal(backupFormatOf([readPart("n1", "", files)]), backupFormat);
-      assert.deepEqual(await describeStore(restored), [{ format: storeFormat, pageBytes: 4096 }, required, []]);
+      assert.deepEqual(await describeStore(restored), [{ format: storeFormat, pageBytes: 4096 }, isNoted, []]);
     }
   });
 });
@@ -356,10 +348,10 @@ describe("the upgrade of a store", () => {
     const { code, stdout, stderr } = await upgrade("n1", "n2");
     assert.equal(code, 1);
     assert.match(stderr, /n1 is not upgraded: there is no .*store\.db/);
-    assert.match(stdout, /^n2 has format 3 now, 1 MiB; it had format 2/);
-    assert.deepEqual(headerOf(dir), { format: 3, pageBytes: 4096 });
+    assert.match(stdout, /^n2 has format 8 now, 1 MiB; it had format 2/);
+    assert.deepEqual(headerOf(dir), { format: 8, pageBytes: 4096 });
     assert.deepEqual([await identityOf(dir), await using(dir, unsound)], [identity, []]);
-    assert.equal((await upgrade("n2")).stdout, "n2 has format 3 already\n");
+    assert.equal((await upgrade("n2")).stdout, "n2 has format 8 already\n");
   });
 
   test("leaves a store as it is that is in use, read by a backup, or damaged", async () => {

@@ -71,7 +71,6 @@ test("real: series whose labels are closed sets exist with 0 from the start, so 
   for (const series of [
     "murmur_damaged_rows_total",
     'murmur_store_rebuilds_total{end="failed"}',
-    'murmur_salvages_total{end="failed"}',
     'murmur_partitions_lost{owners="all"}',
     'murmur_updates_total{status="updated"}',
     'murmur_updates_total{status="rebuilding"}',
@@ -82,23 +81,6 @@ test("real: series whose labels are closed sets exist with 0 from the start, so 
   }
   for (const name of ["murmur_reads_total", "murmur_hints_pending", "murmur_siblings_warned_total"]) {
     assert.deepEqual(meter.readings(name), [], `${name} has a label whose values the table does not name`);
-  }
-});
-
-test("real: a renamed metric also has its former name, with its former labels", async () => {
-  const meter = new PromMeter();
-  meter.count("murmur_updates_total", { status: "rebuilding" });
-  meter.count("murmur_updates_total", { status: "damaged" });
-  meter.gauge("murmur_tombstones_waiting", 5);
-  const text = await meter.text();
-  for (const line of [
-    'murmur_updates_total{status="rebuilding"} 1',
-    "# TYPE murmur_mints_total counter",
-    'murmur_mints_total{status="not-voting"} 1',
-    'murmur_mints_total{status="damaged"} 1',
-    "murmur_reap_waiting 5",
-  ]) {
-    assert.ok(text.includes(`${line}\n`), line);
   }
 });
 

@@ -4,7 +4,6 @@ import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import type { Ability } from "../../../src/core/ports.js";
 import { Connection } from "../../../src/server/transport/connection.js";
 import type { Handshake } from "../../../src/server/transport/handshake.js";
 import { SimClock } from "../../../src/sim/clock.js";
@@ -21,9 +20,9 @@ class End extends EventEmitter {
   writes = 0;
   isClosed = false;
 
-  constructor(abilities: readonly Ability[]) {
+  constructor() {
     super();
-    const accepted = { toSend: [], end: { kind: "accepted", abilities: new Set(abilities) } };
+    const accepted = { toSend: [], end: { kind: "accepted" } };
     const handshake = { open: () => [], onMessage: () => accepted } as unknown as Handshake;
     const events = { onAccepted() {}, onRefused() {}, onFrames() {}, onWritten() {}, onClosed() {} };
     this.connection = new Connection(this as unknown as Socket, handshake, new SimClock(), DEFAULT_LIMITS, events);
@@ -45,14 +44,9 @@ class End extends EventEmitter {
 }
 
 class Pair {
-  readonly dialler: End;
-  readonly acceptor: End;
+  readonly dialler = new End();
+  readonly acceptor = new End();
   isCut = false;
-
-  constructor(...abilities: Ability[]) {
-    this.dialler = new End(abilities);
-    this.acceptor = new End(abilities);
-  }
 
   get closed(): boolean[] {
     return [this.dialler.isClosed, this.acceptor.isClosed];
@@ -73,10 +67,9 @@ class Pair {
   }
 }
 
-test("an idle connection stays open with a twentieth of the heartbeats that an earlier release needs", () => {
-  const [quiet, earlier] = [new Pair("quiet").tick(200), new Pair().tick(200)];
-  assert.deepEqual([quiet.dialler.writes, quiet.acceptor.writes, earlier.dialler.writes], [10, 10, 200]);
-  assert.deepEqual([...quiet.closed, ...earlier.closed], [false, false, false, false]);
+test("an idle connection stays open with a heartbeat at every twentieth tick", () => {
+  const pair = new Pair().tick(200);
+  assert.deepEqual([pair.dialler.writes, pair.acceptor.writes, ...pair.closed], [10, 10, false, false]);
 });
 
 test("a frame or a probe after a long rest is answered, and closes the connection soon if it is not", () => {
@@ -85,7 +78,7 @@ test("a frame or a probe after a long rest is answered, and closes the connectio
     (pair: Pair) => pair.acceptor.connection.probe(),
   ];
   for (const [asker, ask] of asks.entries()) {
-    const pair = new Pair("quiet").tick(15);
+    const pair = new Pair().tick(15);
     ask(pair);
     assert.deepEqual(pair.tick(10).closed, [false, false]);
     pair.isCut = true;
@@ -96,7 +89,7 @@ test("a frame or a probe after a long rest is answered, and closes the connectio
 });
 
 test("a dead connection is closed even if nobody uses it", () => {
-  const pair = new Pair("quiet").tick(5);
+  const pair = new Pair().tick(5);
   pair.isCut = true;
   assert.deepEqual(pair.tick(20 * SILENT_TICKS).closed, [true, true]);
 });

@@ -1,14 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
-import { ABILITIES } from "../../../src/core/ports.js";
-import {
-  abridged,
-  firstDifference,
-  printable,
-  writeAbilities,
-  writeFacts,
-} from "../../../src/server/transport/facts.js";
+import { VERSION } from "../../../src/core/membership/cluster-version.js";
+import { ABILITIES } from "../../../src/core/previous-release.js";
+import { abridged, firstDifference, printable, writeFacts, writeNames } from "../../../src/server/transport/facts.js";
 import {
   Handshake,
   type HandshakeEnd,
@@ -272,39 +267,51 @@ describe("a handshake among strangers", () => {
   });
 });
 
-describe("abilities", () => {
+describe("versions", () => {
   const HELLO = 1;
   const FACTS_MESSAGE = 3;
   const FLAGS_FROM_END = 9;
-  const NAMES_ABILITIES = 128;
-  const abilitiesIn = (end: HandshakeEnd | undefined) => (end?.kind === "accepted" ? [...end.abilities].sort() : end);
-  const usual = ABILITIES.filter((ability) => !ability.endsWith("settings") && ability !== "tls").sort();
+  const SENDS_NAMES = 128;
+  const outcomeOf = (end: HandshakeEnd | undefined) =>
+    end?.kind === "accepted" ? end.version : end?.kind === "refused" ? refusalSentence(end.refusal) : end;
+  /** How the handshake ends for a dialler and for an acceptor whose peer sends these names. */
+  const beside = (names: readonly string[], changes: Partial<Party> = {}) => {
+    const facts = Buffer.concat([Buffer.of(FACTS_MESSAGE), writeFacts(FACTS), writeNames([], names)]);
+    const replacing = (nth: number) => {
+      let seen = 0;
+      return (sent: Uint8Array) => (sent[0] === FACTS_MESSAGE && ++seen === nth ? facts : sent);
+    };
+    const { dialler } = talk(party("n1", changes), party("n2"), "n2", replacing(1));
+    const { acceptor } = talk(party("n2"), party("n1", changes), "n1", replacing(2));
+    assert.equal(outcomeOf(dialler), outcomeOf(acceptor));
+    return outcomeOf(dialler);
+  };
 
-  test("both nodes learn what the other can do", () => {
+  test("both nodes learn the version of the other, and whether it has TLS", () => {
     const { dialler, acceptor } = talk(party("n1", { secret: SECRET, hasTls: true }), party("n2", { secret: SECRET }));
-    assert.deepEqual(abilitiesIn(dialler), usual);
-    assert.deepEqual(abilitiesIn(acceptor), [...usual, "tls"].sort());
+    const told = [dialler, acceptor].map((end) => end?.kind === "accepted" && `${end.version} ${end.hasTls}`);
+    assert.deepEqual(told, [`${VERSION} false`, `${VERSION} true`]);
   });
 
-  test("the names count, and those of a later release are ignored", () => {
-    const later = Buffer.concat([
-      Buffer.of(FACTS_MESSAGE),
-      writeFacts(FACTS),
-      writeAbilities(["time-travel", "tokens"]),
-    ]);
-    const { dialler } = talk(party("n1"), party("n2"), "n2", (sent) => (sent[0] === FACTS_MESSAGE ? later : sent));
-    assert.deepEqual(abilitiesIn(dialler), ["tokens"]);
+  test("a later release and the previous one are accepted", () => {
+    assert.equal(beside(["time-travel", `version-${VERSION + 1}`]), VERSION + 1);
+    assert.equal(beside(ABILITIES), VERSION - 1);
   });
 
-  test("an earlier release gets no names, and has the abilities of its hello", () => {
-    const { dialler, acceptor, wire } = talk(party("n1"), party("n2"), "n2", (sent) =>
-      sent.map((byte, at) =>
-        sent[0] === HELLO && at === sent.length - FLAGS_FROM_END ? byte & ~NAMES_ABILITIES : byte,
-      ),
+  test("an older release is refused with both remedies", () => {
+    const remedies =
+      /n2: its release is too old.* upgrade all nodes to 0\.11\.0 first, or stop them all .* new release$/;
+    assert.match(String(beside(ABILITIES.filter((name) => name !== "conversion"))), remedies);
+    const { acceptor } = talk(party("n2"), party("n1"), "n1", (sent) =>
+      sent.map((byte, at) => (sent[0] === HELLO && at === sent.length - FLAGS_FROM_END ? byte & ~SENDS_NAMES : byte)),
     );
-    for (const end of [dialler, acceptor]) assert.deepEqual(abilitiesIn(end), ["agreement", "disk-news", "tokens"]);
-    const facts = wire.filter(({ message }) => message[0] === FACTS_MESSAGE).map(({ message }) => message.subarray(1));
-    assert.deepEqual(facts, [writeFacts(FACTS), writeFacts(FACTS)]);
+    assert.match(String(outcomeOf(acceptor)), remedies);
+  });
+
+  test("a node that has stored new data refuses the previous release too", () => {
+    const withNewData = { lowestVersion: () => VERSION };
+    assert.match(String(beside(ABILITIES, withNewData)), /0\.11\.0 cannot read: upgrade the node that runs 0\.11\.0$/);
+    assert.equal(beside([`version-${VERSION}`], withNewData), VERSION);
   });
 });
 

@@ -5,7 +5,7 @@ import { describe, test } from "node:test";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { PeerSettings } from "../../../src/core/membership/peer-settings.js";
 import {
-  conflictOf,
+  bucketConflictOf,
   differencesOf,
   parseSettings,
   type SharedSettings,
@@ -31,14 +31,14 @@ function configOf(lines: string): ClusterConfig {
 
 const settingsIn = (lines: string): SharedSettings => sharedSettingsOf(configOf(lines));
 
-/** A node with these lines in its cluster file. An older release tells no settings. */
-function party(self: string, lines: string, isOlder = false): Party {
+/** A node with these lines in its cluster file. */
+function party(self: string, lines: string): Party {
   const config = configOf(lines);
   return {
     self,
     instance: newInstance(random),
     facts: factsOf(config, computeLayout(undefined, layoutSpecOf(config)) as Layout),
-    settings: isOlder ? undefined : sharedSettingsOf(config),
+    settings: sharedSettingsOf(config),
     secret: undefined,
     ageMs: () => 0,
     isSettled: () => false,
@@ -87,7 +87,7 @@ describe("settings in a handshake", () => {
     assert.deepEqual(told, [settingsIn(""), settingsIn(CARTS)]);
   });
 
-  test("nodes connect although they dispute a bucket, unless one is an earlier release or the layouts differ", () => {
+  test("nodes connect although they dispute a bucket, unless the layouts differ", () => {
     const others = "{ type: row, cells: set }, visits: { type: counter }";
     const cases = [
       ["type: map", "type: siblings", "type: map, siblings"],
@@ -98,7 +98,7 @@ describe("settings in a handshake", () => {
       const file = (carts: string | undefined) => `buckets: { aisles: ${others}, carts: { ${carts} } }\n`;
       const [one] = refusals(meet(party("n1", file(here)), party("n2", file(there))));
       assert.equal(one, here?.startsWith("replication") ? `buckets.carts.${expected}` : "accepted");
-      const { field, ours, theirs } = conflictOf(settingsIn(file(here)), settingsIn(file(there))) ?? {};
+      const { field, ours, theirs } = bucketConflictOf(settingsIn(file(here)), settingsIn(file(there))) ?? {};
       assert.equal(`${field}: ${ours}, ${theirs}`, `buckets.carts.${expected}`);
     }
     assert.deepEqual(refusals(meet(party("n1", "defaults: { type: set }\n"), party("n2", ""))), [
@@ -113,15 +113,6 @@ describe("settings in a handshake", () => {
       "buckets.logs.replication: 1, of no bucket",
       "buckets.logs.replication: of no bucket, 1",
     ]);
-  });
-
-  test("an older release compares all buckets as one, as before", () => {
-    for (const isDialler of [true, false]) {
-      const pair = (lines: string) => [party("n1", lines), party("n2", CARTS, true)] as const;
-      const meetAs = ([one, two]: readonly [Party, Party]) => refusals(isDialler ? meet(one, two) : meet(two, one));
-      assert.deepEqual(meetAs(pair(CARTS)), ACCEPTED);
-      assert.match(meetAs(pair("")).join(), /^buckets: .*carts=siblings/);
-    }
   });
 });
 
@@ -157,12 +148,6 @@ describe("settings that are too long to go with the facts", () => {
     assert.deepEqual(refusals(meet(long, wrong)), both);
     assert.deepEqual(refusals(meet(wrong, long)), both.toReversed());
   });
-
-  test("are not sent to an earlier release, which compares all buckets as one", () => {
-    const older = { ...long, self: "n2", settings: undefined };
-    for (const ends of [meet(long, older), meet(older, long)]) assert.deepEqual(told(ends), [undefined, undefined]);
-    assert.match(refusals(meet(long, { ...measured("n2", many()), settings: undefined })).join(), /^buckets: /);
-  });
 });
 
 describe("differences between two nodes", () => {
@@ -183,6 +168,15 @@ describe("differences between two nodes", () => {
     const here = CARTS;
     const there = `consistency: { read: ONE }\n${CARTS}`;
     assert.deepEqual(told(here, there), ["defaults.consistency.read: QUORUM, ONE"]);
+  });
+
+  test("the limit that the previous release has under another name is compared with it", () => {
+    const settings = settingsIn("");
+    const { node } = JSON.parse(settingsText(settings));
+    assert.equal(node["limits.carrierAgeMaxMs"], node["limits.writeAgeMsMax"]);
+    const previous = { ...JSON.parse(settingsText(settings)), node: { "limits.carrierAgeMaxMs": "5" } };
+    const [difference] = differencesOf(settings, parseSettings(JSON.stringify(previous)));
+    assert.deepEqual([difference?.field, difference?.theirs], ["limits.writeAgeMsMax", "5"]);
   });
 
   test("settings survive the way to a peer, which checks them", () => {
@@ -262,14 +256,4 @@ describe("what a node knows of its peers' settings", () => {
     assert.deepEqual(warnings, [sentence, sentence]);
     assert.deepEqual(known.differences(), [{ node: "n2", field: "durability", ours: "group", theirs: "os" }]);
   });
-});
-
-test("a node whose store requires an ability refuses a peer that does not name it, whoever dials", () => {
-  // A node names "tls" only if it has a certificate, so here that stands for an ability of a later release.
-  const requiring: Party = { ...party("n1", ""), hasTls: true, requiredAbilities: new Set(["tls"]) };
-  const later = "0.3.0 or later, since the cluster uses: tls";
-  const both = [`release: ${later}, an earlier one`, `release: an earlier one, ${later}`];
-  assert.deepEqual(refusals(meet(requiring, party("n2", ""))), both);
-  assert.deepEqual(refusals(meet(party("n2", ""), requiring)), both.toReversed());
-  assert.deepEqual(refusals(meet(requiring, { ...party("n2", ""), hasTls: true })), ["accepted", "accepted"]);
 });

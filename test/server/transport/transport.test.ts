@@ -93,7 +93,7 @@ describe("the transport over TCP", () => {
     assert.deepEqual([framesReceived, bytesReceived], [framesSent, bytesSent]);
   });
 
-  test("a peer's abilities are known while it is dialled back, so that the replies that wait are complete", async (t) => {
+  test("a peer counts as connected while it is dialled back, because the replies wait", async (t) => {
     const silent = createServer().listen(0, HOST);
     t.after(() => silent.close());
     await once(silent, "listening");
@@ -102,17 +102,17 @@ describe("the transport over TCP", () => {
     one.transport.setPeers([{ id: "n2", host: HOST, port: (silent.address() as AddressInfo).port }]);
     const [dial] = await once(silent, "connection");
     t.after(() => dial.destroy());
-    assert.equal(one.transport.can("n2", "disk-news"), false);
+    assert.equal(one.transport.isConnected("n2"), false);
 
     two.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
     await eventually(() => isConnected(two, "n1"));
     await exchange(two, one);
     assert.equal(isConnected(one, "n2"), false);
-    assert.equal(one.transport.can("n2", "disk-news"), true);
+    assert.equal(one.transport.isConnected("n2"), true);
 
     silent.close();
     dial.destroy();
-    await eventually(() => !one.transport.can("n2", "disk-news"));
+    await eventually(() => !one.transport.isConnected("n2"));
   });
 
   test("sent bytes are counted by the datacenter of the receiver", async () => {

@@ -8,8 +8,9 @@ import { simulate } from "./simulate.js";
 const HISTORIES = 1500;
 /** A history without these would pass without having checked much. */
 const EXPECTED_IN_TRACES = [
-  /\(hedge, .* gets 20/,
-  /\(final, .* gets 20/,
+  /\(repeated, \dms.* gets 20/,
+  /\(second round\) \(repeated.* gets 20/,
+  /\(ttl /,
   /delete-seen/,
   /feed: put/,
   /waited in a queue/,

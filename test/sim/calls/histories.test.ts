@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { foundScripts } from "./found.js";
-import { drawScript, type Fate } from "./script.js";
+import { type Call, drawScript, type Fate, type Program } from "./script.js";
 import { simulate } from "./simulate.js";
 
 /** The seed decides which nodes a client chooses. With several, a script still meets its defect when those choices change. */
@@ -17,26 +17,108 @@ for (const [mutant, script] of foundScripts()) {
   });
 }
 
-/** The trace of one put whose requests have these fates. */
-async function traceOfPut(...fates: Fate[]): Promise<string> {
-  const put = { kind: "put", key: 0, afterMs: 0, level: "QUORUM", timeoutMs: 2000, fates } as const;
-  const calm = { seed: 1, shape: "three-nodes", type: "register", isCreated: false, hasFeed: false } as const;
-  const programs = [{ caller: "client", datacenter: "dc1", calls: [put] }] as const;
-  const { trace, violations } = await simulate({ ...calm, commitMs: 1, offsetsMs: [0, 0, 0], faults: [], programs });
-  assert.deepEqual(violations, []);
-  return trace.join("\n");
+const CALM = {
+  seed: 1,
+  shape: "three-nodes",
+  type: "register",
+  isCreated: false,
+  hasFeed: false,
+  commitMs: 1,
+} as const;
+
+function call(kind: Call["kind"], more: Partial<Call> = {}): Call {
+  return { kind, key: 0, afterMs: 0, level: "QUORUM", timeoutMs: 2000, fates: [], ...more };
 }
 
-test("beside a silent node, a hedge and a final retry end a put", async () => {
-  assert.match(await traceOfPut({ requestMs: 3000 }), /hedge.* gets 204\n.*\n.*final.* gets 204\n.*a1 ends: ok/);
+/** Runs a script with each of some seeds, and returns the traces. */
+async function tracesOf(
+  programs: readonly Omit<Program, "caller" | "datacenter">[],
+  offsetsMs = [0, 0, 0],
+): Promise<string[]> {
+  const traces: string[] = [];
+  const all = programs.map((each) => ({ caller: "client", datacenter: "dc1", ...each }) as const);
+  for (let seed = 1; seed <= VARIANTS; seed++) {
+    const { trace, violations } = await simulate({ ...CALM, seed, offsetsMs, faults: [], programs: all });
+    assert.deepEqual(violations, [], trace.join("\n"));
+    traces.push(trace.join("\n"));
+  }
+  return traces;
+}
+
+const put = (...fates: Fate[]) => call("put", { fates });
+/** The last read of the first key finds this. */
+const endsWith = (value: string) => new RegExp(`z1 ends: ${value}\\b`);
+
+test("an ordinary put has one request", async () => {
+  for (const trace of await tracesOf([{ calls: [put(), put()] }])) assert.doesNotMatch(trace, /request 2/);
 });
 
-test("a slow first attempt ends its call, if its hedge is slow too", async () => {
-  const slow = { responseMs: 800 };
-  for (const responseMs of [800, 1400]) {
-    const trace = await traceOfPut({ responseMs }, slow, slow);
+test("beside a silent node, a hedge ends a put or delete within milliseconds", async () => {
+  for (const kind of ["put", "delete"] as const) {
+    for (const trace of await tracesOf([{ isWarm: true, calls: [call(kind, { fates: [{ requestMs: 3000 }] })] }]))
+      assert.match(trace, /request 2 \(repeated, \d\d?ms\) to n. gets 204\n.*a1 ends: ok/);
+  }
+});
+
+test("a retry after a broken connection does not wait for the lost attempt", async () => {
+  for (const trace of await tracesOf([{ calls: [put({ requestMs: 900, breaksAfterMs: 1, livesOn: true }), put()] }])) {
+    assert.match(trace, /\(repeated, \d\d?ms\) to n. gets 204/);
+    assert.match(trace, endsWith("a2"));
+  }
+});
+
+test("a slow first attempt ends its call, if its hedges are slower", async () => {
+  const slow = { responseMs: 1500 };
+  for (const trace of await tracesOf([{ calls: [put({ responseMs: 1400 }, slow, slow)] }]))
     assert.match(trace, /request 1 to n. gets 204\n.*a1 ends: ok/);
-    assert.doesNotMatch(trace, /final/);
+});
+
+test("a retry leaves the value that has replaced its first attempt", async () => {
+  const writer = { onlyNode: 0, calls: [put({ responseMs: 1000, breaksAfterMs: 450 })] };
+  const reader = { calls: [call("get", { afterMs: 100 }), call("put", { afterMs: 200 })] };
+  for (const trace of await tracesOf([writer, reader])) {
+    assert.match(trace, /b1 ends: a1[\s\S]*\(repeated, 4\d\dms\) to n. gets 204/);
+    assert.match(trace, endsWith("b2"));
+  }
+});
+
+test("a hedge leaves what a reader has made of the value within 5 ms, however long the hedge was on its way", async () => {
+  for (const [kind, last] of [
+    ["put", "b2"],
+    ["delete", "nothing"],
+    ["delete-seen", "nothing"],
+  ] as const) {
+    for (const hedge of [{}, { requestMs: 20 }]) {
+      const writer = { isWarm: true, calls: [put({ responseMs: 1000 }, hedge, { requestMs: 1000 })] };
+      const reader = { calls: [call("get", { afterMs: 2 }), call(kind)] };
+      for (const trace of await tracesOf([writer, reader])) {
+        assert.match(trace, /b1 ends: a1[\s\S]* [0-4]\.\d {2}b2 begins/);
+        assert.doesNotMatch(trace, /second round/);
+        assert.match(trace, endsWith(last));
+      }
+    }
+  }
+});
+
+test("a put whose clock is behind gets above an earlier value in a second round, also in a batch and with an id", async () => {
+  for (const second of [call("put"), call("put", { hasId: true }), call("batch")]) {
+    const behind = { clockErrorMs: -3000, calls: [{ ...second, afterMs: 20 }] };
+    for (const trace of await tracesOf([{ calls: [put()] }, behind])) {
+      assert.match(trace, /second round/);
+      assert.match(trace, endsWith("b1"));
+    }
+  }
+});
+
+test("a put at ONE wins over one that has ended 10 ms before, although the copy of that client's clock was ahead", async () => {
+  // Neither replica hears of the other's write in time.
+  const cutOff: Fate = { ambush: { kind: "partition", forMs: 400, afterMs: 0 } };
+  const early = { clockErrorMs: 60, onlyNode: 0, calls: [call("put", { level: "ONE", fates: [cutOff] })] };
+  for (const afterMs of [20, 70]) {
+    const traces = await tracesOf([early, { onlyNode: 1, calls: [call("put", { level: "ONE", afterMs })] }]);
+    const endedMs = Number(/([\d.]+) {2}a1 ends/.exec(traces[0] as string)?.[1]);
+    if (afterMs >= endedMs + 10) assert.match(traces[0] as string, endsWith("b1"));
+    else assert.equal(afterMs, 20);
   }
 });
 

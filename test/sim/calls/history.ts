@@ -13,6 +13,9 @@ interface Entry extends Span {
   readonly key: number;
   readonly level: CallLevel;
   readonly datacenter: string;
+  /** The name of the caller, and whether the call belongs to its session. */
+  readonly caller: string;
+  readonly isInSession: boolean;
 }
 
 /** A read that has succeeded. */
@@ -33,7 +36,10 @@ export interface Write extends Entry {
   /** The call whose context says what this delete removes. For `deleteAllCells` it is this call itself. */
   readonly seen?: Read | Write | "itself" | undefined;
   readonly timeoutMs: number;
-  readonly isPlain: boolean;
+  /** `dated`: the caller says when its call began, and nodes stamp the attempts, as for the client of release 0.11.0. */
+  readonly stamps: "by-client" | "dated" | "plain";
+  readonly isClear: boolean;
+  readonly ttlMs: number | undefined;
   readonly hasId: boolean;
   readonly attempts: number;
   /** When a node has read the last of the attempts, which may be after the end of the call. */

@@ -2,6 +2,7 @@
  * One node of the search (search.ts), made of the product's deciding functions. Each node sees itself as n1, so nodes
  * with the same file, disk and knowledge share one view, and each decision is computed once.
  */
+
 import assert from "node:assert/strict";
 import { Problem } from "../../../src/api/problem.js";
 import type { Holding } from "../../../src/core/cluster-log/next-command.js";
@@ -30,6 +31,7 @@ import { putFirstLayout, startRefusals } from "../../../src/server/data-director
 import { creation } from "../../../src/server/layout/bucket-creation.js";
 import { mayExist } from "../../../src/server/layout/bucket-keys.js";
 import type { ClusterView } from "../../../src/server/layout/cluster-view.js";
+import { SimClock } from "../../../src/sim/clock.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { compareBytes, utf8 } from "../../../src/util/bytes.js";
 
@@ -88,7 +90,7 @@ export class NodeView {
     this.announced = settingsText(peerSettings.own);
     const heard = peers.map(({ announced }) => (announced === undefined ? undefined : parseSettings(announced)));
     for (const [index, settings] of heard.entries()) peerSettings.learn(`n${index + 2}`, settings);
-    this.isRefusedByPeer = heard.some((theirs) => theirs && conflictOf(peerSettings.own, theirs, true));
+    this.isRefusedByPeer = heard.some((theirs) => theirs && conflictOf(peerSettings.own, theirs));
 
     const noted = new Map(notes.map((note) => [note.bucket, note]));
     this.buckets = bucketsOf({
@@ -102,7 +104,7 @@ export class NodeView {
       notes: () => noted,
       isRetiring: () => false,
       isAlive: (node) => peers[Number(node[1]) - 2]?.isAlive ?? true,
-      redisPeers: { refusal: () => undefined },
+      hasHadDrops: () => false,
     });
     const bucket = storedNameOf(state?.topology.drops, NAME);
     this.record = { bucket, type: this.buckets.latticeOf(bucket).name, placement: this.ring.placementOf(bucket) };
@@ -163,7 +165,10 @@ export class NodeView {
       ring,
       buckets,
       limits: live.config.limits,
-      replica: new Replica({ ...buckets, ownership: ring, notes } as never, undefined as never),
+      replica: new Replica(
+        { ...buckets, world: { clock: new SimClock() }, ownership: ring, notes } as never,
+        undefined as never,
+      ),
       hasClusterState: () => knowledge.state !== undefined,
       jobs: {
         add: () => ({ start() {}, wake() {} }),

@@ -234,13 +234,6 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [{ file: GATHER, find: "topologyVersion !== ring.topologyVersion", replace: "false" }],
   },
   {
-    name: "gathered-for-old-nodes",
-    defect: "a node whose reply could be too large is asked about several cells",
-    walk: "agreement",
-    killedBy: ["core/agreement/rounds.test", "share their messages"],
-    edits: [{ file: GATHER, find: "this.deps.shortensReplies(to)", replace: "true" }],
-  },
-  {
     name: "reply-without-bound",
     defect: "an owner puts any number of large states into one reply",
     walk: "agreement",
@@ -318,13 +311,6 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     walk: "agreement",
     killedBy: ["core/agreement/id-pages.test", "stays small"],
     edits: [{ file: PAGE_INDEX, find: "namesIn(page.pages, nowMs)", replace: "[]" }],
-  },
-  {
-    name: "pages-beside-old-nodes",
-    defect: "pages are cut though a member cannot read them",
-    walk: "agreement",
-    killedBy: ["core/agreement/id-pages.test", "could not read it"],
-    edits: [{ file: PAGES, find: "!mayCut()", replace: "false" }],
   },
   {
     name: "pages-in-feeds",

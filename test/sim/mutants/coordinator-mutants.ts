@@ -91,15 +91,18 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     name: "beaten-counts",
     defect: "a superseded write is acknowledged, and not sent again with a higher stamp",
     killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
-    edits: [{ file: WRITE, find: "supersededBy === undefined ||", replace: "true ||" }],
+    edits: [{ file: WRITE, find: "this.rounds?.onEnough() !== false", replace: "true" }],
   },
   {
     name: "beaten-sent-again-as-it-was",
     defect: "the second round of a superseded write gets no higher stamp than the newer write",
     killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
     edits: [
-      { file: WRITE, find: "attempt.onSuperseded(supersededBy);", replace: "attempt.proceed();" },
-      { file: WRITE, find: "this.deps.hybridClock.observe(by);", replace: "" },
+      {
+        file: "core/coordinator/write-rounds.js",
+        find: "stampAfter(aboveUs + ",
+        replace: "stampAfter(this.guess.timeUs + ",
+      },
     ],
   },
   {
@@ -122,7 +125,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
       {
         file: WRITE,
         find: "mayHaveApplied: this.entry !== undefined ||",
-        replace: "mayHaveApplied: (this.entry !== undefined && received > 0) ||",
+        replace: "mayHaveApplied: (this.entry !== undefined && this.round.tally.received > 0) ||",
       },
     ],
   },

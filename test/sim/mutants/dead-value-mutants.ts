@@ -21,12 +21,6 @@ export const DEAD_VALUE_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [DEAD, "is repaired with the whole cell"],
   },
   {
-    name: "old-owner-is-asked-to-strip",
-    defect: "a range has a field that one of its owners does not know",
-    edits: [{ file: RANGE, find: '!deps.can(node, "stripped-ranges")', replace: "false" }],
-    killedBy: [DEAD, "a range carries no expired values"],
-  },
-  {
     name: "range-strips-living-cell",
     defect: "an owner strips every cell that has an expiry",
     edits: [{ file: STRIPPED, find: "!lattice.isAbsent(state, nowMs)", replace: "false" }],

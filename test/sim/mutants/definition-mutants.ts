@@ -28,11 +28,10 @@ export const DEFINITION_MUTANTS: readonly DirectedMutant[] = [
     [DISPUTES, "&& announcedPlacement(ours) === announcedPlacement(theirs)", ""],
   ),
   mutant(
-    "by-cut-lists",
-    "a list of buckets that was left out counts as empty",
+    "ignores-holdings",
+    "each node that reports counts as empty",
     [SEARCH, "from an unused log"],
-    ["server/layout/bucket-keys.js", "report.holdings?.get(storedNameOf(drops, name))", "undefined"],
-    ["server/layout/bucket-keys.js", "const { buckets } = factsOf", "const { buckets = [] } = factsOf"],
+    ["server/layout/bucket-keys.js", "?.holdings?.get(storedNameOf(drops, name))", " && { isCertain: true }"],
   ),
   mutant(
     "from-an-old-file",

@@ -102,7 +102,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "lock-keeps-a-due-value",
     defect: "a read does not wait for the lock that holds up an expiry",
-    edits: [{ file: AGREEMENT, find: "|| isDue(state,", replace: "|| isDue(undefined," }],
+    edits: [{ file: AGREEMENT, find: "isExpiring = isDue(state,", replace: "isExpiring = isDue(undefined," }],
     killedBy: [TRANSACTIONS, "only when its lock is gone"],
   },
   {
@@ -128,18 +128,6 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
       },
     ],
     killedBy: [CLUSTERS, "the sweep frees"],
-  },
-  {
-    name: "ttl-before-all-can",
-    defect: "a ttl is taken although a member would drop it",
-    edits: [{ file: EXPIRE, find: "lacking.length === 0", replace: "true" }],
-    killedBy: [CLUSTERS, "until all members know"],
-  },
-  {
-    name: "ttl-bars-no-release",
-    defect: "earlier releases may open a store with an expiry",
-    edits: [{ file: "core/crdt/agreement/agreed.js", find: '[...abilities, "agreed-expiry"]', replace: "abilities" }],
-    killedBy: [CLUSTERS, "until all members know"],
   },
   {
     name: "redis-expires-by-its-clock",

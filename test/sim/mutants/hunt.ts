@@ -12,7 +12,7 @@ import type { Mutant } from "./mutant.js";
 import { SeedRunner } from "./seed-runner.js";
 import type { Trial } from "./seed-worker.js";
 
-/** The scripts of the seeds from 1 to this are those of which a hunt takes the smallest. */
+/** A hunt takes the smallest scripts of so many seeds. */
 const SCRIPTS = 500;
 /**
  * A mutant that survives so many seeds has survived. Each number takes about a minute. A mutant that usually needs more
@@ -86,9 +86,11 @@ export function hunt(mutant: Mutant, sound: SoundBuild, options: HuntOptions): P
   });
 }
 
-function* seedsFor({ walk, needs = () => true }: Mutant, known: number | undefined, count: number): Iterable<number> {
+function* seedsFor(mutant: Mutant, known: number | undefined, count: number): Iterable<number> {
+  const { walk, firstSeed = 1, needs = () => true } = mutant;
   if (known !== undefined) yield known;
-  const seeds = walk === undefined ? scripts().flatMap((script) => (needs(script) ? script.seed : [])) : upTo(count);
+  const seeds =
+    walk === undefined ? scriptsFrom(firstSeed).flatMap((script) => (needs(script) ? script.seed : [])) : upTo(count);
   yield* seeds.filter((seed) => seed !== known).slice(0, known === undefined ? count : count - 1);
 }
 
@@ -96,14 +98,15 @@ function upTo(last: number): number[] {
   return Array.from({ length: last }, (_, index) => index + 1);
 }
 
-let drawn: readonly Script[] | undefined;
+const drawn = new Map<number, readonly Script[]>();
 
 /** Small scripts come first: they kill as well, and take less time. */
-function scripts(): readonly Script[] {
-  drawn ??= upTo(SCRIPTS)
-    .map((seed) => drawScript(seed))
-    .sort((a, b) => sizeOf(a) - sizeOf(b));
-  return drawn;
+function scriptsFrom(firstSeed: number): readonly Script[] {
+  const scripts =
+    drawn.get(firstSeed) ??
+    Array.from({ length: SCRIPTS }, (_, index) => drawScript(firstSeed + index)).sort((a, b) => sizeOf(a) - sizeOf(b));
+  drawn.set(firstSeed, scripts);
+  return scripts;
 }
 
 function sizeOf({ steps, shape }: Script): number {

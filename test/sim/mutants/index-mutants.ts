@@ -22,8 +22,8 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: FIND,
-        find: "read?.view ?? lattice.view(lattice.decode(candidate.state), nowMs));",
-        replace: `read?.view ?? lattice.view(lattice.decode(candidate.state), nowMs));
+        find: "read?.view ?? lattice.view(state, nowMs));",
+        replace: `read?.view ?? lattice.view(state, nowMs));
           if (places.length === 0 && read) {
             this.items.add(candidate.place, { key: keyIn(candidate.storageKey), sort: sortIn(candidate.storageKey), view: read.view });
           }`,
@@ -67,30 +67,6 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
       },
     ],
     killedBy: [QUERIES, "while keys move within the first page"],
-  },
-  {
-    name: "array-index-beside-earlier-release",
-    defect: "an index on an array is created while a member would keep no entries for it",
-    edits: [
-      {
-        file: "core/cluster-log/release-refusal.js",
-        find: "indexKindRefusal(nodes, command.changes)",
-        replace: "undefined",
-      },
-    ],
-    killedBy: [ARRAYS, "waits for all members"],
-  },
-  {
-    name: "override-beside-earlier-release",
-    defect: "a setting of a bucket is overridden while a member would stop at that command",
-    edits: [{ file: "core/cluster-log/release-refusal.js", find: "!topology.hasHadOverrides", replace: "false" }],
-    killedBy: ["core/cluster-log/overrides.test", "waits for the upgrade of all members"],
-  },
-  {
-    name: "override-in-earlier-format",
-    defect: "a release that knows no overrides opens a store that has some",
-    edits: [{ file: "core/replica/required-abilities.js", find: 'ability === "bucket-overrides"', replace: "false" }],
-    killedBy: ["core/cluster-log/overrides.test", "waits for the upgrade of all members"],
   },
   {
     name: "query-goes-on-past-the-shortest",

@@ -27,6 +27,8 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** What a script must have so that the defect matters; other seeds are skipped. */
   readonly needs?: (script: Script) => boolean;
+  /** The first of the seeds that are tried, if the defect is in a feature that lower ones do not draw. */
+  readonly firstSeed?: number;
   /** The walk whose seeds are tried, in place of those of the simulation of whole clusters. */
   readonly walk?: Walk;
   /** A test that fails with the defect: its file below `test`, and words of its name. Such a mutant has no recorded seed. */

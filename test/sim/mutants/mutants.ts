@@ -19,6 +19,7 @@ import { HOLD_MUTANTS } from "./hold-mutants.js";
 import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
 import { ITEM_MUTANTS } from "./item-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
+import { LIFE_MUTANTS } from "./life-mutants.js";
 import { isDirected, type Mutant } from "./mutant.js";
 import { PROPOSER_MUTANTS } from "./proposer-mutants.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
@@ -78,6 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ARCHIVE_MUTANTS,
   ...FEED_MUTANTS,
   ...DEAD_VALUE_MUTANTS,
+  ...LIFE_MUTANTS,
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
   ...CALL_MUTANTS,

@@ -40,12 +40,6 @@ export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
     ],
   },
   {
-    name: "takeover-ignores-old-members",
-    defect: "keys are taken over beside members that do not follow",
-    killedBy: [FOLLOWING, "earlier release"],
-    edits: [{ file: CHOICE, find: "!this.deps.doAllFollow()", replace: "false" }],
-  },
-  {
     name: "writes-follow-for-ever",
     defect: "single writes of a busy key never return to its first replica",
     killedBy: [FOLLOWING, "for three seconds"],

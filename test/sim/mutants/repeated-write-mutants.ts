@@ -1,8 +1,10 @@
 /** Defects of repeated writes. Most need a late attempt or a wrong clock at one certain moment, and so name a test. */
 import type { Mutant } from "./mutant.js";
 
-const REPEATED = "core/coordinator/repeated-write.js";
-const RULE = "core/coordinator/stamp-rule.js";
+const DATED = "core/coordinator/dated-attempts.js";
+const LOG = "core/replica/replaced-stamps.js";
+const CALL_STAMP = "core/coordinator/call-stamp.js";
+const STAMPED = "core/coordinator/call-stamps.test";
 const FINISHED_CALLS = "core/coordinator/finished-calls.test";
 const TESTS = "core/coordinator/repeated-writes.test";
 
@@ -17,7 +19,7 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     name: "late-stamp-is-used",
     defect: "an attempt that has come in time is stamped above a write that follows its call",
     killedBy: [FINISHED_CALLS, "a batch at a node whose stamps are ahead"],
-    edits: [{ file: RULE, find: " && clockUs <= ceilingUs(facts)", replace: "" }],
+    edits: [{ file: DATED, find: "clockUs <= ceilingUs ?", replace: "true ?" }],
   },
   {
     name: "write-with-id-is-stamped-ahead",
@@ -26,70 +28,82 @@ export const REPEATED_WRITE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: "core/replica/hybrid-clock.js", find: "onStamp(isUsable ?", replace: "onStamp(stamp ?" }],
   },
   {
-    name: "unchanged-value-counts-as-newer",
-    defect: "a repeated write is left out for a value from before its call, whose stamp is ahead",
-    killedBy: [TESTS, "unless that changes"],
-    edits: [{ file: REPEATED, find: "next.timeUs > met.timeUs + 1", replace: "true" }],
-  },
-  {
     name: "late-write-is-new",
     defect: "a write that comes late is stamped as a new one, above what its client has written since",
     killedBy: [TESTS, "a first attempt that comes late"],
     edits: [{ file: "util/late-attempts.js", find: "return LATE_SHARE * timeoutMs;", replace: "return Infinity;" }],
   },
   {
-    name: "repeated-write-is-skipped",
-    defect: "a repeated write is acknowledged and not made, although the present value may be older",
-    killedBy: [TESTS, "which only the owners have noticed"],
-    edits: [{ file: RULE, find: 'met.hasPassed || met.clocks === "right" ?', replace: "true ?" }],
-  },
-  {
-    name: "overtaken-write-is-made",
-    defect: "a second attempt replaces what was written after the first attempt had ended the call",
-    killedBy: [TESTS, "a second attempt that the first has overtaken"],
-    edits: [{ file: RULE, find: " && !mayFollowCall", replace: "" }],
-  },
-  {
-    name: "skipped-by-the-clients-clock",
-    defect: "a write is left out because the value is newer by the clock of its client",
-    killedBy: [TESTS, "the clock of its client is behind"],
-    edits: [{ file: RULE, find: "latestBeginningUs(facts) + WINDOW_US", replace: "facts.begunUs + WINDOW_US" }],
-  },
-  {
-    name: "skipped-only-by-both-clocks",
-    defect: "a repeated write replaces a newer value if the clock of its client is ahead",
-    killedBy: [TESTS, "the clock of its client is ahead"],
-    edits: [
-      {
-        file: RULE,
-        find: "latestBeginningUs(facts) + WINDOW_US",
-        replace: "Math.max(facts.begunUs, latestBeginningUs(facts)) + WINDOW_US",
-      },
-    ],
-  },
-  {
     name: "call-begins-with-its-repetition",
     defect: "a node takes the arrival of a repeated attempt for the beginning of its call",
-    killedBy: [TESTS, "leaves what another client has written since"],
-    edits: [{ file: RULE, find: "(arrivedUs - repeatedMs * US_PER_MS)", replace: "(arrivedUs)" }],
+    killedBy: [STAMPED, "never stored"],
+    edits: [{ file: "core/coordinator/write-rounds.js", find: "request.attempt?.repeatedMs ?? 0", replace: "0" }],
   },
   {
     name: "made-between-two-clocks",
     defect: "a write is not refused although the clocks of client and node disagree about its order",
     killedBy: [TESTS, "what another client wrote before it was sent"],
-    edits: [{ file: RULE, find: "met.timeUs > facts.begunUs + WINDOW_US", replace: "false" }],
+    edits: [{ file: DATED, find: "heldUs <= begunUs", replace: "true" }],
   },
   {
-    name: "own-clock-jump-is-ignored",
-    defect: "a node trusts the stamps from a time in which its clock was ahead",
-    killedBy: [TESTS, "was ahead and has been set right"],
-    edits: [{ file: REPEATED, find: " && !hasClockJumpedSince(timeUs)", replace: "" }],
+    name: "log-ignores-the-calls-own-stamp",
+    defect: "a slow hedge replaces what a reader has made of its first attempt",
+    killedBy: [STAMPED, "a copy of a write"],
+    edits: [{ file: LOG, find: "isSameActorSince(stored, stamp) || ", replace: "" }],
   },
   {
-    name: "new-owners-vouch-for-stamps",
-    defect: "owners that have copied a stamp during the call confirm that it was not ahead",
-    killedBy: [TESTS, "when the key has moved during the call"],
-    edits: [{ file: REPEATED, find: "deps.haveReplicasChangedSince(sinceUs)", replace: "false" }],
+    name: "log-outlives-its-layout",
+    defect: "replicas that have copied a value during the call say that it was not there before",
+    killedBy: [STAMPED, "is emptied"],
+    edits: [{ file: LOG, find: "layoutVersion !== this.layoutVersion", replace: "false" }],
+  },
+  {
+    name: "log-outlives-a-sleep",
+    defect: "changes from before a machine has slept count as recent",
+    killedBy: [STAMPED, "is emptied"],
+    edits: [{ file: LOG, find: "wallOffsetMs > this.wallOffsetMs + SLEEP_MS", replace: "false" }],
+  },
+  {
+    name: "stamp-ahead-is-acknowledged-at-once",
+    defect: "a put at ONE loses to an earlier one whose client's clock was a little ahead",
+    killedBy: [STAMPED, "waits for its time"],
+    edits: [{ file: CALL_STAMP, find: "waitMs > 0 && isClockUsual()", replace: "false" }],
+  },
+  {
+    name: "any-time-is-a-stamp",
+    defect: "a client's clock that is far ahead gives a key its stamp",
+    killedBy: [STAMPED, "far from"],
+    edits: [
+      {
+        file: CALL_STAMP,
+        find: "begunUs <= hybridClock.latestSaneUs() && entryAges.isAcceptable(begunUs)",
+        replace: "true",
+      },
+    ],
+  },
+  {
+    name: "ttl-counts-from-a-wrong-clock",
+    defect: "a value expires by a client's clock that is wrong",
+    killedBy: [STAMPED, "whose ttl"],
+    edits: [{ file: CALL_STAMP, find: "> toleranceMs", replace: "> Infinity" }],
+  },
+  {
+    name: "stamp-stays-below-its-session",
+    defect: "a write loses to what its session has seen at another replica",
+    killedBy: [STAMPED, "its session"],
+    edits: [{ file: "core/coordinator/write-rounds.js", find: "seenUs >= stamp.timeUs", replace: "false" }],
+  },
+  {
+    name: "second-round-stops-at-its-id",
+    defect: "one attempt of a second round succeeds with a lower stamp than another may still write",
+    killedBy: [STAMPED, "finds the id"],
+    edits: [{ file: "core/coordinator/write.js", find: "callStamp?.isSecond === true", replace: "false" }],
+  },
+  {
+    name: "exact-set-never-yields",
+    defect: "a SET of an exact key whose caller has left undoes a later one",
+    killedBy: [STAMPED, "agreed key"],
+    edits: [{ file: "core/coordinator/passed-write.js", find: "waitedMs < WAITED_MS_MIN", replace: "true" }],
   },
   {
     name: "waited-write-is-stamped-anew",

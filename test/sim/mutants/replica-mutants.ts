@@ -145,6 +145,7 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     name: "damaged-is-absent",
     defect: "a row that cannot be read is reported as not found",
     needs: withFault("damage"),
+    killedBy: ["core/coordinator/paths.test", "an unreadable row is never absent"],
     edits: [
       {
         file: REPLICA,
@@ -231,6 +232,15 @@ export const STAMP_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: MINT, find: "record !== undefined && !isCopy && ", replace: "record !== undefined && " },
       { file: MINT, find: 'this.renew("a peer remembers more of this store than it does itself");', replace: ";" },
+    ],
+  },
+  {
+    name: "stepped-clock-is-trusted",
+    defect: "a node whose clock has jumped sets an expiry before it has asked its peers",
+    needs: withFault("clock jump"),
+    edits: [
+      { file: "core/node/early-requests.js", find: " && !this.jumpRound().isPending", replace: "" },
+      { file: "core/coordinator/write.js", find: "setsExpiry(request.op) &&", replace: "false &&" },
     ],
   },
   {

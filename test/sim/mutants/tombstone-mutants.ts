@@ -67,7 +67,7 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     needs: forgets,
     killedBy: ["core/replica/entry-age.test", "on its way for too long"],
     edits: [
-      { file: CARRIERS, find: "return ageMs <= limits.carrierAgeMaxMs &&", replace: "return ageMs <= Infinity &&" },
+      { file: CARRIERS, find: "return ageMs <= limits.writeAgeMsMax &&", replace: "return ageMs <= Infinity &&" },
     ],
   },
   {
@@ -89,9 +89,7 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     name: "second-vote-too-soon",
     defect: "the second vote comes while older entries can still be accepted",
     killedBy: [VOTES_TEST, "waits in running time"],
-    edits: [
-      { file: VOTES, find: "atMs + 1 + entriesGoneAfterMs(limits)", replace: "atMs + limits.carrierAgeMaxMs / 2" },
-    ],
+    edits: [{ file: VOTES, find: "atMs + 1 + entriesGoneAfterMs(limits)", replace: "atMs + limits.writeAgeMsMax / 2" }],
   },
   {
     name: "stored-vote-ignores-new-limits",

@@ -33,7 +33,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: "reads-pass-locks",
     defect: "a read answers the value below a lock",
     walk: "transactions",
-    edits: [{ file: SINGLE, find: "return this.waitFor(slot);", replace: ";" }],
+    edits: [{ file: SINGLE, find: "return this.waitFor(slot);", replace: "return this.succeed(state, 0);" }],
   },
   {
     name: "no-bar",
@@ -100,6 +100,18 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
 
 /** Walks meet these seldom or never. */
 export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "reads-pass-validated-attempts",
+    defect: "a read passes the lock of a large transaction that has taken effect by its validation",
+    killedBy: ["core/agreement/transactions/large-transactions.test", "has validated its checks"],
+    edits: [
+      {
+        file: "core/agreement/transactions/lock-passing.js",
+        find: '"committed" : "unknown"',
+        replace: '"committed" : "open"',
+      },
+    ],
+  },
   {
     name: "silence-means-abort",
     defect: "locks are dropped when the decision has no answer",

@@ -50,12 +50,6 @@ export const TREE_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [ONE_NODE, "a tree that is found wrong"],
   },
   {
-    name: "old-tree-follows-log",
-    defect: "a tree of an earlier release stays after a write",
-    edits: [{ file: SAVED, find: "if (tree.position !== undefined)", replace: "if (true)" }],
-    killedBy: [ONE_NODE, "the trees of 0.3.0"],
-  },
-  {
     name: "torn-copy-keeps-trees",
     defect: "an old copy of a running store trusts its saved trees",
     edits: [{ file: "core/repair/scrub.js", find: "this.leaves.recheck(0, this.leaves.total);", replace: "" }],

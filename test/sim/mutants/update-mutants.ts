@@ -231,27 +231,6 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     edits: [{ file: SHARDS, find: " || isRenamed(sum)", replace: "" }],
   },
   {
-    name: "falling-sums-count-as-grown",
-    defect: "decrements are added up after one vote beside an earlier release",
-    needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/idempotency/forgetting-model.long", "one vote on a counter is enough only if"],
-    edits: [{ file: WITH_IDS, find: "by >= 0n", replace: "true" }],
-  },
-  {
-    name: "reset-sums-count-as-grown",
-    defect: "what a delete has left is added up after one vote beside an earlier release",
-    needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/idempotency/forgetting-model.long", "one vote on a counter is enough only if"],
-    edits: [{ file: WITH_IDS, find: "amounts.length === count", replace: "true" }],
-  },
-  {
-    name: "one-vote-beside-any-release",
-    defect: "ids are forgotten after one vote, whichever releases the members run",
-    needs: withChangesOf("counter"),
-    killedBy: ["core/repair/idempotency/surplus-ids.test", "beside an earlier release"],
-    edits: [{ file: SURPLUS, find: "doAllKeepSums() ||", replace: "true ||" }],
-  },
-  {
     name: "surplus-waits-for-repair",
     defect: "nobody repairs a busy key whose owners disagree on its old ids",
     needs: withChangesOf("counter"),
@@ -271,13 +250,6 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     needs: withChangesOf("counter"),
     killedBy: ["core/coordinator/batching/shared-increments.test", "fails alone"],
     edits: [{ file: INCREMENTS, find: '"id-reused", ', replace: "" }],
-  },
-  {
-    name: "shared-write-beside-any-release",
-    defect: "increments with ids share a write that an owner cannot read",
-    needs: withChangesOf("counter"),
-    killedBy: ["core/coordinator/batching/shared-increments.test", "earlier release"],
-    edits: [{ file: INCREMENTS, find: 'deps.can(node, "further-changes")', replace: "true" }],
   },
   {
     name: "surplus-forgotten-alone",

@@ -90,7 +90,7 @@ class Walk {
     this.history = new AgreementHistory(options.trace ?? (() => {}));
     if (happens(random, 0.2)) this.victim = this.reached = pick(random, this.ids);
     const patienceMs = this.victim === undefined ? pick(random, PATIENCE_MS) : Math.max(...PATIENCE_MS);
-    this.limits = { ...LIMITS, mintRepeatAfterMs: patienceMs };
+    this.limits = { ...LIMITS, updateRetryAfterMs: patienceMs };
     this.upsets = pick(random, [3, 12]);
     this.isCalm = happens(random, 0.2);
     this.isRough = !this.isCalm && happens(random, 0.6);

@@ -138,7 +138,7 @@ export class TransactionClients {
 /** Each request has a queue of its own, because safety must not depend on tickets. */
 function transactionsOf({ parts, storage }: WalkNode): Transactions {
   const versionHere = (storageKey: Uint8Array) => versionIn(storage, storageKey);
-  return new Transactions({ ...parts, tickets: new Tickets(parts), versionHere }, () => []);
+  return new Transactions({ ...parts, tickets: new Tickets(parts), versionHere });
 }
 
 function addressOf(key: number): TransactionKey {

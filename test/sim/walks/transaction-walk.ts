@@ -69,7 +69,7 @@ class TransactionWalk implements WalkHost {
     this.ids = Array.from({ length: pick(random, [3, 3, 5]) }, (_, index) => `n${index + 1}`);
     this.keys = Array.from({ length: pick(random, [2, 3, 6]) }, (_, index) => index);
     this.ring = ringOf(this.ids);
-    this.limits = { ...LIMITS, mintRepeatAfterMs: 20, requestDeadlineMs: pick(random, [50, DEADLINE_MS]) };
+    this.limits = { ...LIMITS, updateRetryAfterMs: 20, requestDeadlineMs: pick(random, [50, DEADLINE_MS]) };
     this.mishapRate = pick(random, [0, 0.01, 0.05]);
     this.crashRate = pick(random, [0, 0.005, 0.03]);
     for (const id of this.ids)

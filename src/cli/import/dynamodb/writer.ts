@@ -114,7 +114,7 @@ export class TableWriter {
     if (response.header("x-amzn-requestid") === "") {
       throw new CommandFailure(
         EXIT.failure,
-        `${response.url} does not serve DynamoDB's API (status ${response.status}); upgrade that node`,
+        `${response.url} does not serve DynamoDB's API (status ${response.status}): see the settings of its proxy`,
       );
     }
     if (response.header("murmur-waited") !== "") this.yielding.onYielded();

@@ -26,8 +26,7 @@ const LATEST_SHARE = 0.25;
 export interface TicketPeers {
   readonly rpc: Pick<Rpc, "call" | "tell">;
   readonly others: readonly NodeId[];
-  /** Whether a peer is connected and has the ability `turns`. */
-  readonly isAble: (node: NodeId) => boolean;
+  readonly isConnected: (node: NodeId) => boolean;
 }
 
 type TicketDeps = Pick<CoordinatorDeps, "self" | "clock" | "later" | "isAlive" | "replicaLag">;
@@ -134,7 +133,7 @@ export class Tickets {
 
   end(keeper: NodeId, request: MessageOf<"end-ticket">): void {
     if (keeper === this.deps.self) this.queue.end(keeper, request);
-    else if (this.peers?.isAble(keeper)) this.peers.rpc.tell(keeper, request);
+    else if (this.peers?.isConnected(keeper)) this.peers.rpc.tell(keeper, request);
   }
 
   isContended(name: string): boolean {
@@ -143,6 +142,6 @@ export class Tickets {
   }
 
   private isUsable(peer: NodeId): boolean {
-    return this.peers?.isAble(peer) === true && this.deps.isAlive(peer);
+    return this.peers?.isConnected(peer) === true && this.deps.isAlive(peer);
   }
 }

@@ -143,7 +143,7 @@ export class ClosedBuckets implements Job, Deriver {
     // The other generations come first.
     this.closing.delete(bucket);
     this.closing.set(bucket, { walk: undefined, open });
-    step.end(blocked(UNTIL_REPAIRED, GAP_RETRIES * limits.healRetryMs));
+    step.end(blocked(UNTIL_REPAIRED, GAP_RETRIES * limits.recordRepairRetryMs));
   }
 
   private settleSome(step: JobStep): void {

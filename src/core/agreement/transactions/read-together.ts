@@ -8,7 +8,6 @@
  * Tickets and locks only keep writers away, and the result does not rely on them.
  */
 
-import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
 import { DEFAULT_HEDGE } from "../../config/cluster.js";
 import type { Allowance } from "../../coordinator/allowance.js";
@@ -21,6 +20,7 @@ import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { TransactionPhase } from "../../rpc/agreement-messages.js";
 import { holds } from "../agreed-rules.js";
 import { keepersOf, RequestTicket, ticketKeyOf } from "../tickets/request-ticket.js";
+import { eachInWindow } from "./large-transactions.js";
 import { failedItem, type Item, refusalWith } from "./transaction.js";
 import type { ReadTogetherOutcome, TransactOutcome } from "./transaction-api.js";
 import {
@@ -31,6 +31,7 @@ import {
   CONTENDED,
   dropLocks,
   PATIENCE_MS,
+  patienceFor,
   type SlotEnd,
   sendWhenFree,
   type TransactionDeps,
@@ -45,14 +46,16 @@ const ROUNDS_MAX = 3;
 export class ReadTogether {
   /** The version of the first attempt to lock the keys. */
   private since: Stamp | undefined;
-  private patienceMs = PATIENCE_MS;
+  private patienceMs: number;
 
   constructor(
     private readonly deps: TransactionDeps,
     private readonly keys: readonly LocatedKey[],
     private readonly time: RequestTime,
     private readonly allowance?: Allowance,
-  ) {}
+  ) {
+    this.patienceMs = patienceFor(keys.length);
+  }
 
   /** `done` is called exactly once. */
   begin(done: Done): void {
@@ -91,11 +94,12 @@ export class ReadTogether {
       level: "QUORUM",
       hedge: DEFAULT_HEDGE,
       readRepair: true,
-      timeoutMs: this.time.remainingMs,
     } as const;
-    each<LocatedKey, ReadOutcome>(
+    eachInWindow<LocatedKey, ReadOutcome>(
       this.keys,
-      ({ address: { bucket, key, sort } }, onRead) => read(this.deps, { bucket, key, sort, ...options }, onRead),
+      ({ address: { bucket, key, sort } }, onRead) =>
+        read(this.deps, { bucket, key, sort, timeoutMs: this.time.remainingMs, ...options }, onRead),
+      (outcome) => !outcome.ok,
       (outcomes) => {
         const failed = outcomes.find((outcome) => !outcome.ok);
         if (failed !== undefined) return done(failed);
@@ -134,7 +138,7 @@ export class ReadTogether {
       const phase: TransactionPhase = { kind: "lock", first: storageKey, beganMs, since, patienceMs: this.patienceMs };
       sendWhenFree(deps, { storageKey, attempt: version, step: phase }, since, time, onEnd);
     };
-    each(this.keys, lockOne, done);
+    eachInWindow(this.keys, lockOne, (end) => blockerIn(end) !== undefined, done);
   }
 }
 

@@ -42,6 +42,8 @@ export interface TransactRequest extends Checked {
   readonly caller?: Caller | undefined;
   /** If set, the request changes nothing. It is refused when its `caller` gets the ticket for this kind of write. */
   readonly onlyWaits?: "transaction" | "put" | undefined;
+  /** In place of `TRANSACTION_KEYS_MAX`, for a protocol whose clients send more. */
+  readonly keysMax?: number | undefined;
   /** In place of `TRANSACTION_BYTES_MAX`, for a protocol that counts the size of its values otherwise. */
   readonly bytesMax?: number | undefined;
   /** The memory for the reads of a transaction that has no writes. */
@@ -68,7 +70,7 @@ export type TransactOutcome =
    */
   | (Failed & { readonly failed?: readonly FailedItem[] });
 
-export interface ReadTogetherRequest extends Checked {
+export interface ReadTogetherRequest extends Checked, Pick<TransactRequest, "keysMax"> {
   readonly keys: readonly TransactionKey[];
   readonly allowance?: Allowance | undefined;
   readonly timeoutMs: number;

@@ -14,6 +14,7 @@ import type { Stamp } from "../../crdt/stamp.js";
 import type { AgreedDeps } from "../agreed-deps.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { Tickets } from "../tickets/tickets.js";
+import { timeFactorOf } from "./large-transactions.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
 import { HELD, lookAt, type PhaseOrder, sendPhase } from "./transaction-phase.js";
@@ -37,6 +38,11 @@ export type SlotEnd = ProposalEnd & { readonly storageKey: Uint8Array };
 
 /** For how long others wait for a lock, unless its attempt asks for more. */
 export const PATIENCE_MS = 500;
+
+/** The patience of a first attempt. Others must not abort one only because it has more keys than usual. */
+export function patienceFor(keys: number): number {
+  return Math.floor(PATIENCE_MS * timeFactorOf(keys));
+}
 
 export const CONTENDED: Failed = failedWith("timeout", "too many other requests wanted the same keys: try again");
 
@@ -120,7 +126,7 @@ export function blockerIn(end: ProposalEnd): Slot | undefined {
 /** Ends an attempt that can never commit. `locks` are the responses to its locks. */
 export function dropLocks(deps: AgreedDeps, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
   const storageKeys = locks.flatMap((end) => ("failure" in end || end.status === "done" ? [end.storageKey] : []));
-  resolve(deps, { storageKeys, attempt: version, isCommitted: false }, cleanupTime(deps), onEnd);
+  resolve(deps, { storageKeys, attempt: version, isCommitted: false }, cleanupTime(deps, storageKeys.length), onEnd);
 }
 
 export function failedWith(kind: FailureKind, detail: string): Failed {

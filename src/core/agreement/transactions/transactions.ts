@@ -10,10 +10,10 @@ import { isAgreed } from "../../coordinator/deps.js";
 import { hereOf, locate, locateRecord } from "../../coordinator/locate.js";
 import { planFor } from "../../coordinator/quorum.js";
 import { type Failed, type Failure, failureBeforeSending, refusalToStamp } from "../../coordinator/requests.js";
-import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import { publicNameOf } from "../../ring/generations.js";
-import { READING, withAbleReplicas } from "../forwarded-proposal.js";
+import { READING, withConnectedReplicas } from "../forwarded-proposal.js";
+import { WINDOW_KEYS } from "./large-transactions.js";
 import { QueuedTransaction, resumeWaiting } from "./queued-transaction.js";
 import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
 import { type Item, lastDroppedUs } from "./transaction.js";
@@ -47,11 +47,7 @@ function refusalAfterDrop(isFirst: boolean): Failed {
 export class Transactions {
   private readonly deps: TransactionDeps;
 
-  constructor(
-    deps: Omit<TransactionDeps, "attempts">,
-    /** The members that are not known to have the ability `transactions`. */
-    private readonly unableMembers: () => readonly NodeId[],
-  ) {
+  constructor(deps: Omit<TransactionDeps, "attempts">) {
     this.deps = { ...deps, attempts: new Set() };
   }
 
@@ -63,7 +59,7 @@ export class Transactions {
   /** Reads several keys as they were at one moment; `done` is called exactly once. */
   read(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void {
     const keys = request.keys.map((address) => this.located(address));
-    const refusal = this.refusalOfKeys(keys);
+    const refusal = this.refusalOfKeys(keys, request.keysMax);
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(this.deps.clock, request.timeoutMs);
     new ReadTogether(this.deps, keys, time, request.allowance).begin(done);
@@ -76,13 +72,15 @@ export class Transactions {
     const checks = request.checks.map((check, index) => this.itemOf(check, "checks", index));
     const items = [...writes, ...checks];
     const beganMs = Math.max(0, Math.floor(request.beganMs ?? deps.hybridClock.nowMs()));
-    const refusal = this.refusalOfKeys(items) ?? this.refusalOfCall(items, beganMs, request.bytesMax);
+    const refusal = this.refusalOfKeys(items, request.keysMax) ?? this.refusalOfCall(items, beganMs, request.bytesMax);
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(deps.clock, request.timeoutMs);
     const [first] = writes.sort((a, b) => compareBytes(a.storageKey, b.storageKey));
     if (first === undefined) return checkTogether(deps, checks, time, done, request.allowance);
     const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
+    // Large rivals then meet at their first common key, and not after each has locked half of the keys.
+    if (others.length > WINDOW_KEYS) others.sort((a, b) => compareBytes(a.storageKey, b.storageKey));
     const call = { id, isFirst, caller, first, others, beganMs, time };
     const mayHaveCommitted = id !== undefined && request.beganMs !== undefined;
     if (mayHaveCommitted && beganMs * 1000 < lastDroppedUs(deps, call)) return done(refusalAfterDrop(isFirst === true));
@@ -103,24 +101,16 @@ export class Transactions {
     });
   }
 
-  private refusalOfKeys(keys: readonly LocatedKey[]): Failed | undefined {
+  private refusalOfKeys(keys: readonly LocatedKey[], keysMax = TRANSACTION_KEYS_MAX): Failed | undefined {
     // The protocols hold their clients to the limit, and may add one key of their own, such as the receipt of a call.
-    if (keys.length > TRANSACTION_KEYS_MAX + 1) {
-      return failedWith(
-        "too-large",
-        `a transaction has at most ${TRANSACTION_KEYS_MAX} keys, and this one has ${keys.length}`,
-      );
+    if (keys.length > keysMax + 1) {
+      return failedWith("too-large", `a transaction has at most ${keysMax} keys, and this one has ${keys.length}`);
     }
     for (const key of keys) {
       const failure = this.refusalOfKey(key);
       if (failure !== undefined) return { ok: false, failure };
     }
-    const unable = this.unableMembers().join(", ");
-    if (unable === "") return undefined;
-    return failedWith(
-      "unavailable",
-      `transactions begin when all members have been up with a release that has them: update or start ${unable}`,
-    );
+    return undefined;
   }
 
   private refusalOfKey({ address: { bucket }, storageKey }: LocatedKey): Failure | undefined {
@@ -134,7 +124,7 @@ export class Transactions {
       ).failure;
     }
     if (deps.lostData.covers(() => storageKey)) return OUTCOME_LOST;
-    const { replicas, otherLayoutReplicas } = withAbleReplicas(deps, locateRecord(deps, storageKey));
+    const { replicas, otherLayoutReplicas } = withConnectedReplicas(deps, locateRecord(deps, storageKey));
     const plan = planFor("QUORUM", replicas, hereOf(deps), otherLayoutReplicas);
     return plan.ok ? undefined : failureBeforeSending(plan.kind, "QUORUM", plan.detail, plan);
   }

@@ -7,7 +7,6 @@
  * What becomes of the checked keys afterwards does not matter.
  */
 
-import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
 import { NO_VERSION } from "../../crdt/agreement/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
@@ -16,6 +15,7 @@ import type { Caller } from "../../rpc/ticket-messages.js";
 import type { AgreedDeps } from "../agreed-deps.js";
 import { holds } from "../agreed-rules.js";
 import { seenUsOf } from "../tickets/request-ticket.js";
+import { eachInWindow } from "./large-transactions.js";
 import type { Item, ItemEnd } from "./transaction.js";
 import type { TransactionDeps } from "./transaction-attempt.js";
 import { SlotWaiter } from "./transaction-finish.js";
@@ -49,11 +49,12 @@ export class Validation {
   /** Says for each check as its lock would, or with undefined if they hold, but their keys keep changing. */
   begin(done: (ends: readonly ItemEnd[] | undefined) => void): void {
     const round = (number: number, before: readonly ItemEnd[]): void =>
-      each<Item, ItemEnd>(
+      eachInWindow<Item, ItemEnd>(
         this.checks,
         (item, onEnd) => this.test(item, onEnd),
+        stops,
         (ends) => {
-          const isStopped = ends.some((end) => "failure" in end || end.status !== "done");
+          const isStopped = ends.some(stops);
           const isOneMoment = ends.length === 1 || ends.every((end, index) => heldAtStart(end, before[index]));
           if (isStopped || isOneMoment) done(ends);
           else if (number < ROUNDS_MAX) round(number + 1, ends);
@@ -80,6 +81,10 @@ export class Validation {
       });
     look(false);
   }
+}
+
+function stops(end: ItemEnd): boolean {
+  return "failure" in end || end.status !== "done";
 }
 
 /**

@@ -121,18 +121,9 @@ export class CoalescedIncrements {
     if (request.op.kind !== "add" || !isEmptyContext(request.context) || isAgreed(deps, request.bucket)) return false;
     const name = sumNameOf(request);
     const isBusy = this.underWay.has(name) || this.windows.get(IDS_WINDOW_MS)?.sums.has(name) === true;
-    if (isBusy && this.mayWait(request)) this.join(IDS_WINDOW_MS, request, 0, done);
+    if (isBusy && this.refusal(request) === undefined) this.join(IDS_WINDOW_MS, request, 0, done);
     else this.writeAs(name, deps, request, done);
     return true;
-  }
-
-  private mayWait(request: WriteRequest): boolean {
-    const { deps } = this.host;
-    const { replicas } = locate(deps, request);
-    return (
-      this.refusal(request) === undefined &&
-      replicas.every(({ node, alive }) => !alive || deps.can(node, "further-changes"))
-    );
   }
 
   private refusal(request: WriteRequest): WriteOutcome | undefined {

@@ -9,6 +9,7 @@
  * the same for timers.
  */
 
+import { append } from "../../../util/long-lists.js";
 import { TransientMap } from "../../../util/transient-map.js";
 import type { Limits } from "../../config/limits.js";
 import type { Cancel, Clock, NodeId } from "../../ports.js";
@@ -92,7 +93,7 @@ interface Queue {
 interface MessageBatcherHost {
   readonly call: RpcCall;
   readonly clock: Pick<Clock, "nowMs" | "after">;
-  readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "batchAnswerBytesMax">;
+  readonly limits: Pick<Limits, "peerBatchItemsMax" | "peerBatchBytesMax" | "batchAnswerBytesMax">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (callback: () => void) => void;
   /** Called when a node had more to send than there is room for, and no call is open any more. */
@@ -166,13 +167,13 @@ export class MessageBatcher {
 
   /** Cuts a queue into messages. Every message has one item at least, however large that is. */
   private messages(calls: readonly ItemCall[]): ItemCall[][] {
-    const { gatherItemsMax, gatherBytesMax } = this.host.limits;
+    const { peerBatchItemsMax, peerBatchBytesMax } = this.host.limits;
     let message: ItemCall[] = [];
     const messages = [message];
     let bytes = 0;
     for (const call of calls) {
       const itemBytes = bytesOfItem(call.item);
-      if (message.length > 0 && (message.length === gatherItemsMax || bytes + itemBytes > gatherBytesMax)) {
+      if (message.length > 0 && (message.length === peerBatchItemsMax || bytes + itemBytes > peerBatchBytesMax)) {
         message = [];
         messages.push(message);
         bytes = 0;
@@ -217,7 +218,7 @@ export class MessageBatcher {
     }
     // They are asked for in a later turn: this node serves its own calls at once, and other requests must be served in
     // between.
-    if (left.length > 0) this.host.clock.after(0, () => this.queueFor(to, queue.like).calls.push(...left));
+    if (left.length > 0) this.host.clock.after(0, () => append(this.queueFor(to, queue.like).calls, left));
     if (this.isFull && this.wanted === 0) this.host.onFull();
   }
 

@@ -15,6 +15,7 @@
 
 import { compareBytes, equalBytes, NO_BYTES } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
+import { append } from "../../../util/long-lists.js";
 import { RequestTime } from "../../../util/request-time.js";
 import type { Hedge } from "../../config/cluster.js";
 import type { Level } from "../../config/limits.js";
@@ -205,7 +206,10 @@ class ListPath {
       if (!outcome.ok) failure = outcome.failure;
       if (!outcome.ok) break;
       const { page } = outcome;
-      candidates.push(...page.candidates.filter(({ storageKey }) => this.hasPrefix(storageKey)));
+      append(
+        candidates,
+        page.candidates.filter(({ storageKey }) => this.hasPrefix(storageKey)),
+      );
       found += page.candidates.length;
       this.recordsSeen += page.recordsSeen;
       cursor = this.endOf(page) ?? this.nextPartitionStart(positions[index] as Uint8Array);

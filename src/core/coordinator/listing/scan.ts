@@ -82,11 +82,11 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
   /** The replica that was asked for states last. */
   private stateSender: NodeId | undefined;
 
-  /** Asks the first replica that is able to for states, and also a spare that may have to take its place. */
+  /** Asks the first replica for states, and also a spare that may have to take its place. */
   protected override ask(node: NodeId, role: "first" | "hedge"): void {
     const { statesPrefix } = this.request;
     const needsSender = this.stateSender === undefined || (role === "hedge" && !this.pages.has(this.stateSender));
-    const sendsStates = statesPrefix !== undefined && needsSender && this.deps.can(node, "scanned-states");
+    const sendsStates = statesPrefix !== undefined && needsSender;
     if (sendsStates) this.stateSender = node;
     super.ask(node, role, sendsStates ? { ...this.question, statesPrefix } : this.question);
   }

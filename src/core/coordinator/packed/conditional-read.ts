@@ -18,7 +18,7 @@ export function withConditionalReads(deps: CoordinatorDeps, storageKey: Uint8Arr
   } as const;
 
   const call: RpcCall = (to, request, timeoutMs, onReply) => {
-    if (request.kind !== "read" || !deps.can(to, "same-state")) return deps.call(to, request, timeoutMs, onReply);
+    if (request.kind !== "read") return deps.call(to, request, timeoutMs, onReply);
     const onRead = onReply as OnReply<"read">;
     return deps.call(to, conditional, timeoutMs, (reply) => {
       if (reply?.kind !== "conditional-read-reply") return onRead(reply);

@@ -10,7 +10,7 @@
  *
  * Step 3 mostly costs nothing, because all wall clocks have passed the stamp by then. Otherwise a member is asked to
  * raise its hybrid clock. If it does not respond, the clear waits until that member's wall clock has passed the stamp
- * (Spanner's commit wait).
+ * (Spanner's commit wait). Nobody can raise the clock of a client, so the clear also waits for its own wall clock.
  */
 
 import { compareBytes, MalformedBytes, NO_BYTES } from "../../../util/bytes.js";
@@ -47,8 +47,6 @@ export interface ClearDeps extends CoordinatorDeps {
     /** A peer's wall clock minus this node's, in milliseconds; undefined while that is unknown. */
     readonly skew: { offsetMs(node: NodeId): number | undefined };
   };
-  /** The members that are not known to understand marks. */
-  readonly memberAbilities: { lacking(ability: "clear"): readonly NodeId[] };
 }
 
 export interface ClearRequest extends Checked {
@@ -74,11 +72,6 @@ export function clear(deps: ClearDeps, request: ClearRequest, done: (outcome: Wr
   const refusal = refusalToStamp(deps, request);
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   if (deps.latticeOf(bucket).hasMarks !== true) return refuse("type-mismatch", ONLY_REGISTER_CELLS);
-  const unable = deps.memberAbilities.lacking("clear").join(", ");
-  if (unable !== "") {
-    const remedy = `start ${unable} with 0.3.0 or later, or delete the cells page by page`;
-    return refuse("unavailable", `a range can be cleared in one write only when all members know how: ${remedy}`);
-  }
   const { storageKey, replicas, otherLayoutReplicas } = locate(deps, { bucket, key: request.key });
   const plan = planFor(level, replicas, hereOf(deps), otherLayoutReplicas);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, level, plan.detail, plan) });
@@ -148,6 +141,9 @@ class BoundQuestion extends QuorumRequest<"before-clear", Found> {
 
 type Written = Extract<WriteOutcome, { ok: true }>;
 
+/** The stamps of a node that was killed are at most this far ahead. */
+const OWN_CLOCK_WAIT_MS_MAX = 2000;
+
 class ClearPath {
   private readonly time: RequestTime;
 
@@ -214,8 +210,20 @@ class ClearPath {
     writeState(deps, request, { state: mark, stamp, createdAtUs }, (outcome) => {
       if (!outcome.ok) return this.done(outcome);
       deps.meter.count("murmur_clears_total");
-      this.awaitClocks(stamp, outcome);
+      this.awaitOwnClock(stamp, () => this.awaitClocks(stamp, outcome));
     });
+  }
+
+  /**
+   * A client stamps its puts by a copy of the wall clock. The clear may be ahead of that after a restart, or above the put
+   * of a distant client. A longer lead comes from a wrong clock, and must not fail the clear.
+   */
+  private awaitOwnClock({ timeUs }: Stamp, onPassed: () => void): void {
+    const { clock } = this.deps;
+    const aheadMs = timeUs / 1000 - clock.wallMs();
+    if (aheadMs > 0 && aheadMs <= Math.min(OWN_CLOCK_WAIT_MS_MAX, this.time.remainingMs / 2))
+      clock.after(aheadMs, onPassed);
+    else onPassed();
   }
 
   /** Responds when each member has raised its hybrid clock above the stamp, or its wall clock has passed it. */

@@ -54,7 +54,7 @@ export function withConditionalRanges(deps: CoordinatorDeps, question: Range): C
   const call: RpcCall = (to, request, timeoutMs, onReply) => {
     const isQuestion = (request as unknown) === question;
     if (isQuestion && to === deps.self) return askSelf(timeoutMs, onReply as OnPage);
-    if (isQuestion && deps.can(to, "same-page")) return askPeer(to, timeoutMs, onReply as OnPage);
+    if (isQuestion) return askPeer(to, timeoutMs, onReply as OnPage);
     return deps.call(to, request, timeoutMs, onReply);
   };
   return withFields(deps, { call });

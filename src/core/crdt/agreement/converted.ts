@@ -3,7 +3,8 @@
  *
  * The conversion rewrites no record. A plain record is *inherited*: it counts as a decided state whose ballot and version
  * are its stamp, until the first agreed write replaces it. Two inherited states merge as registers and keep their plain
- * bytes, so that the Merkle trees stay equal. They are collected as registers too. An agreed state wins over them all.
+ * bytes, so that the Merkle trees stay equal. An agreed state wins over them all. Inherited tombstones are collected
+ * as those of registers, and inherited values expire as agreed ones.
  */
 import { changesIn, type LatticeWithIds, withIds } from "../idempotency/idempotency.js";
 import type { Lattice } from "../lattice.js";

@@ -2,7 +2,7 @@
  * Edits that depend on the value: what they change, or what they return, depends on it.
  *
  * A merged key may change between a read and a write. So the replica that makes such an edit looks at the value itself,
- * and turns it into a plain edit in the same step. Replicas know these edits with the ability `redis-databases`.
+ * and turns it into a plain edit in the same step.
  */
 import { rankingOf } from "./redis-entries.js";
 import { inRange, type Range } from "./redis-range.js";

@@ -4,10 +4,11 @@
  * The type, the lives and the expiry of a key follow from its sample (packed-state.ts), which has the entry of the
  * expiry and one entry of each type and life. Edits run on that sample, and fetch other entries as they need them.
  *
- * The whole state is decoded only where concurrent writes have given a key several types, or several lives of which
- * some have expired. The next edit ends either condition.
+ * The whole state is decoded only where concurrent writes have given a key several types, which the next edit ends, and
+ * for an edit that gives up hidden lives (redis-lives.ts).
  */
 import { asBuffer } from "../../../util/bytes.js";
+import { lowerBound } from "../../../util/sorted.js";
 import type { Lattice, RedisCollection, View } from "../lattice.js";
 import type { StampedChange } from "../operation.js";
 import { assemble, Rest } from "../packed/packed-assembly.js";
@@ -19,23 +20,23 @@ import type { Skimmer } from "../packed/skimmer.js";
 import { compareStamps } from "../stamp.js";
 import {
   applyEdits,
-  bytesOf,
   type Changed,
   editsOf,
   hasSeen,
-  ITEM_BYTES,
   merge,
   redis,
+  shownValue,
   sizeRefusal,
   textOfItems,
   type Undecoded,
-  valueOfState,
-  withoutExpired,
 } from "./redis.js";
 import { EditedEntries, type StoredEntries } from "./redis-entries.js";
+import { bytesWithin, isHidden, isWithin, type Lifetime, splitAt, surplusOf, withoutSurplus } from "./redis-lives.js";
 import {
+  bytesOf,
   type Entry,
   encode,
+  ITEM_BYTES,
   type Item,
   isSum,
   LETTERS,
@@ -47,7 +48,15 @@ import {
   writeEntry,
   writeHead,
 } from "./redis-state.js";
-import { contentOf, isDecimal, isScore, numberIn, type Value, type ValueType } from "./redis-value.js";
+import {
+  contentOf,
+  isDecimal,
+  isScore,
+  numberIn,
+  type Value,
+  type ValueEntries,
+  type ValueType,
+} from "./redis-value.js";
 
 type Packed = PackedState<RedisState, Entry>;
 
@@ -131,29 +140,75 @@ const PACKING: Packing<RedisState, Entry> = {
   },
 };
 
-/** The entries of one type in a packed state. */
+/** What a packed state has in the lives that are shown, and in those that are hidden. */
+interface Census {
+  readonly hidden: readonly Lifetime[];
+  /** The indexes of the entries that have an item which is shown, ascending. */
+  readonly shown: Int32Array;
+  /** The size of the hidden entries outside the sample, for each hidden lifetime. */
+  readonly hiddenBytes: readonly number[];
+}
+
+const CENSUSES = new WeakMap<Packed, Census>();
+
+/** Skims all entries, once for each state. Returns undefined for a state that hides nothing. */
+function censusOf(packed: Packed, hidden: readonly Lifetime[]): Census | undefined {
+  if (hidden.length === 0) return undefined;
+  const known = CENSUSES.get(packed);
+  if (known?.hidden.length === hidden.length) return known;
+  const sampled = new Map(packed.sampled.map((index, at) => [index, packed.sample.entries[at] as Entry]));
+  const shown: number[] = [];
+  const hiddenBytes = hidden.map(() => 0);
+  for (let index = 0; index < packed.count; index++) {
+    const entry = sampled.get(index);
+    if (entry === undefined) {
+      const { life, size } = packed.skim(index);
+      const at = hidden.findIndex((lifetime) => isWithin(life, lifetime));
+      if (at < 0) shown.push(index);
+      else hiddenBytes[at] = (hiddenBytes[at] as number) + size;
+    } else if (entry.items.some(({ life }) => !isHidden(life, hidden))) shown.push(index);
+  }
+  const census = { hidden, shown: Int32Array.from(shown), hiddenBytes };
+  CENSUSES.set(packed, census);
+  return census;
+}
+
+/** The entries of one type that a packed state shows. */
 class PackedEntries implements StoredEntries {
   readonly count: number;
-  /** The index in the state of the first entry of this type. */
+  /** How many entries that are shown come before those of this type. */
   private readonly first: number;
   private readonly letter: string;
 
   constructor(
     private readonly packed: Packed,
     private readonly type: ValueType,
+    private readonly census: Census | undefined,
   ) {
     this.letter = LETTERS[type];
-    this.first = packed.placeOf(this.letter);
-    this.count = packed.placeOf(String.fromCharCode(this.letter.charCodeAt(0) + 1)) - this.first;
+    this.first = this.shownBefore(packed.placeOf(this.letter));
+    this.count = this.shownBefore(packed.placeOf(String.fromCharCode(this.letter.charCodeAt(0) + 1))) - this.first;
+  }
+
+  private shownBefore(inState: number): number {
+    const shown = this.census?.shown;
+    return shown === undefined ? inState : lowerBound(0, shown.length, (at) => (shown[at] as number) < inState);
+  }
+
+  /** The index in the state of one of these entries. */
+  private inState(index: number): number | undefined {
+    return this.census === undefined ? this.first + index : this.census.shown[this.first + index];
   }
 
   indexOf(name: string): number {
-    const index = this.packed.indexOf(this.letter + name);
-    return index < 0 ? index : index - this.first;
+    const inState = this.packed.indexOf(this.letter + name);
+    if (inState < 0) return inState;
+    const index = this.shownBefore(inState) - this.first;
+    return this.inState(index) === inState ? index : -1;
   }
 
   nameAt(index: number): string {
-    return this.packed.nameAt(this.first + index, this.letter.length);
+    return this.packed.nameAt(this.inState(index) as number, this.letter.length);
   }
 
   textAt(index: number): string {
@@ -179,7 +234,7 @@ class PackedEntries implements StoredEntries {
 
   /** The skimmer before the text of an entry's item, or undefined if concurrent writes have left several items. */
   private atOnlyText(index: number): Skimmer | undefined {
-    const skimmer = this.packed.behindName(this.first + index);
+    const skimmer = this.packed.behindName(this.inState(index) as number);
     if (skimmer.varint() > 1) return undefined;
     skimmer.stamp();
     skimmer.stamp();
@@ -193,38 +248,61 @@ class PackedEntries implements StoredEntries {
   }
 
   private decodedText(index: number): string {
-    return textOfItems(this.type, this.packed.entryAt(this.first + index).items);
+    const { items } = this.packed.entryAt(this.inState(index) as number);
+    const hidden = this.census?.hidden;
+    return textOfItems(this.type, hidden === undefined ? items : items.filter(({ life }) => !isHidden(life, hidden)));
   }
 }
 
-/** The type and the expiry of a collection, with only the entries of its sample. Undefined if the key has no value. */
-function sampleValueOf({ sample }: Packed, nowMs: number): OrWhole<Value | undefined> {
-  const living = withoutExpired(sample, nowMs);
-  const value = valueOfState(living);
-  return value === undefined || (value.type !== "string" && living.entries === sample.entries) ? value : WHOLE;
+interface Sampled {
+  /** The type and the expiry of the value, with only the entries of the sample. Undefined if the key has no value. */
+  readonly value: Value | undefined;
+  readonly shown: RedisState;
+  readonly hidden: readonly Lifetime[];
+}
+
+function sampleAt({ sample }: Packed, nowMs: number): Sampled {
+  const split = splitAt(sample, nowMs);
+  return { value: shownValue(split), shown: split.shown, hidden: split.hidden };
+}
+
+/** All entries of a value. Those of a string are in the sample. */
+function entriesOf(packed: Packed, { type, entries }: Value, hidden: readonly Lifetime[]): ValueEntries {
+  return type === "string" ? entries : new EditedEntries(new PackedEntries(packed, type, censusOf(packed, hidden)));
 }
 
 /** The entries of a packed state that edits have not touched. */
 class Untouched implements Undecoded {
-  readonly entries: EditedEntries;
+  readonly entries: ValueEntries | undefined;
   /** The indexes of all other entries, or undefined once no entry is left. */
   private touched: Set<number> | undefined;
 
   constructor(
     private readonly packed: Packed,
-    type: ValueType,
+    value: Value | undefined,
+    private readonly hidden: readonly Lifetime[],
   ) {
-    this.entries = new EditedEntries(new PackedEntries(packed, type));
+    this.entries = value && entriesOf(packed, value, hidden);
     this.touched = new Set(packed.sampled);
   }
 
-  /** The size of the untouched entries, as limits count it. */
+  /** The size of the entries outside the sample that are shown, as limits count it. */
+  get sizeBefore(): number {
+    const { packed, hidden } = this;
+    const hiddenBytes = censusOf(packed, hidden)?.hiddenBytes.reduce((sum, bytes) => sum + bytes) ?? 0;
+    return packed.size - PACKING.sizeOf(packed.sample.entries) - hiddenBytes;
+  }
+
+  /** The size of those of them that are untouched. */
   get size(): number {
-    const { packed, touched } = this;
+    const { packed, touched, hidden } = this;
     if (touched === undefined) return 0;
     const sampled = new Set(packed.sampled);
-    let size = packed.size - PACKING.sizeOf(packed.sample.entries);
-    for (const index of touched) if (!sampled.has(index)) size -= packed.skim(index).size;
+    let size = this.sizeBefore;
+    for (const index of touched) {
+      const skimmed = sampled.has(index) ? undefined : packed.skim(index);
+      if (skimmed && (hidden.length === 0 || !isHidden(skimmed.life, hidden))) size -= skimmed.size;
+    }
     return size;
   }
 
@@ -250,8 +328,7 @@ class Untouched implements Undecoded {
 
 /** The result of a change, whose `after` lacks the untouched entries. */
 interface PartlyChanged extends Changed {
-  /** Undefined if the key had no value, so that nothing is left of its entries. */
-  readonly untouched: Untouched | undefined;
+  readonly untouched: Untouched;
 }
 
 /** The result of each change, which is computed once for its refusal, its state and its responses. */
@@ -262,22 +339,33 @@ function changed(packed: Packed, change: StampedChange): OrWhole<PartlyChanged> 
   const known = CHANGED.get(change);
   if (known?.before === sample) return known;
   const edits = editsOf(sample, change);
-  const value = edits === undefined ? WHOLE : sampleValueOf(packed, edits.nowMs);
-  if (edits === undefined || value === WHOLE) return WHOLE;
-  const hasOtherTypes = value && sample.entries.some(({ name }) => (typeOfEntry(name) ?? value.type) !== value.type);
-  if (hasOtherTypes) return WHOLE;
-  const untouched = value && new Untouched(packed, value.type);
+  if (edits === undefined) return WHOLE;
+  const { value, shown, hidden } = sampleAt(packed, edits.nowMs);
+  const hasOtherTypes = value && shown.entries.some(({ name }) => (typeOfEntry(name) ?? value.type) !== value.type);
+  if (hasOtherTypes || hasSurplus(packed, hidden)) return WHOLE;
+  const untouched = new Untouched(packed, value, hidden);
   const made = { ...applyEdits(sample, edits, change.stamp, untouched), untouched };
   CHANGED.set(change, made);
   return made;
 }
 
-function viewInParts(packed: Packed, nowMs: number): OrWhole<View & { collection?: RedisCollection }> {
-  const value = sampleValueOf(packed, nowMs);
-  if (value === WHOLE) return WHOLE;
+/** Whether an edit would give up hidden items. An expiry that stays of a surplus lifetime is no reason to decode. */
+function hasSurplus(packed: Packed, hidden: readonly Lifetime[]): boolean {
+  const census = censusOf(packed, hidden);
+  if (census === undefined) return false;
+  const { sample } = packed;
+  const bytesIn = (lifetime: Lifetime) =>
+    bytesWithin(sample.entries, lifetime) + (census.hiddenBytes[hidden.indexOf(lifetime)] as number);
+  const surplus = surplusOf(sample, hidden, bytesIn);
+  return bytesOf({ base: sample.base, entries: withoutSurplus(sample.entries, hidden, surplus) }) < bytesOf(sample);
+}
+
+function viewInParts(packed: Packed, nowMs: number): View & { collection?: RedisCollection } {
+  const { value, hidden } = sampleAt(packed, nowMs);
   const { context } = redis.view(packed.head, nowMs);
   if (value === undefined) return { contents: [], context };
-  const toValue = () => ({ ...value, entries: new EditedEntries(new PackedEntries(packed, value.type)) });
+  if (value.type === "string") return { contents: [contentOf(value)], context };
+  const toValue = () => ({ ...value, entries: entriesOf(packed, value, hidden) });
   return { contents: [], context, collection: { bytes: packed.bytes.length, toValue } };
 }
 
@@ -287,8 +375,8 @@ const OPERATIONS: PackedOperations<RedisState, Entry> = {
     if (redis.isBlind?.(change.op)) return undefined;
     const made = changed(packed, change);
     if (made === WHOLE) return WHOLE;
-    const bytesAfter = bytesOf(made.after) + (made.untouched?.size ?? 0);
-    return sizeRefusal(change.op, bytesOf(packed.head) + packed.size, bytesAfter, limits);
+    const { bytesBefore, bytesAfter, untouched } = made;
+    return sizeRefusal(change.op, bytesBefore + untouched.sizeBefore, bytesAfter + untouched.size, limits);
   },
   mutate(packed, change) {
     if (redis.isBlind?.(change.op)) {
@@ -297,7 +385,7 @@ const OPERATIONS: PackedOperations<RedisState, Entry> = {
     const last = redis.lastStamp(packed.head);
     if (last !== undefined && compareStamps(change.stamp, last) <= 0) return packed;
     const made = changed(packed, change);
-    return made === WHOLE ? WHOLE : (made.untouched?.joinedWith(made.after) ?? made.after);
+    return made === WHOLE ? WHOLE : made.untouched.joinedWith(made.after);
   },
   responsesTo(packed, change) {
     const made = changed(packed, change);
@@ -308,7 +396,7 @@ const OPERATIONS: PackedOperations<RedisState, Entry> = {
   seenBy: ({ head }, change) => redis.seenBy(head, change),
   view(packed, nowMs) {
     const view = viewInParts(packed, nowMs);
-    if (view === WHOLE || view.collection === undefined) return view;
+    if (view.collection === undefined) return view;
     return { contents: [contentOf(view.collection.toValue())], context: view.context };
   },
   viewInParts: (state, nowMs) => (state instanceof PackedState ? viewInParts(state, nowMs) : WHOLE),

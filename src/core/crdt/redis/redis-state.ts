@@ -71,6 +71,18 @@ export const BOTTOM: RedisState = {
   entries: [],
 };
 
+/** About the bytes of an item's stamps and lengths. */
+export const ITEM_BYTES = 16;
+
+/** The size of a key, as limits count it. */
+export function bytesOf({ base, entries }: Pick<RedisState, "base" | "entries">): number {
+  let bytes = base?.value.length ?? 0;
+  for (const { name, items } of entries) {
+    for (const { text = "", sums } of items) bytes += name.length + text.length + ITEM_BYTES * (1 + sums.length);
+  }
+  return bytes;
+}
+
 export function encode(state: RedisState): Uint8Array {
   const { base, context, entries } = state;
   if (base === undefined && isEmptyContext(context)) throw new TypeError("bottom is not encoded");

@@ -10,9 +10,10 @@
  * value that it replaces, as if they had come first.
  *
  * Lives that began without knowing of each other are shown together: two first increments both count. One life for all
- * new keys would do that too, but it would lose to an old tombstone that only some replicas have collected.
+ * new keys would do that too, but it would lose to an old tombstone that only some replicas have collected. A life that
+ * has expired is hidden: see redis-lives.ts.
  */
-import { bytesToMapKey, NO_BYTES } from "../../../util/bytes.js";
+import { bytesToMapKey } from "../../../util/bytes.js";
 import { joinSorted } from "../../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "../causal-context.js";
 import {
@@ -25,14 +26,30 @@ import {
 } from "../lattice.js";
 import type { EditRedis, Op, OpRefusal, StampedChange } from "../operation.js";
 import { register, type WrittenRegister } from "../register.js";
-import { compareStamps, type Stamp, stampAfter } from "../stamp.js";
+import { compareStamps, type Stamp } from "../stamp.js";
 import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
 import {
+  bytesWithin,
+  endOf,
+  isHidden,
+  type Lifetime,
+  lifetimesOf,
+  livesOf,
+  type Split,
+  splitAt,
+  surplusOf,
+  tombstone,
+  withItems,
+  withoutSurplus,
+} from "./redis-lives.js";
+import {
   BOTTOM,
+  bytesOf,
   decode,
   type Entry,
   EXPIRY,
   encode,
+  ITEM_BYTES,
   type Item,
   isSum,
   LETTERS,
@@ -99,40 +116,8 @@ function joinSums(a: readonly Sum[], b: readonly Sum[]): readonly Sum[] {
   return joinSorted(a, b, byActor, (ours, theirs) => ((ours?.timeUs ?? -1) >= (theirs?.timeUs ?? -1) ? ours : theirs));
 }
 
-function tombstone(stamp: Stamp): WrittenRegister {
-  return { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs: undefined };
-}
-
 function baseOf({ contentType, value, expiresAtMs }: Content, stamp: Stamp): WrittenRegister {
   return { stamp, tombstone: false, contentType, value, expiresAtMs };
-}
-
-/** The stamps at which the lives of a state began, in ascending order. */
-function livesOf({ base, entries }: RedisState): Stamp[] {
-  const lives = base?.tombstone === false ? [base.stamp] : [];
-  for (const { items } of entries) {
-    for (const { life } of items) if (!lives.some((known) => compareStamps(known, life) === 0)) lives.push(life);
-  }
-  return lives.sort(compareStamps);
-}
-
-/** The expiry that was written last. With `upTo`, only the lives up to that one count. */
-function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number | undefined {
-  const items = first?.name === EXPIRY ? first.items : [];
-  const last = items.findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
-  if (last === undefined) return base?.expiresAtMs;
-  return last.text === undefined ? undefined : Number(last.text);
-}
-
-/** The state without the lives that have expired: by now, or before the next one began. */
-export function withoutExpired(state: RedisState, nowMs: number): RedisState {
-  if (state.base?.expiresAtMs === undefined && state.entries[0]?.name !== EXPIRY) return state;
-  const lives = livesOf(state);
-  return lives.reduce((left, life, index) => {
-    const next = lives[index + 1];
-    const hasExpired = (expiryOf(left, life) ?? Number.POSITIVE_INFINITY) <= (next ? next.timeUs / 1000 : nowMs);
-    return hasExpired ? merge(left, { ...BOTTOM, base: tombstone(stampAfter(life)) }) : left;
-  }, state);
 }
 
 /**
@@ -166,12 +151,10 @@ export function textOfItems(type: ValueType, items: readonly Item[], baseText = 
   return text;
 }
 
-/** The value of a state from which `withoutExpired` has removed the expired lives. */
-export function valueOfState(state: RedisState): Value | undefined {
+export function shownValue({ shown: state, expiresAtMs }: Split): Value | undefined {
   const { base } = state;
   const type = typeOf(state);
   if (type === undefined) return undefined;
-  const expiresAtMs = expiryOf(state);
   const own = state.entries.filter(({ name }) => name.startsWith(LETTERS[type]));
   if (type === "string") {
     const baseText = base?.tombstone === false ? bytesToMapKey(base.value) : undefined;
@@ -184,8 +167,8 @@ export function valueOfState(state: RedisState): Value | undefined {
 
 /** The entries of a large collection that an edit starts without, because they are not decoded: see redis-packed.ts. */
 export interface Undecoded {
-  /** All entries of the value, decoded or not. */
-  readonly entries: ValueEntries;
+  /** All entries of the value, decoded or not. Undefined if the key has no value. */
+  readonly entries: ValueEntries | undefined;
   /** The items of an entry that is still undecoded, if there is one. */
   itemsOf(name: string): readonly Item[] | undefined;
   /** Notes that the edit has replaced or removed this entry. */
@@ -202,9 +185,14 @@ class Editing implements Editable {
   value: Value | undefined;
   /** Whether items of another type were dropped. */
   readonly hasLost: boolean;
+  /** The size of what was shown before the edits, as limits count it. */
+  readonly bytesBefore: number;
   private base: RedisState["base"];
   private life: Stamp;
+  /** The items of the lives that are shown. */
   private readonly items = new Map<string, readonly Item[]>();
+  private readonly hidden: readonly Lifetime[];
+  private readonly hiddenItems = new Map<string, readonly Item[]>();
 
   constructor(
     private readonly before: RedisState,
@@ -212,22 +200,41 @@ class Editing implements Editable {
     private readonly nowMs: number,
     private readonly undecoded: Undecoded | undefined,
   ) {
-    const state = withoutExpired(before, nowMs);
-    this.base = state.base;
-    const value = valueOfState(state);
-    this.value = value && undecoded ? { ...value, entries: undecoded.entries } : value;
-    this.life = (this.value && livesOf(state).at(-1)) ?? stamp;
+    const split = splitAt(before, nowMs);
+    const { shown, hidden } = split;
+    this.base = before.base;
+    this.hidden = hidden;
+    this.bytesBefore = bytesOf(shown);
+    const value = shownValue(split);
+    this.value = value && undecoded?.entries ? { ...value, entries: undecoded.entries } : value;
+    this.life = (this.value && livesOf(shown).at(-1)) ?? stamp;
     const type = this.value?.type;
-    const kept = type === undefined ? [] : state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
+    const kept = type === undefined ? [] : shown.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
     for (const { name, items } of kept) this.items.set(name, items);
-    this.hasLost = type !== undefined && kept.length < state.entries.length;
+    this.hasLost = type !== undefined && kept.length < shown.entries.length;
+    if (hidden.length > 0) this.keepHidden();
   }
 
-  get state(): RedisState {
-    const entries = Array.from(this.items, ([name, items]) => ({ name, items })).sort(byName);
+  private keepHidden(): void {
+    const { before, hidden } = this;
+    const entries = withItems(before.entries, ({ life }) => isHidden(life, hidden));
+    const surplus = surplusOf(before, hidden, (lifetime) => bytesWithin(entries, lifetime));
+    for (const { name, items } of withoutSurplus(entries, hidden, surplus)) this.hiddenItems.set(name, items);
+  }
+
+  /** The base, unless it is the SET of a life that has expired. */
+  private get shownBase(): RedisState["base"] {
+    return this.base && isHidden(this.base.stamp, this.hidden) ? undefined : this.base;
+  }
+
+  /** The state after the edits, and the size of what it shows. */
+  finish(): { readonly after: RedisState; readonly bytesAfter: number } {
     const { base, before, stamp } = this;
+    const shown = entriesOf(this.items);
+    const entries = this.hiddenItems.size === 0 ? shown : joinSorted(entriesOf(this.hiddenItems), shown, byName, both);
     const context = joinContexts(before.context, contextUpTo(stamp));
-    return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
+    const after = { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
+    return { after, bytesAfter: bytesOf({ base: this.shownBase, entries: shown }) };
   }
 
   apply(edit: AnyEdit): EditResponse {
@@ -241,25 +248,43 @@ class Editing implements Editable {
     const response = applyEdit(this, edit, this.nowMs);
     if (response.status !== "done" || (edit.kind === "expire" && response.text === "0")) return response;
     const { value, stamp } = this;
-    if (value === undefined || edit.kind === "set") {
-      // A collection that loses its last entry keeps its life, so that concurrent additions stay.
-      if (!("type" in edit)) this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
+    if (edit.kind === "put" || edit.kind === "remove") this.editEntries(edit);
+    else if (edit.kind === "add") return { status: "done", text: this.add(edit, response.text as string) };
+    else if (edit.kind === "expire" && value !== undefined) this.expire(value.expiresAtMs);
+    else {
+      this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
       this.items.clear();
+      this.hiddenItems.clear();
       this.undecoded?.dropAll();
       this.life = stamp;
-    } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
-    else if (edit.kind === "add") return { status: "done", text: this.add(edit, response.text as string) };
-    else if (edit.kind !== "delete") {
-      for (const [name] of edit.entries) {
-        if (!value.entries.has(name)) this.remove(LETTERS[edit.type] + name);
-        else if (edit.kind === "put") this.write(LETTERS[edit.type] + name, value.entries.get(name));
-      }
     }
     return response;
   }
 
-  private write(name: string, text: string | undefined): void {
-    this.replace(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
+  private editEntries({ kind, type, entries }: Extract<Edit, { kind: "put" | "remove" }>): void {
+    const { value } = this;
+    for (const [ownName] of entries) {
+      const name = LETTERS[type] + ownName;
+      if (value?.entries.has(ownName) !== true) this.remove(name);
+      else if (kind === "put") this.write(name, value.entries.get(ownName));
+      else continue;
+      // If the hidden life turns out to be extended, this edit must hold for it too.
+      this.hiddenItems.delete(name);
+    }
+    if (value !== undefined) return;
+    // A collection that loses its last entry gets no tombstone, so that concurrent additions stay.
+    this.items.clear();
+    this.life = this.stamp;
+  }
+
+  /** Replaces the expiries of all lives that are shown. That of a SET gives way only to one in its own life. */
+  private expire(atMs: number | undefined): void {
+    const base = this.shownBase;
+    this.write(EXPIRY, atMs?.toString(), base?.expiresAtMs === undefined ? this.life : base.stamp);
+  }
+
+  private write(name: string, text: string | undefined, life = this.life): void {
+    this.replace(name, [{ dot: this.stamp, life, text, sums: NO_SUMS }]);
   }
 
   private replace(name: string, items: readonly Item[]): void {
@@ -272,11 +297,19 @@ class Editing implements Editable {
     this.undecoded?.drop(name);
   }
 
+  /** The items of an entry that is still undecoded, unless they are hidden. All of them belong to one life. */
+  private fetch(name: string): readonly Item[] | undefined {
+    const items = this.undecoded?.itemsOf(name);
+    if (items === undefined || !isHidden((items[0] as Item).life, this.hidden)) return items;
+    this.hiddenItems.set(name, items);
+    return undefined;
+  }
+
   /** Adds to this replica's sum in an entry, and returns the total as reads will show it. */
   private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): string {
     const { timeUs, actor } = this.stamp;
     const name = LETTERS[type] + ownName;
-    const present = this.items.get(name) ?? this.undecoded?.itemsOf(name);
+    const present = this.items.get(name) ?? this.fetch(name);
     if (present === undefined) this.write(name, undefined);
     else this.replace(name, present);
     const items = this.items.get(name) as readonly Item[];
@@ -304,6 +337,15 @@ class Editing implements Editable {
   }
 }
 
+function entriesOf(items: ReadonlyMap<string, readonly Item[]>): Entry[] {
+  return Array.from(items, ([name, items]) => ({ name, items })).sort(byName);
+}
+
+/** The entry with the items of two that have one name and no item in common. */
+function both(a: Entry | undefined, b: Entry | undefined): Entry | undefined {
+  return a && b ? { name: a.name, items: a.items.concat(b.items).sort(byDot) } : (a ?? b);
+}
+
 /**
  * Whether an operation needs no present state, which is so for a put of a string. A put of `VALUE_JSON`, as an import
  * sends it, becomes items, so a replica has to apply it.
@@ -314,8 +356,9 @@ function isBlind(op: Op): boolean {
 
 /** The edits of any change; undefined for JSON that is no value. */
 export function editsOf(state: RedisState, { op, context, stamp }: StampedChange): Omit<EditRedis, "kind"> | undefined {
-  if (op.kind === "edit-redis") return op;
   const nowMs = Math.floor(stamp.timeUs / 1000);
+  // A new life begins at the stamp, and would overlap with one that has expired only by the coordinator's clock.
+  if (op.kind === "edit-redis") return op.nowMs <= nowMs ? op : { nowMs, edits: op.edits };
   if (op.kind !== "put") {
     // As in a register, a delete with a context leaves a key that has changed since.
     const seen = lastStampOf(context);
@@ -336,6 +379,9 @@ export function editsOf(state: RedisState, { op, context, stamp }: StampedChange
 export interface Changed extends ChangeResponses {
   readonly before: RedisState;
   readonly after: RedisState;
+  /** The sizes of both as limits count them, which is without hidden lives: no write is refused for those. */
+  readonly bytesBefore: number;
+  readonly bytesAfter: number;
 }
 
 /**
@@ -370,7 +416,8 @@ export function applyEdits(
     edits,
     edits.map((edit) => editing.apply(edit)),
   );
-  return { before, after: editing.state, responses, hasLost: editing.hasLost };
+  const { after, bytesAfter } = editing.finish();
+  return { before, after, bytesBefore: editing.bytesBefore, bytesAfter, responses, hasLost: editing.hasLost };
 }
 
 function mutate(state: RedisState, change: StampedChange): RedisState {
@@ -380,24 +427,13 @@ function mutate(state: RedisState, change: StampedChange): RedisState {
   return last !== undefined && compareStamps(stamp, last) <= 0 ? state : changed(state, change).after;
 }
 
-/** About the bytes of an item's stamps and lengths. */
-export const ITEM_BYTES = 16;
-
-/** The size of a key, as limits count it. */
-export function bytesOf({ base, entries }: Pick<RedisState, "base" | "entries">): number {
-  let bytes = base?.value.length ?? 0;
-  for (const { name, items } of entries) {
-    for (const { text = "", sums } of items) bytes += name.length + text.length + ITEM_BYTES * (1 + sums.length);
-  }
-  return bytes;
-}
-
 function refusal(state: RedisState, change: StampedChange, limits: GrowthLimits): OpRefusal | undefined {
   if (isBlind(change.op)) return undefined;
   if (editsOf(state, change) === undefined) {
     return { kind: "type-mismatch", detail: `${VALUE_JSON} is JSON such as {"type":"hash","entries":[["a","b"]]}` };
   }
-  return sizeRefusal(change.op, bytesOf(state), bytesOf(changed(state, change).after), limits);
+  const { bytesBefore, bytesAfter } = changed(state, change);
+  return sizeRefusal(change.op, bytesBefore, bytesAfter, limits);
 }
 
 /** Why an operation may not take a key from `bytesBefore` to `bytes`. */
@@ -426,7 +462,7 @@ function view(state: RedisState, nowMs: number): View {
   const last = lastStamp(state);
   const context = last === undefined ? EMPTY_CONTEXT : contextUpTo(last);
   if (state.entries.length === 0) return { contents: register.view(state.base, nowMs).contents, context };
-  const value = valueOfState(withoutExpired(state, nowMs));
+  const value = shownValue(splitAt(state, nowMs));
   return { contents: value === undefined ? [] : [contentOf(value)], context };
 }
 
@@ -435,6 +471,17 @@ function supersedes(present: RedisState, { base, context }: RedisState): boolean
   if (base === undefined || !isEmptyContext(context)) return false;
   const latest = livesOf(present).at(-1) ?? present.base?.stamp;
   return latest !== undefined && compareStamps(latest, base.stamp) > 0;
+}
+
+function deadFromMs(state: RedisState): number {
+  const { shown, expiresAtMs = 0 } = splitAt(state, 0);
+  return typeOf(shown) === undefined ? 0 : expiresAtMs;
+}
+
+function endBefore(state: RedisState, upToUs: number): RedisState {
+  const lifetimes = lifetimesOf(state);
+  const ended = lifetimes[lifetimes.findLastIndex(({ first }) => first.timeUs <= upToUs) - 1];
+  return ended === undefined ? BOTTOM : endOf(ended);
 }
 
 export const redis: Lattice<RedisState> = {
@@ -451,8 +498,9 @@ export const redis: Lattice<RedisState> = {
   mutate,
   seenBy: (_after, { stamp }) => contextUpTo(stamp),
   view,
-  isDead: (state, nowMs) => state !== BOTTOM && typeOf(withoutExpired(state, nowMs)) === undefined,
-  deadFromMs: (state) => (typeOf(withoutExpired(state, 0)) === undefined ? 0 : (expiryOf(state) ?? 0)),
+  isDead: (state, nowMs) => state !== BOTTOM && typeOf(splitAt(state, nowMs).shown) === undefined,
+  deadFromMs,
+  lives: { startsUs: (state) => lifetimesOf(state).map(({ first }) => first.timeUs), endBefore },
   lastStamp,
   encode,
   decode,

@@ -100,7 +100,7 @@ export class TokenExchange {
 
   private send(node: NodeId, table: Uint8Array, onDone: (hasTable: boolean) => void): void {
     const { transport, rpc, limits, tokens, isAlive } = this.deps;
-    if (!isAlive(node) || transport.can?.(node, "tokens") !== true) return onDone(false);
+    if (!isAlive(node) || !transport.isConnected(node)) return onDone(false);
     const digest = digestOf(tokens.encoded);
     rpc.call(node, { kind: "sync-tokens", digest, table }, limits.peerSilenceMsMax, (reply) => {
       if (reply?.kind !== "sync-tokens-reply") return onDone(false);

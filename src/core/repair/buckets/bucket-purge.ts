@@ -119,7 +119,7 @@ export class BucketPurge implements Job {
     each(records, removeOne, (removed) => {
       if (!removed.includes(false)) return step.end(busy());
       this.walk = undefined;
-      step.end(blocked(UNTIL_WRITABLE, this.deps.limits.healRetryMs));
+      step.end(blocked(UNTIL_WRITABLE, this.deps.limits.recordRepairRetryMs));
     });
   }
 
@@ -183,8 +183,8 @@ export class BucketPurge implements Job {
     this.queue.delete(bucket);
     if (hasGaps) {
       this.queue.set(bucket, placements);
-      const { healRetryMs, healRetryMsMax } = this.deps.limits;
-      const pauseMs = Math.min(healRetryMsMax, 2 * (this.retryMs.get(bucket) ?? healRetryMs));
+      const { recordRepairRetryMs, recordRepairRetryMsMax } = this.deps.limits;
+      const pauseMs = Math.min(recordRepairRetryMsMax, 2 * (this.retryMs.get(bucket) ?? recordRepairRetryMs));
       this.retryMs.set(bucket, pauseMs);
       return step.end(this.retryMs.size < this.queue.size ? busy() : blocked(UNTIL_REPAIRED, pauseMs));
     }

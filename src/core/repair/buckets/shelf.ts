@@ -139,7 +139,7 @@ export class Shelf implements Job {
     if (deletes.length === 0) return step.end(busy());
     step.tryCommit(deletes, (isDurable) => {
       this.hasChanged ||= !isDurable;
-      return isDurable ? busy() : blocked(UNTIL_WRITABLE, this.deps.limits.healRetryMs);
+      return isDurable ? busy() : blocked(UNTIL_WRITABLE, this.deps.limits.recordRepairRetryMs);
     });
   }
 

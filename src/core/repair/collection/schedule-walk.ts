@@ -57,7 +57,7 @@ export class ScheduleWalk implements Job {
     const { entries: stored, next } = readSlice(storage, progress.walkedTo, ALL_RECORDS.to, this.stepSize);
     const entries = stored.flatMap((record) => this.entryOf(record) ?? []);
     if (!entries.every(() => storage.claimRoom(ENTRY_BYTES)))
-      return step.end(blocked(UNTIL_WRITABLE, limits.healRetryMs));
+      return step.end(blocked(UNTIL_WRITABLE, limits.recordRepairRetryMs));
     step.count(stored.length);
     step.commit([...entries, progress.record()], () => {
       progress.walkedTo = next === undefined ? ALL_RECORDS.to : this.nextLed(next);

@@ -25,6 +25,7 @@ import type { HybridClock } from "../../replica/hybrid-clock.js";
 import { ALL_RECORDS, bucketIn, isStorageKey, partitionIn, placementIn, SPACE } from "../../replica/storage-keys.js";
 import type { Layout } from "../../ring/layout.js";
 import type { Ring } from "../../ring/ring.js";
+import type { Topology } from "../../ring/topology.js";
 import { type Due, type DueTime, dueOf, isLarge, quickDueOf, type Waits } from "./due-time.js";
 import { CollectionProgress } from "./progress.js";
 
@@ -71,6 +72,15 @@ export interface ScheduleDeps extends Pick<World, "storage" | "clock" | "random"
   readonly floorLagMs: number;
 }
 
+/**
+ * The part of a basis that changes with each conversion of a bucket. The entries of its expiring values must then move
+ * from the votes to the sweep, since only consensus can end an agreed value.
+ */
+function conversionsIn({ conversion, hasHadConversions }: Topology): string {
+  if (conversion?.phase === "settle") return " converting";
+  return hasHadConversions ? " converted" : "";
+}
+
 export class Schedule {
   readonly progress: CollectionProgress;
   lanes: readonly Lane[] = [];
@@ -84,7 +94,7 @@ export class Schedule {
 
   constructor(private readonly deps: ScheduleDeps) {
     this.progress = new CollectionProgress(deps.storage, deps.clock);
-    this.waits = { idKeptMs: deps.limits.idKeptMs, floorLagMs: deps.floorLagMs };
+    this.waits = { idKeptMs: deps.limits.idKeptMs, floorLagMs: deps.floorLagMs, voteLagMs: skewMsMax(deps.limits) };
     this.follow();
   }
 
@@ -96,7 +106,7 @@ export class Schedule {
     const { ring, hybridClock, storage } = this.deps;
     const layout = ring.topology.old;
     if (layout !== this.layout) this.makeLanes(layout);
-    const basis = `${layout.version} ${hybridClock.actor} ${storage.identity()} ${hybridClock.upgradedAtUs}`;
+    const basis = `${layout.version} ${hybridClock.actor} ${storage.identity()} ${hybridClock.upgradedAtUs}${conversionsIn(ring.topology)}`;
     if (basis === this.progress.basis) return;
     // The entries that exist are collected first, which makes room for the missing ones.
     if (basis + INCOMPLETE === this.progress.basis && !this.hasRoomToBeginAgain()) return;
@@ -217,15 +227,21 @@ export class Schedule {
     return writer.u8(QUEUES[queue]).u32(lane).u53(timeMs);
   }
 
-  private entryKey(lane: Lane, storageKey: Uint8Array, record: Uint8Array, { work, atMs }: DueTime): Uint8Array {
+  private entryKey(lane: Lane, storageKey: Uint8Array, record: Uint8Array, due: DueTime): Uint8Array {
+    const { work, atMs, isForLives } = due;
     const writer = this.keyAt(work, work === "expiry" ? EXPIRY_LANE : lane.number, atMs, storageKey.length);
-    return writer.u32(wordAt(record, 0)).raw(storageKey).finish();
+    return writer
+      .u32(isForLives ? ANY_STATE : wordAt(record, 0))
+      .raw(storageKey)
+      .finish();
   }
 
   /** The entry of a record whose due time is unknown. Its time is rounded up, so that many writes make one entry. */
   private lookKey(lane: Lane, storageKey: Uint8Array): Uint8Array {
     const { limits, entryAges } = this.deps;
-    const stepMs = Math.ceil(Math.max(limits.reapIntervalMs, entriesGoneAfterMs(limits) / LOOKS_PER_WAIT));
+    const stepMs = Math.ceil(
+      Math.max(limits.tombstoneCollectionIntervalMs, entriesGoneAfterMs(limits) / LOOKS_PER_WAIT),
+    );
     const atMs = (Math.floor((entryAges.nowUs() / 1000 - skewMsMax(limits)) / stepMs) + 1) * stepMs;
     return this.keyAt("vote", lane.number, atMs, storageKey.length).u32(ANY_STATE).raw(storageKey).finish();
   }
@@ -233,6 +249,8 @@ export class Schedule {
   /** A record that is overdue, such as a tombstone with an old stamp, queues up behind those that are due now. */
   private notOverdue(due: DueTime): DueTime {
     const { entryAges, isClockCompared } = this.deps;
+    // The next write must find this entry to delete it, or a busy key would pile them up while a replica is down.
+    if (due.isForLives) return due;
     const atMs = entryAges.passedMs + 1;
     return due.atMs < atMs && isClockCompared() && !entryAges.isClockOff ? { work: due.work, atMs } : due;
   }

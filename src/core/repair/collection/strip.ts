@@ -18,8 +18,6 @@ export interface StripDeps extends PollDeps, Pick<SyncDeps, "entryAges" | "latti
   readonly hasClientStamps: (bucket: string) => boolean;
   /** Whether a peer checks the clock of this node, or else that clock cannot have been set since this time. */
   readonly isClockTrustedSince: (timeUs: number) => boolean;
-  /** Whether all members know that a stripped value is no change for their feeds. */
-  readonly canAllStrip: () => boolean;
 }
 
 /** A smaller record is not worth another write and another vote at each replica, unless it has entries in indexes. */
@@ -35,7 +33,7 @@ export function strippedOf(
   const features = deps.ring.topology.features?.get(bucket);
   if (upToUs > 0 || (record.length < RECORD_BYTES_MIN && !features?.indexes.length)) return undefined;
   // Where clients choose the stamps, another value with the same stamp may still come, and must not lose to this one.
-  if (deps.hasClientStamps(bucket) || (features?.feed !== undefined && !deps.canAllStrip())) return undefined;
+  if (deps.hasClientStamps(bucket)) return undefined;
   const lattice = deps.latticeOf(bucket);
   const stripped = unlessDamaged(() => strippedState(lattice, stateOfRecord(storageKey, record)), undefined);
   const written = stripped && lattice.lastStamp(lattice.decode(stripped));

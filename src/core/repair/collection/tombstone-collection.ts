@@ -215,7 +215,7 @@ export class TombstoneCollection implements Job {
       if (!isDurable) {
         progress.batchedRecords = batchedRecords;
         this.deadRecords.observe("disk");
-        return blocked(UNTIL_WRITABLE, limits.reapIntervalMs);
+        return blocked(UNTIL_WRITABLE, limits.tombstoneCollectionIntervalMs);
       }
       for (const [index, task] of tasks.entries()) {
         if ("entries" in task) this.deadRecords.onTaken(task.lane, takenBy(task, results[index] as VoteResult));
@@ -235,7 +235,10 @@ export class TombstoneCollection implements Job {
   private dueMsOf({ firstVote, failures }: Batch): number {
     const { limits, schedule } = this.deps;
     if (firstVote !== undefined && failures === 0) return secondVoteMs(firstVote, limits);
-    const pauseMs = Math.min(limits.reapIntervalMs * 2 ** (failures - 2), entriesGoneAfterMs(limits) * RETRY_SHARE_MAX);
+    const pauseMs = Math.min(
+      limits.tombstoneCollectionIntervalMs * 2 ** (failures - 2),
+      entriesGoneAfterMs(limits) * RETRY_SHARE_MAX,
+    );
     return schedule.progress.runningMs() + pauseMs;
   }
 
@@ -258,8 +261,8 @@ export class TombstoneCollection implements Job {
     const { random, limits } = this.deps;
     const obstacle = this.obstacle();
     this.deadRecords.observe(obstacle?.cause ?? cause);
-    if (tookMs !== undefined) return busy(Math.min(limits.reapIntervalMs, tookMs * (1 / this.pace - 1)));
-    const pauseMs = jitter(random, limits.reapIntervalMs, COLLECT_INTERVAL_SPREAD);
+    if (tookMs !== undefined) return busy(Math.min(limits.tombstoneCollectionIntervalMs, tookMs * (1 / this.pace - 1)));
+    const pauseMs = jitter(random, limits.tombstoneCollectionIntervalMs, COLLECT_INTERVAL_SPREAD);
     if (obstacle === undefined) return done(pauseMs);
     return blocked(obstacle.until, this.deadRecords.isCounted || !this.deps.isClockCompared() ? pauseMs : 0);
   }

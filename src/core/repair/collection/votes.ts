@@ -20,6 +20,8 @@ import type { Collectable } from "../../rpc/messages.js";
 import type { SyncDeps } from "../blocks.js";
 import { type Candidate, collectAtReplicas, pollVotes, type Unanimous } from "../tombstone-poll.js";
 import { type Batch, type FirstVote, namesOf } from "./batch.js";
+import type { Due } from "./due-time.js";
+import { endExpiredLives } from "./expired-lives.js";
 import { isShared, type Lane, type Schedule, type ScheduleEntry, standsFor } from "./schedule.js";
 import { type StripDeps, strip, strippedOf } from "./strip.js";
 
@@ -50,8 +52,9 @@ export class Votes {
 
   /** Holds the first vote on the records of due entries. If they are large, only the first entries are dealt with. */
   onEntries({ replicas }: Lane, entries: readonly ScheduleEntry[], onDone: (result: VoteResult) => void): void {
-    const { storage, tombstones, limits } = this.deps;
+    const { storage, tombstones, limits, schedule, entryAges } = this.deps;
     const candidates: Dying[] = [];
+    const living: Uint8Array[] = [];
     const writes: Write[] = [];
     let bytes = 0;
     for (const entry of entries) {
@@ -62,11 +65,18 @@ export class Votes {
       writes.push({ key, value: undefined }, ...this.entryOfPending(entry, record));
       if (record === undefined || (record !== NO_BYTES && !standsFor(entry, record))) continue;
       const collectable = unlessDamaged(() => tombstones.collectable(storageKey, record, undefined), undefined);
-      if (collectable === undefined) writes.push(...this.laterEntry(storageKey, record));
-      else candidates.push({ ...collectable, replicas, stripped: strippedOf(this.deps, collectable, record) });
+      if (collectable !== undefined) {
+        candidates.push({ ...collectable, replicas, stripped: strippedOf(this.deps, collectable, record) });
+        continue;
+      }
+      const due = schedule.dueOf(storageKey, record);
+      if (typeof due !== "string" && due.isForLives && due.atMs <= entryAges.passedMs) living.push(storageKey);
+      writes.push(...this.laterEntry(storageKey, record, due));
     }
-    this.vote(candidates, { firstVote: undefined, failures: 0 }, (batches) =>
-      onDone({ batches, writes, heldRecords: 0 }),
+    endExpiredLives(this.deps, replicas, living, () =>
+      this.vote(candidates, { firstVote: undefined, failures: 0 }, (batches) =>
+        onDone({ batches, writes, heldRecords: 0 }),
+      ),
     );
   }
 
@@ -109,9 +119,8 @@ export class Votes {
   }
 
   /** The entry for a record of which nothing can be collected yet. */
-  private laterEntry(storageKey: Uint8Array, record: Uint8Array): Write[] {
+  private laterEntry(storageKey: Uint8Array, record: Uint8Array, due: Due): Write[] {
     const { schedule, entryAges } = this.deps;
-    const due = schedule.dueOf(storageKey, record);
     const isOverdue = typeof due !== "string" && due.work === "vote" && due.atMs <= entryAges.passedMs;
     const entry = schedule.entryFor(storageKey, record, isOverdue ? "unknown" : due);
     return entry === undefined ? [] : [entry];

@@ -17,7 +17,7 @@ import type { Cancel, NodeId } from "../../ports.js";
 import type { EntryAges } from "../../replica/entry-age.js";
 import type { Replica } from "../../replica/replica.js";
 import { bucketIn, partitionIn, placementIn } from "../../replica/storage-keys.js";
-import { digestOfIds, isAtRest } from "../../replica/tombstones.js";
+import { digestOfIds } from "../../replica/tombstones.js";
 import type { Ring } from "../../ring/ring.js";
 import type { SyncDeps } from "../blocks.js";
 import { type Candidate, collectAtReplicas, type PollDeps, pollVotes } from "../tombstone-poll.js";
@@ -25,19 +25,16 @@ import { type Candidate, collectAtReplicas, type PollDeps, pollVotes } from "../
 type SurplusIdsDeps = PollDeps &
   Pick<SyncDeps, "clock" | "isAlive"> & {
     readonly ring: Pick<Ring, "writeReplicaSetsOf">;
-    readonly others: readonly NodeId[];
     readonly replica: Pick<Replica, "latestRecord">;
     readonly entryAges: Pick<EntryAges, "passedMs">;
     readonly latticeOf: (bucket: string) => AnyLattice;
-    /** Whether all members have the ability `folded-sums`. Each of them merges states, as a coordinator at least. */
-    readonly doAllKeepSums: () => boolean;
     /** Reads a record from all its replicas, and repairs those that are behind. */
     readonly repairRecord: (storageKey: Uint8Array, onDone: () => void) => void;
   };
 
 /** The first replica leads a vote at this multiple of `keptIdsMax`, so that many writes share the cost of one. */
 const FIRST_LEADS_AT = 1.0625;
-/** The others lead later. They are needed if the first replica runs an earlier release, or its clock is ahead. */
+/** The others lead later. They are needed if the clock of the first replica is ahead. */
 const OTHERS_LEAD_AT = 1.25;
 /** The pause between two attempts for one record. */
 const PAUSE_MS = 1000;
@@ -102,19 +99,8 @@ export class SurplusIds {
     const passedUs = (entryAges.passedMs - CLOCKS_DIFFER_MS) * 1000;
     const surplusUs = lattice.forgettableUs(state, 0, limits.keptIdsMax);
     const upToUs = surplusUs <= passedUs ? surplusUs : lattice.forgettableUs(state, passedUs, Number.POSITIVE_INFINITY);
-    if (upToUs === 0 || !this.isOneVoteEnough(lattice, state, upToUs)) return undefined;
+    if (upToUs === 0) return undefined;
     return { storageKey, upToUs, replicas, digest: digestOfIds(lattice, storageKey, state, upToUs) };
-  }
-
-  /**
-   * An earlier release miscounts if a late state has a larger sum, or an increment that no replica had at the vote. A
-   * former replica may have such an increment, and so may a node that is down, among its hints.
-   */
-  private isOneVoteEnough(lattice: AnyLattice, state: unknown, upToUs: number): boolean {
-    const { doAllKeepSums, ring, others, isAlive } = this.deps;
-    return (
-      doAllKeepSums() || (isAtRest(ring.topology) && others.every(isAlive) && lattice.haveSumsOnlyGrown(state, upToUs))
-    );
   }
 
   /** All nodes that get the writes of a record: while it moves, its replicas in both layouts. */

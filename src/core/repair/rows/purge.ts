@@ -121,7 +121,7 @@ export class Purge implements Job {
     this.hasAdvanced = false;
     if (!hasFound || !hasAdvanced) this.credit = undefined;
     if (!hasFound) return done();
-    return hasAdvanced ? busy() : blocked(UNTIL_REPAIRED, this.deps.limits.healRetryMs);
+    return hasAdvanced ? busy() : blocked(UNTIL_REPAIRED, this.deps.limits.recordRepairRetryMs);
   }
 
   /** Purges the next slice of the key with this note, and notes what is left. Returns the records that it has read. */

@@ -3,6 +3,7 @@
  * past the records of other buckets. Agreements are kept for about a minute, so it reads all of those in its placement.
  */
 
+import { append } from "../../../util/long-lists.js";
 import type { Limits } from "../../config/limits.js";
 import type { JobRunner } from "../../jobs/runner.js";
 import type { RecordCost } from "../../jobs/step-size.js";
@@ -109,7 +110,7 @@ export class BucketWalk {
       const { entries, next, gapFrom } = readSlice(this.deps.storage, from, to, left);
       this.hasGaps ||= gapFrom !== undefined;
       this.position = next ?? (to === this.end ? undefined : to);
-      read.push(...entries);
+      append(read, entries);
       left.rowsMax -= entries.length;
       for (const { value } of entries) left.bytesMax -= value.length;
       if (next !== undefined) return read;

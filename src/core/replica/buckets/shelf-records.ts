@@ -4,7 +4,7 @@
  *     storage key | prefix | public name | key | sort key | stored name | type | digest of the state |
  *     record      | digest | encoded state |
  *
- * They lie among the node's own records, which release 0.5.0 keeps and backs up although it does not know these. With
+ * They lie among the node's own records, so backups have them. With
  * the digest in the key, a later state of a cell never replaces an earlier one. An export merges such neighbours.
  */
 

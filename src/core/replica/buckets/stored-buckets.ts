@@ -124,8 +124,7 @@ export class StoredBuckets {
   }
 
   /** Called before a record is committed. */
-  onRecord(storageKey: Uint8Array): void {
-    const bucket = bucketIn(storageKey);
+  onRecord(storageKey: Uint8Array, bucket = bucketIn(storageKey)): void {
     // A page has a sort key, although its bucket may have no cells.
     if (this.noted.has(bucket) || isPageKey(storageKey)) return;
     const { latticeOf, isDeclared, lacksClusterState } = this.deps;

@@ -210,18 +210,18 @@ export class DirectoryUpkeep implements Job {
   /** A record that cannot be read blocks the build, because its bucket is unknown. */
   private buildNext(step: JobStep, { buckets, position }: Build): void {
     const { storage } = this.deps.world;
-    const { healRetryMs } = this.deps.limits;
+    const { recordRepairRetryMs } = this.deps.limits;
     const { rowsMax, bytesMax } = this.stepSize;
     const records = storage.scan(position, ALL_RECORDS.to, rowsMax, bytesMax);
     // A damaged key could lead the walk past other records, or end a scan before them.
     const last = records.findLast(({ key, value }) => isSoundRecord(key, value));
     if (last === undefined && storage.scan(position, ALL_RECORDS.to, 1, bytesMax, "descending").length > 0) {
-      return step.end(blocked(UNTIL_REPAIRED, healRetryMs));
+      return step.end(blocked(UNTIL_REPAIRED, recordRepairRetryMs));
     }
     const lacking = this.withoutEntries(records, (bucket) => isBeingBuilt(this.coverage, bucket));
     const writes = lacking.map(({ key }) => this.add(key));
     const bytes = writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
-    if (bytes > 0 && !storage.claimRoom(bytes)) return step.end(blocked(UNTIL_WRITABLE, healRetryMs));
+    if (bytes > 0 && !storage.claimRoom(bytes)) return step.end(blocked(UNTIL_WRITABLE, recordRepairRetryMs));
     step.count(records.length);
     this.advance(step, writes, last && { buckets, position: positionAfter(last.key) });
   }

@@ -1,9 +1,6 @@
 /**
  * The record in which the leaves of one partition are saved.
  *
- * Releases up to 0.3.0 keep no change log. They cannot use a record that has a position in it, but they delete it with
- * their first write to its partition. So a record that has outlived such a release is still valid.
- *
  * A record is valid only in the files in which it was written. A copy may lack records that the saved tree counts, if
  * it was made while they changed; with these sums it would look complete to its peers.
  */
@@ -19,14 +16,13 @@ import { addSum, SUM_WORDS } from "./leaves.js";
 export const ALL_TREES = { from: Uint8Array.of(SPACE.trees), to: Uint8Array.of(SPACE.trees + 1) };
 
 const RECORD_FORMAT = 3;
-const FORMAT_WITHOUT_POSITION = 2;
 
 export interface TreeRecord {
   /** How many partitions a placement has, and how many leaves a partition. */
   readonly partitions: number;
   readonly leaves: number;
-  /** The leaves count the log's entries before this position. Without one, they are valid until the next write. */
-  readonly position: LogPosition | undefined;
+  /** The leaves count the log's entries before this position. */
+  readonly position: LogPosition;
   /** The words of the leaves, or undefined if the partition has no records. */
   readonly words: Uint32Array | undefined;
 }
@@ -35,7 +31,7 @@ export function treeKey(placement: number, partition: number): Uint8Array {
   return new Writer(6).u8(SPACE.trees).u8(placement).u32(partition).finish();
 }
 
-export function putTree(storage: Storage, key: Uint8Array, tree: TreeRecord & { position: LogPosition }): Write {
+export function putTree(storage: Storage, key: Uint8Array, tree: TreeRecord): Write {
   const { partitions, leaves, position, words } = tree;
   const writer = new Writer(96 + (words?.byteLength ?? 0)).u8(RECORD_FORMAT).u32(partitions).u32(leaves);
   writer.text(storage.identity()).u32(position.id).u53(position.index);
@@ -49,12 +45,11 @@ export function readTree(storage: Storage, key: Uint8Array): TreeRecord | "absen
     const record = storage.durable(key);
     if (record === undefined) return "absent";
     const reader = new Reader(stateOfRecord(key, record));
-    const format = reader.u8();
-    if (format !== RECORD_FORMAT && format !== FORMAT_WITHOUT_POSITION) return "unusable";
+    if (reader.u8() !== RECORD_FORMAT) return "unusable";
     const partitions = reader.u32();
     const leaves = reader.u32();
     if (reader.text() !== storage.identity()) return "unusable";
-    const position = format === RECORD_FORMAT ? { id: reader.u32(), index: reader.u53() } : undefined;
+    const position = { id: reader.u32(), index: reader.u53() };
     const words = reader.remaining === 0 ? undefined : reader.words(leaves * SUM_WORDS);
     reader.end();
     return { partitions, leaves, position, words };

@@ -19,7 +19,6 @@ import { compareBytes, NO_BYTES, Reader, Writer } from "../../../util/bytes.js";
 import { BEHIND_ALL_SORTS, ClearMark, containsRange, type SortRange } from "../../crdt/rows/clear-mark.js";
 import { type Storage, StorageDamage, type Write } from "../../ports.js";
 import { isUnusable } from "../damage.js";
-import type { RequiredAbilities } from "../required-abilities.js";
 import { ownKey, ownRecord, positionAfter, sortIn, stateOfRecord, withSortKey } from "../storage-keys.js";
 
 /**
@@ -71,7 +70,6 @@ export type StoredMark = ClearMark | undefined | "damaged";
 
 interface MarksDeps {
   readonly storage: Storage;
-  readonly requiredAbilities: RequiredAbilities;
   /** Called for each mark that cannot be read; see core/repair/record-repair.ts. */
   readonly onDamaged: (storageKey: Uint8Array) => void;
   /** Called when a purge note has become durable. */
@@ -99,7 +97,7 @@ export class Marks {
   /** Must be called before a mark is committed that may cover cells in this range. */
   beforeMark(markKey: Uint8Array, range: SortRange): void {
     const note = withRange(this.leftToPurge(markKey), range);
-    this.notePurge(markKey, note, this.deps.requiredAbilities.writesFor("clear"));
+    this.notePurge(markKey, note);
   }
 
   /**
@@ -110,7 +108,7 @@ export class Marks {
     const sort = sortIn(storageKey);
     const left = this.leftToPurge(markKeyOf(storageKey));
     const note = withRange(left, { from: sort, to: positionAfter(sort) });
-    if (note !== left) this.notePurge(markKeyOf(storageKey), note, []);
+    if (note !== left) this.notePurge(markKeyOf(storageKey), note);
   }
 
   /** The purge note of a key, or undefined if no covered cells are left. A damaged note stands for all cells. */
@@ -128,9 +126,9 @@ export class Marks {
     }
   }
 
-  private notePurge(markKey: Uint8Array, note: PurgeNote, others: readonly Write[]): void {
+  private notePurge(markKey: Uint8Array, note: PurgeNote): void {
     // If this commit fails, so do the later ones that are pending, and the mark is among them.
-    this.deps.storage.commit([...others, putPurgeNote(markKey, note)], (error) => {
+    this.deps.storage.commit([putPurgeNote(markKey, note)], (error) => {
       if (error === undefined) this.deps.onPurgeDue();
     });
   }

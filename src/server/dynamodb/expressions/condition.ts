@@ -26,6 +26,12 @@ export function attributesIn(node: Condition | Operand): string[] {
   return node.kind === "path" ? [node.path[0]] : [];
 }
 
+/** Whether a condition depends on more than which attributes exist. */
+export function testsValues(condition: Condition): boolean {
+  if ("parts" in condition) return condition.parts.some(testsValues);
+  return condition.operator !== "attribute_exists" && condition.operator !== "attribute_not_exists";
+}
+
 function passes({ operator, operands }: Test, item: Item): boolean {
   const [subject, ...others] = operands.map((operand) => evaluate(operand, item));
   if (subject === undefined) return operator === "attribute_not_exists" || operator === "<>";

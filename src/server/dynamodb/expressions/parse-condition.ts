@@ -9,7 +9,7 @@
 import { excerpt } from "../errors.js";
 import { compareValues } from "../values/compare.js";
 import { type AttributeValue, typeOf, VALUE_TYPES, type ValueType } from "../values/value.js";
-import { checkType, parseCall, parseOperand } from "./parse-operand.js";
+import { checkType, parseOperand, parsePredicateCall } from "./parse-operand.js";
 import { showPath } from "./paths.js";
 import type { Reader } from "./reader.js";
 import type { Condition, Operand, Path, Test } from "./tree.js";
@@ -18,29 +18,57 @@ const IN_OPERANDS_MAX = 100;
 const ORDERINGS: readonly Test["operator"][] = ["<", "<=", ">", ">=", "BETWEEN"];
 const RELATIONS: readonly Test["operator"][] = ["=", "<>", "IN", ...ORDERINGS];
 
-export function parseCondition(reader: Reader): Condition {
-  return parseChain(reader, "OR", () => parseChain(reader, "AND", () => parseFactor(reader)));
+/** What has been read of the whole condition, or of one in parentheses. */
+class Group {
+  /** How many times NOT stands before the next factor. */
+  negations = 0;
+  private readonly alternatives: Condition[] = [];
+  private factors: Condition[] = [];
+
+  /** Adds a factor, and reads the operator behind it. If there is none, it returns the condition of the group. */
+  add(factor: Condition, reader: Reader): Condition | undefined {
+    let negated = factor;
+    for (; this.negations > 0; this.negations--) negated = { operator: "NOT", parts: [negated] };
+    this.factors.push(negated);
+    if (reader.accept("AND")) return void reader.countOperator();
+    this.alternatives.push(chainOf("AND", this.factors));
+    this.factors = [];
+    if (reader.accept("OR")) return void reader.countOperator();
+    return chainOf("OR", this.alternatives);
+  }
 }
 
-function parseChain(reader: Reader, operator: "AND" | "OR", parsePart: () => Condition): Condition {
-  const parts = [parsePart()];
-  while (reader.accept(operator)) {
-    reader.countOperator();
-    parts.push(parsePart());
+/** The open groups are kept in a list, because hundreds of them would need a large part of the stack. */
+export function parseCondition(reader: Reader): Condition {
+  const outer: Group[] = [];
+  let group = new Group();
+  for (;;) {
+    for (; reader.accept("NOT"); group.negations++) reader.countOperator();
+    if (endsFactor(reader, 0)) {
+      reader.beginGroup();
+      outer.push(group);
+      group = new Group();
+      continue;
+    }
+    for (let ended = group.add(parseTest(reader), reader); ended !== undefined; ended = group.add(ended, reader)) {
+      if (outer.length === 0) return ended;
+      reader.expect(")");
+      group = outer.pop() as Group;
+    }
   }
+}
+
+function chainOf(operator: "AND" | "OR", parts: Condition[]): Condition {
   return parts.length === 1 ? (parts[0] as Condition) : { operator, parts };
 }
 
-function parseFactor(reader: Reader): Condition {
-  if (reader.accept("NOT")) {
-    reader.countOperator();
-    return { operator: "NOT", parts: [parseFactor(reader)] };
-  }
-  // Parentheses belong to an operand if a relation follows them, as in `size(a) > :b`.
-  const endsFactor = (ahead: number): boolean =>
-    reader.peek(ahead) === "(" && !RELATIONS.includes(reader.peekBehind(ahead).toUpperCase() as Test["operator"]);
-  if (endsFactor(0)) return reader.group(() => parseCondition(reader));
-  const test = reader.peek() !== "(" && endsFactor(1) ? parsePredicate(reader) : parseRelation(reader);
+/** Parentheses belong to an operand if a relation follows them, as in `size(a) > :b`. */
+function endsFactor(reader: Reader, ahead: number): boolean {
+  return reader.peek(ahead) === "(" && !RELATIONS.includes(reader.peekBehind(ahead).toUpperCase() as Test["operator"]);
+}
+
+function parseTest(reader: Reader): Test {
+  const test = reader.peek() !== "(" && endsFactor(reader, 1) ? parsePredicate(reader) : parseRelation(reader);
   const [first, ...others] = test.operands;
   if (first?.kind === "path" && others.some((other) => isPath(other, first.path))) {
     reader.complain(
@@ -60,7 +88,7 @@ function isPath(operand: Operand, path: Path): boolean {
 }
 
 function parsePredicate(reader: Reader): Test {
-  const { name, operands } = parseCall(reader, "test");
+  const { name, operands } = parsePredicateCall(reader);
   const type = name === "attribute_type" && operands[1]?.kind === "value" ? operands[1].value.S : undefined;
   if (type !== undefined && !VALUE_TYPES.includes(type as ValueType)) {
     reader.complain(

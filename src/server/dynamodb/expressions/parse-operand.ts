@@ -29,19 +29,65 @@ const FUNCTIONS: Readonly<Record<string, Signature>> = {
   list_append: { place: "update", takes: [["L"], ["L"]], gives: "L" },
 };
 
-export function parseOperand(reader: Reader, place: "operand" | "update"): Operand {
-  if (reader.peek() === "(") return reader.group(() => parseOperand(reader, place));
-  if (reader.peek().startsWith(":")) return { kind: "value", value: reader.value() };
-  if (reader.peek(1) === "(") return parseCall(reader, place);
-  return { kind: "path", path: reader.path() };
+/** A call whose closing parenthesis has yet to come. */
+interface OpenCall {
+  readonly name: string;
+  readonly operands: Operand[];
 }
 
-export function parseCall(reader: Reader, place: Place): FunctionCall {
+export function parseOperand(reader: Reader, place: "operand" | "update"): Operand {
+  return parseWithin([], reader, place);
+}
+
+export function parsePredicateCall(reader: Reader): FunctionCall {
+  return parseWithin([beginCall(reader, "test")], reader, "operand") as FunctionCall;
+}
+
+/** Reads until all that is open has been closed. That is kept in a list, because there may be hundreds of levels. */
+function parseWithin(open: (OpenCall | "group")[], reader: Reader, place: "operand" | "update"): Operand {
+  for (;;) {
+    const isValue = reader.peek().startsWith(":");
+    if (reader.peek() === "(") {
+      reader.beginGroup();
+      open.push("group");
+    } else if (!isValue && reader.peek(1) === "(") {
+      open.push(beginCall(reader, place));
+    } else {
+      const operand: Operand = isValue
+        ? { kind: "value", value: reader.value() }
+        : { kind: "path", path: reader.path() };
+      const whole = closeBehind(operand, open, reader);
+      if (whole !== undefined) return whole;
+    }
+  }
+}
+
+/** Closes the calls and groups that end behind an operand. Returns the whole operand if none is left open. */
+function closeBehind(last: Operand, open: (OpenCall | "group")[], reader: Reader): Operand | undefined {
+  let operand = last;
+  for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
+    if (inner !== "group") {
+      inner.operands.push(operand);
+      if (reader.accept(",")) return undefined;
+    }
+    reader.expect(")");
+    open.pop();
+    if (inner !== "group") operand = checkedCall(reader, inner);
+  }
+  return operand;
+}
+
+function beginCall(reader: Reader, place: Place): OpenCall {
   const name = reader.word();
   const signature = own(FUNCTIONS, name);
   reader.countOperator();
   if (signature?.place !== place) reader.complain(`${misuseOf(signature, place)}; function: ${name}`);
-  const operands = reader.list(() => parseOperand(reader, place === "update" ? "update" : "operand"));
+  reader.expect("(");
+  return { name, operands: [] };
+}
+
+function checkedCall(reader: Reader, { name, operands }: OpenCall): FunctionCall {
+  const signature = own(FUNCTIONS, name);
   if (operands.length !== signature?.takes.length) {
     reader.complain(
       `Incorrect number of operands for operator or function; operator or function: ${name}, number of operands: ${operands.length}`,

@@ -54,7 +54,14 @@ function parseAction(reader: Reader, kind: Action["kind"]): Action {
 }
 
 function parseSum(reader: Reader): Operand {
-  if (reader.peek() === "(" && !SIGNS.includes(reader.peekBehind(0))) return reader.group(() => parseSum(reader));
+  let groups = 0;
+  for (; reader.peek() === "(" && !SIGNS.includes(reader.peekBehind(0)); groups++) reader.beginGroup();
+  const sum = parseBareSum(reader);
+  for (; groups > 0; groups--) reader.expect(")");
+  return sum;
+}
+
+function parseBareSum(reader: Reader): Operand {
   const left = parseOperand(reader, "update");
   if (!SIGNS.includes(reader.peek())) return left;
   const name = reader.expect(...SIGNS);

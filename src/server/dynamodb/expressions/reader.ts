@@ -13,7 +13,7 @@ import type { Path, PathStep } from "./tree.js";
 
 export const EXPRESSION_BYTES_MAX = 4096;
 const OPERATORS_MAX = 300;
-/** This bound protects the stack. It lets each operator have a group of its own. */
+/** This bound lets each operator have a group of its own. */
 const PARENTHESES_DEPTH_MAX = OPERATORS_MAX + 2;
 const LIST_INDEX_MAX = 2 ** 32 - 1;
 
@@ -81,15 +81,12 @@ export class Reader {
     return found;
   }
 
-  /** Reads `(a)`. */
-  group<T>(read: () => T): T {
+  /** Reads the opening parenthesis of `(a)`. */
+  beginGroup(): void {
     if (this.peek(1) === "(" && this.spanAt(1) === this.spanAt(0) - 2) {
       this.complain("The expression has redundant parentheses;");
     }
     this.expect("(");
-    const content = read();
-    this.expect(")");
-    return content;
   }
 
   /** Reads `(a, b, c)`. */

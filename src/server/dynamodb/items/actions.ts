@@ -7,7 +7,7 @@ import type { Delete, Put } from "../../../core/crdt/operation.js";
 import { utf8 } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { DynamoError, invalid } from "../errors.js";
-import { holds } from "../expressions/condition.js";
+import { holds, testsValues } from "../expressions/condition.js";
 import type { Expressions } from "../expressions/request.js";
 import { applyUpdate, checkKeyUntouched, createsItem } from "../expressions/update.js";
 import type { OperationCall } from "../operation.js";
@@ -26,6 +26,10 @@ export interface ActionRequest {
 }
 
 export const CONDITION_FAILED = "ConditionalCheckFailedException";
+const FAILED_ITEM = "a refusal would have the stored item; leave out ReturnValuesOnConditionCheckFailure";
+/** With `begins_with` or `<`, a few requests that change nothing would find out any value. */
+const TESTED_VALUES =
+  "the outcome of this condition would reveal stored values; use only attribute_exists and attribute_not_exists";
 const DELETE: Delete = { kind: "delete" };
 
 export function putOf(item: Item, expiresAtMs?: number): Put {
@@ -63,7 +67,10 @@ export class Action implements Target, ItemChange {
     this.bytes = call.bodyBytes;
     this.limits = call.edge.limits;
     this.returnsFailedItem = request.ReturnValuesOnConditionCheckFailure === "ALL_OLD";
-    if (this.returnsFailedItem) call.requireRole("read", table.name);
+    if (this.returnsFailedItem) call.requireRole("read", table.name, FAILED_ITEM);
+    if (expressions.condition !== undefined && testsValues(expressions.condition)) {
+      call.requireRole("read", table.name, TESTED_VALUES);
+    }
     this.address = kind === "Put" ? addressOfItem(table, given) : addressOfKey(table, given);
     this.isBlind = !needsOld && kind !== "Update" && expressions.condition === undefined;
     if (expressions.update !== undefined) checkKeyUntouched(expressions.update, Object.keys(given));

@@ -63,7 +63,8 @@ export async function writeItem(changes: Changes, kind: WriteKind, input: Input,
     throw invalid("ReturnValues can only be ALL_OLD or NONE");
   const expressions = expressionsOf(request, kind === "Update" ? UPDATE_ITEM_MEMBERS : WRITE_MEMBERS);
   const table = await call.table(request.TableName, "write");
-  if (wanted !== "NONE") call.requireRole("read", table.name);
+  if (wanted !== "NONE")
+    call.requireRole("read", table.name, "the response would have stored values; leave out ReturnValues");
   const capacity = capacityFor(request);
   const action = new Action(call, table, kind, request, expressions, wanted !== "NONE" || capacity !== undefined);
   // Only a batch may run in the background.

@@ -8,7 +8,7 @@
  * Tickets only give fairness. The conditional write gives safety, so a ticket may be lost, late, or ignored.
  *
  * The tickets of core/agreement/tickets/ serve HTTP clients, whose read comes before the node hears of their change.
- * Here a change waits before its read. Nodes of earlier releases send and obey these tickets too.
+ * Here a change waits before its read.
  */
 import { randomUUID } from "node:crypto";
 import { z } from "zod";

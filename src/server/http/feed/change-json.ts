@@ -43,7 +43,8 @@ function stateJson(
 ): ChangeResponse {
   const kind = view.contents.length === 0 ? "delete" : "put";
   const stored = storedJson({ bucket, key, sort }, view, isAgreed);
-  return { kind, ...addressJson({ key, sort }), ...stored, merged: isMerged || undefined };
+  const agreed = (kind === "delete" && isAgreed) || undefined;
+  return { kind, ...addressJson({ key, sort }), ...stored, agreed, merged: isMerged || undefined };
 }
 
 function clearJson({ key, from, to }: Extract<FeedChange, { kind: "clear" }>): ChangeResponse[] {

@@ -21,6 +21,7 @@ import { problemOf } from "../../edge/failure-problems.js";
 import { startAfterWait } from "../../edge/waiting-room.js";
 import { changesJson } from "../feed/change-json.js";
 import { type Listing, listingCursor, listingIn, readListingPage } from "../feed/listing.js";
+import { selectedCursor, selectionRefusal } from "../feed/selection.js";
 import { responseText } from "../json-values.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
@@ -90,14 +91,24 @@ function noFeed(bucket: string, remedy = `run \`murmur bucket set ${bucket} --fe
 }
 
 async function pageOf(call: ChangesCall): Promise<ChangePageResponse | Problem> {
-  const { edge, bucket, query } = call;
+  const { edge, request, bucket, query } = call;
   const { after = "now" } = query;
   const listing = listingIn(bucket, after);
-  if (listing !== undefined) return listingPageOf(call, listing);
+  // Such a reader, as that of a client's watches, reads the keys that it adds by itself.
+  const mayWiden = request.headers["murmur-selection"] === "growing";
+  const refusal = mayWiden ? undefined : selectionRefusal(bucket, listing?.feedCursor ?? after, query);
+  if (refusal !== undefined) return refusal;
+  if (listing !== undefined)
+    return listingPageOf(call, { ...listing, feedCursor: selectedCursor(bucket, listing.feedCursor, query) });
+
   const outcome = await follow(call, after === "now" || after === "start" ? undefined : after);
   if (!outcome.ok) return problemIn(bucket, outcome);
-  if (after !== "start") return pageJson(call, await changesJson(edge, bucket, outcome.changes, query.merge), outcome);
-  const next = listingCursor(bucket, { feedCursor: outcome.next, beganMs: outcome.markMs, after: undefined });
+  const feedCursor = selectedCursor(bucket, outcome.next, query);
+  if (after !== "start") {
+    const changes = await changesJson(edge, bucket, outcome.changes, query.merge);
+    return pageJson(call, changes, { ...outcome, next: feedCursor });
+  }
+  const next = listingCursor(bucket, { feedCursor, beganMs: outcome.markMs, after: undefined });
   return pageJson(call, [{ kind: "reset" }], { next, markMs: outcome.markMs, hasMore: true });
 }
 

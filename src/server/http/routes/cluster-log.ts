@@ -4,7 +4,7 @@
 
 import { badRequest, Problem } from "../../../api/problem.js";
 import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../../../api/reports/layout-reports.js";
-import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../../core/cluster-log/log-api.js";
+import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { indexesFault, indexFault } from "../../../core/config/index-definition.js";
@@ -94,11 +94,6 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     async handle(call) {
       const { name, read, write, hedge, hedgeBudget, ttl, feed, checkIndexes, ...others } = call.query;
       const written = { ...others, ...asInFile({ read, write, hedge, hedgeBudget, ttl }) };
-      const refusal = feed ? call.edge.reports.clusterLog()?.alterRefusal : undefined;
-      if (refusal !== undefined && refusal !== BEING_FOUNDED) return conflict(refusal);
-      const tooEarly =
-        others.writes === "agreed" && written.ttl !== undefined ? call.edge.node.expiryRefusal() : undefined;
-      if (tooEarly !== undefined) return conflict(tooEarly);
       let created = false;
       const view = await decideForAll({ ...call, bucket: name }, (view) => {
         const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
@@ -134,7 +129,7 @@ function featuresRefusal(
   const fault = checkIndexes.size === 0 ? undefined : indexesFault(settings, new Map([...present, ...checkIndexes]));
   if (fault !== undefined) return conflict(`${bucket}: ${fault}`);
   const indexes = [...checkIndexes].map(([name, fields]) => ({ kind: "create-index", bucket, name, fields }) as const);
-  return laterRefusal(call, view, feed ? [{ kind: "feed-on", bucket }, ...indexes] : indexes);
+  return laterRefusal(view, feed ? [{ kind: "feed-on", bucket }, ...indexes] : indexes);
 }
 
 function reportOf(node: string, log: ClusterLogApi, limit: number): ClusterLogReport {

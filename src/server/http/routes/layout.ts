@@ -18,7 +18,6 @@ import {
 } from "../../../core/ring/staging.js";
 import type { ClusterView } from "../../layout/cluster-view.js";
 import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf, refusalIfOutdated } from "../../layout/deciding.js";
-import { withDisksOfEarlierReleases } from "../../layout/earlier-disks.js";
 import { deadOf, planOf } from "../../layout/plan.js";
 import { statusOf } from "../../layout/status.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "./layout-parameters.js";
@@ -52,7 +51,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     summary: "The members, the staged changes, the progress of a change, and the nodes that it is waiting for.",
     response: { schema: LAYOUT },
     problems: ["unavailable"],
-    handle: (call) => refusalIfOutdated(call.edge.reports.clusterLog()) ?? reported(call, localViewOf(call)),
+    handle: (call) => refusalIfOutdated(call.edge.reports.clusterLog()) ?? reported(localViewOf(call)),
   }),
   route({
     ...CHANGING,
@@ -156,7 +155,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     async handle(call) {
       await awaitNewNodes(call);
       const view = await freshViewOf(call);
-      return view instanceof Problem ? view : planOf(await withDisks(call, view)).report;
+      return view instanceof Problem ? view : planOf(view).report;
     },
   }),
   route({
@@ -166,11 +165,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     name: "dropPlan",
     destroys: true,
     summary: "Discards the staged changes.",
-    handle: (call) =>
-      reported(
-        call,
-        decide(call, ({ state }) => state.staged && UNSTAGE),
-      ),
+    handle: (call) => reported(decide(call, ({ state }) => state.staged && UNSTAGE)),
   }),
   route({
     ...CHANGING,
@@ -190,10 +185,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     },
     async handle(call) {
       await awaitNewNodes(call);
-      return reported(
-        call,
-        decide(call, async (view) => commitment(await withDisks(call, view), call.query.plan)),
-      );
+      return reported(decide(call, (view) => commitment(view, call.query.plan)));
     },
   }),
   route({
@@ -202,33 +194,22 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     name: "cancelChange",
     destroys: true,
     summary: "Discards the staged changes, or cancels a running change that is still copying data.",
-    handle: (call) =>
-      reported(
-        call,
-        decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" })),
-      ),
+    handle: (call) => reported(decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" }))),
   }),
 ];
 
 const UNSTAGE: Command = { kind: "stage", wanted: undefined };
 
-async function reported(call: RouteCall, pending: Promise<ClusterView | Problem>): Promise<LayoutReport | Problem> {
+async function reported(pending: Promise<ClusterView | Problem>): Promise<LayoutReport | Problem> {
   const view = await pending;
-  return view instanceof Problem ? view : statusOf(await withDisks(call, view));
-}
-
-function withDisks({ edge }: RouteCall, view: ClusterView): Promise<ClusterView> {
-  return withDisksOfEarlierReleases(view, edge.node.peers);
+  return view instanceof Problem ? view : statusOf(view);
 }
 
 function stage(
   call: RouteCall,
   editsFor: (view: ClusterView) => (LayoutEdit | Problem)[],
 ): Promise<LayoutReport | Problem> {
-  return reported(
-    call,
-    decide(call, (view) => staging(view, editsFor(view))),
-  );
+  return reported(decide(call, (view) => staging(view, editsFor(view))));
 }
 
 function staging(view: ClusterView, edits: readonly (LayoutEdit | Problem)[]): Command | Problem | undefined {

@@ -15,6 +15,7 @@ import { contentTypeToSend, expiryText } from "../../../api/value-json.js";
 import type { Failure, ReadRequest } from "../../../core/coordinator/requests.js";
 import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
+import { formerField } from "../../../core/previous-release.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Complete, SetByBudget } from "../../edge/complete.js";
@@ -106,8 +107,7 @@ function envelope({ bucket, key, level }: ReadRequest, outcome: Found, context: 
       state: asked.state,
     })),
     repaired: outcome.repaired,
-    // Release 0.1.0 called this field `mended`.
-    mended: outcome.repaired,
+    ...formerField("repaired", outcome.repaired),
   } satisfies EnvelopeResponse);
 }
 

@@ -11,7 +11,6 @@ import { FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
 import type { HttpExchange } from "./http-exchange.js";
-import { lostHeadersRefusal } from "./lost-headers.js";
 import { refuse } from "./responses.js";
 
 const PIECES_PER_BLOCK = 1024;
@@ -50,8 +49,9 @@ export function withItems<Parsed>(
   const parseAndCheck: BodyParser<Parsed> = (body) => {
     const parsed = edge.access?.bodyRefusal(request.headers, body, ["read", "write"]) ?? parse(body);
     if (parsed instanceof Problem) return parsed;
-    const { reads = [], writes = [] } = itemsOf(parsed);
-    const denied = lostHeadersRefusal(request, writes) ?? edge.access?.itemsRefusal(request.headers, { reads, writes });
+    const items = itemsOf(parsed);
+    const { reads = [], writes = [] } = items;
+    const denied = edge.access?.itemsRefusal(request.headers, items);
     return denied ?? exchange.reserve(0, Math.max(0, reads.length + writes.length - 1)) ?? parsed;
   };
 

@@ -2,9 +2,10 @@
  * What the commands on hashes, sets and sorted sets have in common.
  */
 import type { Collection } from "../../../core/crdt/redis/redis-value.js";
-import { matchesGlob } from "../../../util/glob.js";
+import { Glob } from "../../../util/glob.js";
 import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
-import { type Args, EDITS, type KeyCommand, onKey, type Plan, READS, reading } from "../command.js";
+import { type Args, EDITS, type KeyCommand, onKey, type Plan, READS, reading, type StepWork } from "../command.js";
+import { checkPatterns } from "../patterns.js";
 import { Refusal, type Reply, unsupported } from "../reply.js";
 
 export function cardinalityOf(type: Collection): KeyCommand {
@@ -29,15 +30,31 @@ export function countOf(given: readonly string[] | undefined): number {
   return count;
 }
 
+/** Steps with `prepare` run in time slices. */
+function inSlices({ steps }: Plan): Plan {
+  return { steps: steps.map((step) => ({ ...step, prepare: async () => {} })) };
+}
+
+/** A match with a pattern of up to so many bytes takes one step for each character. */
+const SHORT_PATTERN_BYTES = 31;
+
 /** Declares HSCAN, SSCAN or ZSCAN. A key is read whole, so one page has all its entries, as in Redis for small keys. */
 export function scanOf(type: Collection, wordsOf: (entry: Pairs[0]) => readonly string[]): KeyCommand {
-  return onKey(-3, READS, ([cursor, ...rest]) => {
-    cursorOf(cursor);
-    const { MATCH: match, COUNT: count } = options(rest, { MATCH: 1, COUNT: 1 });
-    countOf(count);
-    const matches = ([name]: Pairs[0]) => match === undefined || matchesGlob(match[0], name);
-    return (draft) => ["0", [...draft.entries(type)].filter(matches).flatMap(wordsOf)];
-  });
+  return {
+    arity: -3,
+    plan([key, cursor, ...rest]) {
+      cursorOf(cursor);
+      const { MATCH: [pattern] = ["*"], COUNT: count } = options(rest, { MATCH: 1, COUNT: 1 });
+      countOf(count);
+      checkPatterns([pattern]);
+      const work: StepWork = (draft) => {
+        const glob = new Glob(pattern);
+        return ["0", [...draft.entries(type)].filter(([name]) => glob.matches(name)).flatMap(wordsOf)];
+      };
+      const plan = { steps: [{ key, use: READS, work }] };
+      return pattern.length > SHORT_PATTERN_BYTES ? inSlices(plan) : plan;
+    },
+  };
 }
 
 /** At most `count` different items, at random. */
@@ -84,8 +101,7 @@ export function randomOf(type: Collection, option?: { name: string; reply: (entr
       return hasOption && option ? option.reply(drawn) : drawn.map(([name]) => name);
     };
   });
-  // Steps with `prepare` run in time slices. Otherwise all long replies of a pipeline would be made before one is sent.
-  const inSlices = ({ steps }: Plan): Plan => ({ steps: steps.map((step) => ({ ...step, prepare: async () => {} })) });
+  // Without slices, all long replies of a pipeline would be made before one is sent.
   return {
     arity,
     plan: (args, name) => (Number(args[1]) < -FEW_REPEATS ? inSlices(plan(args, name)) : plan(args, name)),

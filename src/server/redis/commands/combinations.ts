@@ -2,7 +2,6 @@
  * Unions, intersections and differences of sets and sorted sets. The keys are read whole, and combined at this node.
  */
 
-import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import { byScore } from "../../../core/crdt/redis/redis-ranking.js";
 import { scoreText } from "../../../core/crdt/redis/redis-value.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
@@ -18,6 +17,7 @@ import {
   type StepWork,
 } from "../command.js";
 import type { Draft } from "../draft.js";
+import { ATOMIC_KEYS_MAX } from "../node-requests.js";
 import { Refusal, type Reply, setOf } from "../reply.js";
 import { withScores } from "./sorted-sets.js";
 
@@ -124,7 +124,7 @@ function planStore(
   keys: readonly string[],
   combine: (read: readonly Reply[]) => Scores,
 ): Plan {
-  if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+  if (keys.length > ATOMIC_KEYS_MAX) throw TOO_LARGE;
   const sources: Draft[] = [];
   const opens = keys.map((key, index): CommandStep => {
     const work: StepWork = (draft) => {

@@ -9,17 +9,18 @@ import { setTimeout as pause } from "node:timers/promises";
 import { replicationFactor } from "../../../core/config/cluster.js";
 import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/listing/list.js";
-import { matchesGlob } from "../../../util/glob.js";
+import { Glob } from "../../../util/glob.js";
 import { STOOD_STILL } from "../../edge/caller-watch.js";
 import { Claim } from "../../edge/read-budget.js";
 import { SYNTAX } from "../arguments.js";
 import { type Args, type CommandStep, type Commands, REPLACES } from "../command.js";
 import { replicasAt } from "../levels.js";
 import { FailureRefusal } from "../node-requests.js";
+import { checkPatterns } from "../patterns.js";
 import { asRefusal, checkReplyBytes, OK, Refusal, type Reply, sizeOf } from "../reply.js";
 import { keepPart } from "../reply-room.js";
 import type { Session } from "../session.js";
-import { existing, literalStart } from "./scan.js";
+import { literalStart } from "./scan.js";
 
 /** The most deletes that are under way at once. They share one deadline. */
 const DELETES_MAX = 128;
@@ -67,10 +68,11 @@ function bucketsOf(session: Session, databases: readonly number[], start: string
 
 async function* matching(session: Session, pattern: string): AsyncGenerator<readonly string[]> {
   const { db, levels, node } = session;
+  checkPatterns([pattern]);
+  const glob = new Glob(pattern);
   for (const bucket of bucketsOf(session, [db], literalStart(pattern))) {
     for await (const page of pagesOf(session, bucket, levels.read)) {
-      const names = node.keyspace.namesIn(db, bucket, page).filter((name) => matchesGlob(pattern, name));
-      yield await withRetries(session, () => existing(session, bucket, names, undefined));
+      yield node.keyspace.namesIn(db, bucket, page).filter((name) => glob.matches(name));
     }
   }
 }

@@ -2,7 +2,7 @@
  * Commands on hashes.
  */
 import { int64, pairs, wrongCount } from "../arguments.js";
-import { type Args, type Commands, DECIDES, EDITS, onKey, reading, type StepWork } from "../command.js";
+import { type Args, type Commands, DECIDES, EDITS, INCREMENTS, onKey, reading, type StepWork } from "../command.js";
 import { NOT_A_FLOAT, parseLongDouble, sumText } from "../long-double.js";
 import { mapOf, OK, pairsOf, Refusal, type Reply } from "../reply.js";
 import { cardinalityOf, randomOf, removeFrom, scanOf } from "./collections.js";
@@ -41,7 +41,7 @@ export const HASH_COMMANDS: Commands = {
   HSET: put(),
   HMSET: put(() => OK),
   HDEL: removeFrom(type),
-  HINCRBY: onKey(4, EDITS, ([name, by]) => {
+  HINCRBY: onKey(4, INCREMENTS, ([name, by]) => {
     const edit = { kind: "add", type, name, by: int64(by) } as const;
     return (draft) => draft.edit(edit, (sum) => BigInt(sum as string));
   }),

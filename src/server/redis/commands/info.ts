@@ -3,10 +3,11 @@
  * except the section Keyspace, which is about the whole cluster.
  */
 import { randomBytes } from "node:crypto";
-import { matchesGlob } from "../../../util/glob.js";
+import { Glob } from "../../../util/glob.js";
 import { DATABASES } from "../../../util/redis-keys.js";
 import type { Args, Commands } from "../command.js";
 import { estimateKeys } from "../key-estimates.js";
+import { checkPatterns } from "../patterns.js";
 import { mapOf, type Reply, unsupported } from "../reply.js";
 import type { Session } from "../session.js";
 import { isCutOff } from "./sentinel.js";
@@ -108,6 +109,8 @@ function config({ node }: Session, [subcommand, ...patterns]: Args): Reply {
   if (subcommand.toUpperCase() !== "GET") {
     throw unsupported(`CONFIG ${subcommand.slice(0, 20).toUpperCase()} is not supported: settings are in cluster.yaml`);
   }
+  checkPatterns(patterns);
+  const globs = patterns.map((pattern) => new Glob(pattern));
   // In Redis' words, each write goes to a log on disk, and no key is dropped to make room.
   const settings = {
     save: "",
@@ -117,7 +120,7 @@ function config({ node }: Session, [subcommand, ...patterns]: Args): Reply {
     maxclients: String(node.edge.limits.connectionsMax),
     databases: String(DATABASES),
   };
-  return mapOf(Object.entries(settings).filter(([name]) => patterns.some((each) => matchesGlob(each, name))));
+  return mapOf(Object.entries(settings).filter(([name]) => globs.some((glob) => glob.matches(name))));
 }
 
 export const INFO_COMMANDS: Commands = {

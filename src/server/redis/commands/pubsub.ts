@@ -4,10 +4,10 @@
 import { entryNameOf } from "../../../core/crdt/encoding.js";
 import { bytesOfText } from "../../../core/crdt/redis/redis-value.js";
 import { type PublishedMessage, scopeOf } from "../../../core/pubsub/pubsub.js";
-import { bytesToMapKey } from "../../../util/bytes.js";
 import type { Args, Commands, SessionCommand } from "../command.js";
-import { push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
+import { alreadyEncoded, push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
 import type { Session, TopicKind } from "../session.js";
+import { payloadOf } from "../shared-message.js";
 
 /**
  * The channels and patterns to which Sentinel's clients subscribe while they connect. Any token may do so, since `listen`
@@ -36,11 +36,11 @@ function publish(session: Session, [name, message]: Args): Promise<Reply> {
 
 function listen(session: Session, kind: TopicKind, name: string, text: string): (() => void) | undefined {
   const scope = scopeOf(text);
-  const onMessage = ({ channel, bytes }: PublishedMessage) => {
+  const onMessage = (message: PublishedMessage) => {
     // The token may have been revoked, or has expired.
     if (session.roleRefusal("read", scope) !== undefined) return session.client.leave();
-    const head = kind === "channel" ? ["message", name] : ["pmessage", name, entryNameOf(channel)];
-    session.client.push(push([...head, bytesToMapKey(bytes)]));
+    const head = kind === "channel" ? ["message", name] : ["pmessage", name, entryNameOf(message.channel)];
+    session.client.push(push([...head, alreadyEncoded("")]), payloadOf(message));
   };
   // Redis loses messages only together with the connection, so that is how its clients learn of a loss.
   const onGap = () => session.client.leave();

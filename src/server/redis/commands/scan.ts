@@ -9,11 +9,12 @@
 import type { ListPosition } from "../../../core/coordinator/listing/list.js";
 import { orderedToken } from "../../../core/replica/storage-keys.js";
 import { NO_BYTES } from "../../../util/bytes.js";
-import { matchesGlob } from "../../../util/glob.js";
+import { Glob } from "../../../util/glob.js";
 import { tokenOf } from "../../../util/hash.js";
 import { options } from "../arguments.js";
 import { type Args, INSPECTS, type SessionCommand } from "../command.js";
 import type { Draft } from "../draft.js";
+import { checkPatterns } from "../patterns.js";
 import type { Reply } from "../reply.js";
 import type { Session } from "../session.js";
 import { countOf, cursorOf } from "./collections.js";
@@ -64,6 +65,7 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
   session.checkChoices();
   const cursor = cursorOf(cursorText);
   const { MATCH: [pattern] = ["*"], COUNT: count, TYPE: type } = options(rest, { MATCH: 1, COUNT: 1, TYPE: 1 });
+  checkPatterns([pattern]);
   const keysMax = Math.min(Math.max(PAGE_KEYS_MIN, countOf(count)), edge.limits.listKeysMax);
   const buckets = bucketsFor(session, pattern);
   for (const bucket of buckets) {
@@ -73,26 +75,17 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
   if (cursor >= END) return ["0", []];
   const pages = await Promise.all(buckets.map((bucket) => pageOf(session, bucket, cursor, keysMax)));
   const end = Math.min(END, ...pages.map((page) => page.end));
+  const glob = new Glob(pattern);
   const found = pages.map(({ bucket, keys }) => {
     const before = keys.filter((key) => cursorAt(orderedToken(tokenOf(key))) < end);
-    const names = keyspace.namesIn(db, bucket, before).filter((name) => matchesGlob(pattern, name));
-    return existing(session, bucket, names, type?.[0].toLowerCase());
+    const names = keyspace.namesIn(db, bucket, before).filter((name) => glob.matches(name));
+    return type === undefined ? names : withType(session, names, type[0].toLowerCase());
   });
   return [String(end % END), (await Promise.all(found)).flat()];
 }
 
-/** Those of a bucket's listed keys that have a value, of this type or any. */
-export async function existing(
-  session: Session,
-  bucket: string,
-  names: string[],
-  type: string | undefined,
-): Promise<string[]> {
-  const { keyspace, edge } = session.node;
-  // Nodes of earlier releases list the expired keys of an agreed bucket too.
-  const mayHaveExpired = keyspace.kindOf(bucket) === "agreed" && edge.node.expiryRefusal() !== undefined;
-  if (type === undefined && !mayHaveExpired) return names;
-  const fits = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
+async function withType(session: Session, names: string[], type: string): Promise<string[]> {
+  const fits = ({ value }: Draft) => Number(value?.type === type);
   const has = await inspect(session, session.db, names, fits);
   return names.filter((_, index) => has[index] === 1);
 }

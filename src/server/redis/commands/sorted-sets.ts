@@ -11,6 +11,7 @@ import {
   type Commands,
   DECIDES,
   EDITS,
+  INCREMENTS,
   onKey,
   type Plan,
   READS,
@@ -60,8 +61,8 @@ function planAdd([key, ...args]: Args): Plan {
     const work: StepWork = (draft) => draft.lookAndEdit({ kind: "put-scores", entries }, Number);
     return { steps: [{ key, use: { ...EDITS, readsValue: true }, work }], name: "ZADD CH" };
   }
-  const put: StepWork = (draft) => draft.edit({ kind: "put", type, entries });
-  return { steps: [{ key, use: EDITS, work: flags.has("INCR") ? add(...(entries[0] as Pairs[0])) : put }] };
+  if (flags.has("INCR")) return { steps: [{ key, use: INCREMENTS, work: add(...(entries[0] as Pairs[0])) }] };
+  return { steps: [{ key, use: EDITS, work: (draft) => draft.edit({ kind: "put", type, entries }) }] };
 }
 
 function addIf(draft: Draft, entries: Pairs, flags: ReadonlySet<string>): DeferredReply {
@@ -179,7 +180,7 @@ export const SORTED_SET_COMMANDS: Commands = {
   ZSCAN: scanOf(type, ([member, score]) => [member, doubleText(Number(score))]),
   ZRANDMEMBER: randomOf(type, { name: "WITHSCORES", reply: withScores }),
   ZADD: { arity: -4, plan: planAdd },
-  ZINCRBY: onKey(4, EDITS, ([by, member]) => add(member, scoreIn(by))),
+  ZINCRBY: onKey(4, INCREMENTS, ([by, member]) => add(member, scoreIn(by))),
   ZREM: removeFrom(type),
   ZREMRANGEBYRANK: removeRange("RANK"),
   ZREMRANGEBYSCORE: removeRange("BYSCORE"),

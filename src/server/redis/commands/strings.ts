@@ -8,7 +8,7 @@ import {
   type CommandStep,
   type Commands,
   DECIDES,
-  EDITS,
+  INCREMENTS,
   OVERWRITES,
   onEachKey,
   onKey,
@@ -25,6 +25,7 @@ import { asRefusal, OK, Refusal } from "../reply.js";
 type SetEdit = Extract<Edit, { kind: "set" }>;
 
 const PLAIN = { expiresAtMs: undefined, keepsExpiry: false, returnsOld: false };
+const SWAPS = { ...REPLACES, needsReadRole: true, withoutValue: "use SET without GET" };
 const TIMES = { EX: 1, PX: 1, EXAT: 1, PXAT: 1 };
 
 function set(draft: Draft, text: string, how: Omit<SetEdit, "kind" | "text"> = PLAIN): DeferredReply {
@@ -44,7 +45,7 @@ function planSet([key, text, ...rest]: Args): Plan {
   const returnsOld = given.GET !== undefined;
   const write: StepWork = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, returnsOld });
   if (condition === undefined) {
-    const use = returnsOld || keepsExpiry ? { ...REPLACES, needsReadRole: returnsOld } : OVERWRITES;
+    const use = returnsOld ? SWAPS : keepsExpiry ? REPLACES : OVERWRITES;
     return { steps: [{ key, use, work: write }] };
   }
   const work: StepWork = (draft) => {
@@ -184,10 +185,10 @@ export const STRING_COMMANDS: Commands = {
     }),
   },
   MSETNX: { arity: -3, plan: planSetAllIfAbsent },
-  INCR: onKey(2, EDITS, () => add("1")),
-  DECR: onKey(2, EDITS, () => add("-1")),
-  INCRBY: onKey(3, EDITS, ([by]) => add(int64(by))),
-  DECRBY: onKey(3, EDITS, ([by]) => add(negated(by))),
+  INCR: onKey(2, INCREMENTS, () => add("1")),
+  DECR: onKey(2, INCREMENTS, () => add("-1")),
+  INCRBY: onKey(3, INCREMENTS, ([by]) => add(int64(by))),
+  DECRBY: onKey(3, INCREMENTS, ([by]) => add(negated(by))),
   // A sum of fractions depends on their order, so replicas could not merge it.
   INCRBYFLOAT: onKey(3, DECIDES, addFloat),
   SETNX: onKey(3, DECIDES, ([text]) => (draft) => {

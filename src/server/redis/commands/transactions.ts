@@ -2,10 +2,10 @@
  * MULTI, EXEC and WATCH. The commands of a transaction are one change if they have one key, or only exact keys.
  */
 
-import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import { keysOf, TOO_LARGE, type Watched } from "../atomic-changes.js";
 import { type Args, type CommandCall, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
 import type { Target } from "../keyspace.js";
+import { ATOMIC_KEYS_MAX } from "../node-requests.js";
 import { asRefusal, NO_ARRAY, OK, Refusal, type Reply, replyLimiter } from "../reply.js";
 import type { Session } from "../session.js";
 import { ABORTED, ONE_KEY, Transaction } from "../transaction.js";
@@ -32,7 +32,7 @@ async function watch(session: Session, keys: Args): Promise<Reply> {
   const { keyspace, queue } = session.node;
   const all = keysOf({ targets, watched: earlier });
   if (all.length > 1 && !keyspace.isExact) throw ONE_KEY;
-  if (all.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+  if (all.length > ATOMIC_KEYS_MAX) throw TOO_LARGE;
   const watchedOf = async (target: Target): Promise<Watched> =>
     earlier.find((each) => each.target.id === target.id) ?? { target, version: await queue.versionOf(target) };
   session.watch = await Promise.all(all.map(watchedOf));
@@ -69,13 +69,7 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
   // The token may have been revoked since the commands were queued.
   for (const [index, { use }] of steps.entries()) session.allowUse(use, (targets[index] as Target).bucket);
   const change = { steps, targets, watched: watch ?? [] };
-  const replies = await session.changeAtomically(change, { levels, bytes }).catch(asRefusal);
-  // Many clients send a MULTI for each pipeline, also to load thousands of keys.
-  if (replies === TOO_LARGE && watch === undefined) {
-    session.node.atomicChanges.warnNotAtomic("MULTI");
-    return inOrder(session, calls);
-  }
-  if (replies instanceof Refusal) throw replies;
+  const replies = await session.changeAtomically(change, { levels, bytes });
   if (replies === undefined) return NO_ARRAY;
   let taken = 0;
   // Commands without keys run last, so that a message is published only if the change is made. The replies of the

@@ -1,7 +1,6 @@
 /**
  * One run of a script in its thread: its commands work on copies of its keys, through the ordinary table of commands.
  */
-import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Value } from "../../../core/crdt/redis/redis-value.js";
 import { integer } from "../arguments.js";
 import { TOO_LARGE } from "../atomic-changes.js";
@@ -16,6 +15,7 @@ import {
 import { checkMessage } from "../commands/pubsub.js";
 import { commandOf } from "../commands/table.js";
 import { Draft } from "../draft.js";
+import { ATOMIC_KEYS_MAX } from "../node-requests.js";
 import {
   asRefusal,
   encodeReply,
@@ -163,7 +163,7 @@ export class ScriptRun implements ScriptHost {
     const { derivesKeys, keys, nowUs } = this.request;
     if (!derivesKeys || !keys.some((declared) => name.startsWith(declared)))
       throw unsupported(`the script uses the key ${quoted(name)} without declaring it: pass it in KEYS`);
-    if (this.keys.size >= TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+    if (this.keys.size >= ATOMIC_KEYS_MAX) throw TOO_LARGE;
     const key: Key = { value: undefined, isNew: false, nowMs: Math.floor(nowUs / 1000), isChanged: false };
     this.keys.set(name, key);
     this.lacking.push(name);

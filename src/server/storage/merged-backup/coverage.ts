@@ -32,7 +32,7 @@ export class Coverage {
   /** The layout by which the cluster served reads. */
   readonly layout: Layout;
   /** The least time for which the cluster kept its tombstones. */
-  readonly carrierAgeMaxMs: number;
+  readonly writeAgeMsMax: number;
   private readonly topology: Topology;
   private readonly copies: readonly OpenPart[];
 
@@ -57,7 +57,7 @@ export class Coverage {
     this.layout = layoutForReads(topology);
     this.copies = this.members.filter((each) => each.wasCopy(this.members));
     const agesMs = this.members.flatMap(({ file }) => file?.carrierAgeMaxMs ?? []);
-    this.carrierAgeMaxMs = agesMs.length === 0 ? DEFAULT_LIMITS.carrierAgeMaxMs : Math.min(...agesMs);
+    this.writeAgeMsMax = agesMs.length === 0 ? DEFAULT_LIMITS.writeAgeMsMax : Math.min(...agesMs);
   }
 
   of(placement: number, partition: number): Cover {

@@ -28,7 +28,7 @@ export class Doubts {
     newestMs: number,
   ) {
     const timeMs = cover.ready.length === 0 ? newestMs : Math.max(...cover.ready.map((part) => part.timeMs));
-    this.uncollectedMs = timeMs - coverage.carrierAgeMaxMs;
+    this.uncollectedMs = timeMs - coverage.writeAgeMsMax;
   }
 
   isStale(part: OpenPart): boolean {

@@ -135,7 +135,7 @@ export class MergedRecords {
       this.onLoss(`partition ${partition} is damaged in each backup that has it (${nodes.join(", ")})`);
     };
     // Nodes drop older hints too, because the tombstones of their values may have been collected.
-    const sinceMs = this.timeMs - this.coverage.carrierAgeMaxMs;
+    const sinceMs = this.timeMs - this.coverage.writeAgeMsMax;
     const sequences: Sequence[] = [
       ...merged.flatMap((replica) =>
         replica.ownCopies(span, () => onDamagedRecord(replica)).map((rest) => ({ rest, replica })),

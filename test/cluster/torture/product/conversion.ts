@@ -30,11 +30,8 @@ export async function convert(operator: Operator): Promise<void> {
 
   const writer = new Writer(operator);
   const writing = writer.run();
-  // The step that upgrades the last node may wait for this one.
-  const ordered = operator.order(CONVERSIONS, { endsWith: /needs release|takes no parameter|without this command/ });
-  const response = await ordered.finally(() => writer.stop());
+  await operator.order(CONVERSIONS).finally(() => writer.stop());
   await writing;
-  if (response === undefined) return operator.say(`${NAME} stays plain beside the earlier release`);
 
   await operator.order([create]);
   const keys = await site.insist("conversion", () => keysAt(site.anyDoors(random)));

@@ -148,7 +148,12 @@ const CLIENT: Ways = {
   ],
   putAgreed: [
     (doors, { bucket, key, sort, id, ttl }) =>
-      doors.client("update", (db) => db.bucket(bucket).update(key, () => documentOf(id), { sort, ttl })),
+      doors.client("update", async (db) => {
+        // Without a ttl, the value must get that of its bucket, which an update gives only to a new key.
+        const change = (former: unknown) => (ttl === undefined && former !== undefined ? undefined : documentOf(id));
+        const written = await db.bucket(bucket).update(key, change, { sort, ttl });
+        if (written === undefined) await db.bucket(bucket).put(key, documentOf(id), { sort });
+      }),
     (doors, { bucket, key, sort, id, ttl }) =>
       doors.client("create", (db) => db.bucket(bucket).create(key, documentOf(id), { sort, ttl }).then(expectMet)),
     (doors, { bucket, key, sort, id, ttl }) =>
@@ -163,7 +168,11 @@ const CLIENT: Ways = {
       doors.client("transaction", (db) =>
         db.transaction(async (tx) => {
           for (const { bucket, key, sort } of puts) await tx.get(bucket, key, { sort });
-          for (const { bucket, key, sort, id, ttl } of puts) tx.put(bucket, key, documentOf(id), { sort, ttl });
+          for (const { bucket, key, sort, id, ttl } of puts) {
+            // The put then makes a new key, which gets the ttl of its bucket.
+            if (ttl === undefined) tx.delete(bucket, key, { sort });
+            tx.put(bucket, key, documentOf(id), { sort, ttl });
+          }
         }),
       ),
   ],

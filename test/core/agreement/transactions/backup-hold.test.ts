@@ -216,8 +216,8 @@ test("a hold ends by itself, and its release shows that, as it shows a restart a
   cluster.run(HOLD_MS + 1000);
   assert.equal(scene.commits, 1);
   assert.notEqual(idOf(scene.release()), before);
-  cluster.network.lacking.set(coordinator, ["transactions"]);
-  assert.match(String(scene.take().failures), /^n\d is not connected, or runs an earlier release$/);
+  cluster.network.unconnected.add(coordinator);
+  assert.match(String(scene.take().failures), /^n\d is not connected$/);
 });
 
 test("a hold lasts for all its holders, and for the hosts that have not come yet", () => {

@@ -123,17 +123,3 @@ test("the death of any node holds up the queue for less than a timeout", () => {
     );
   }
 });
-
-test("nodes of an earlier release get no message about tickets", () => {
-  const load = new Contention(10);
-  const { cluster } = load;
-  for (const id of cluster.ids) cluster.network.lacking.set(id, ["turns"]);
-  const sent = ["take-ticket", "end-ticket", "contended-keys"].map((kind) => countSent(cluster, kind));
-  const tally = load.add(4, { style: "transaction", ...PAIR });
-  cluster.run(1500);
-  assert.ok(tally.commits > 1 && tally.refusals > 1);
-  assert.deepEqual(
-    sent.map((count) => count()),
-    [0, 0, 0],
-  );
-});

@@ -14,9 +14,8 @@ import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-
 class Scene extends TransactionCluster {
   private serial = 0;
 
-  constructor(options: Partial<SimClusterOptions> = {}, earlierRelease?: string) {
+  constructor(options: Partial<SimClusterOptions> = {}) {
     super(options);
-    if (earlierRelease !== undefined) this.network.lacking.set(earlierRelease, ["last-proposer"]);
     this.startAll();
   }
 
@@ -95,9 +94,7 @@ test("a read that has to ask the proposer leaves it its ballot", () => {
   );
 });
 
-test("beside a member of an earlier release, and without an idempotency key, the first replica proposes", () => {
-  const mixed = new Scene({}, "n3");
-  assert.equal(mixed.commit("n2", mixed.newKeys(2)).forwarded, 4);
+test("without an idempotency key, the first replica proposes", () => {
   const scene = new Scene();
   const { writes } = scene.callOn(scene.newKeys(2));
   assert.equal(scene.costOf(() => scene.transact("n2", { writes })).forwarded, 4);

@@ -88,7 +88,7 @@ test("deletes keep the record of a commit, and do not take a locked key for abse
 });
 
 test("upkeep finishes what nobody meets, and the tombstones of an aborted attempt are collected", () => {
-  const cluster = clusterOf({ limits: { carrierAgeMaxMs: 2000, clockSkewMsMax: 100 } });
+  const cluster = clusterOf({ limits: { writeAgeMsMax: 2000, clockSkewMsMax: 100 } });
   cluster.abandon("n4", "resolve", { writes });
   cluster.abandon("n4", "decide", { writes: [putOf("x", VALUE), putOf("y", VALUE)] });
   cluster.run(200_000);

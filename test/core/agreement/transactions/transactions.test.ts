@@ -1,10 +1,11 @@
-/** Transactions in whole simulated clusters without faults: conditions, names, limits, contention, earlier releases. */
+/** Transactions in whole simulated clusters without faults: conditions, names, limits, contention. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { IdPages } from "../../../../src/core/agreement/id-pages.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { agreed, NO_VERSION } from "../../../../src/core/crdt/agreement/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
-import { requiredAbilitiesIn } from "../../../../src/core/replica/required-abilities.js";
+import { hasNote } from "../../../../src/core/replica/store-notes.js";
 import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";
 
 const KEYS = ["a", "b", "c"];
@@ -57,10 +58,10 @@ test("fencing tokens count between transactions and single writes, at each key",
   assert.equal(kindOf(cluster.transact("n1", { writes: all("3", { fence: 7 }) })), "ok");
 });
 
-test("a repeated call counts once, even after more single writes than a key has room for ids", () => {
+test("a repeated call counts once, even after more single writes than a key has room for ids", (t) => {
   const cluster = TransactionCluster.started({ limits: { keptIdsMax: 5 } });
   // Only a key without pages of ids runs out of room.
-  cluster.network.lacking.set("n1", ["id-pages"]);
+  t.mock.method(IdPages.prototype, "onDecided", () => {});
   const call = { writes: all("1"), id: ID, beganMs: cluster.clock.wallMs() };
   const first = cluster.transact("n1", call);
   for (const name of "stuvwxyz")
@@ -156,22 +157,18 @@ test("transactions that want the same keys at once all commit", () => {
   assert.equal(new Set(cluster.values("n1", KEYS)).size, 1);
 });
 
-test("transactions begin when all members can, and only they make a store need this release", () => {
-  const cluster = new TransactionCluster();
-  cluster.network.lacking.set("n3", ["transactions"]);
-  cluster.startAll();
-  const early = cluster.transact("n1", { writes: all("1") });
-  assert.match(early.ok ? "" : early.failure.detail, /update or start n3/);
-  cluster.network.lacking.clear();
+test("a store notes its first transaction, also one that reaches it by a sync", () => {
+  const cluster = TransactionCluster.started();
+  const hasHad = (node: string) => hasNote(cluster.storage(node), "transactions");
   cluster.put("n1", "untouched", "1");
   cluster.run(200);
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n3")), []);
+  assert.ok(!hasHad("n3"));
   cluster.crash("n3");
   assert.equal(kindOf(cluster.transact("n1", { writes: all("1") })), "ok");
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n2")), ["transactions"]);
+  assert.ok(hasHad("n2"));
   cluster.put("n1", "untouched", "2");
   cluster.startAll(10_000);
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n3")), ["transactions"]);
+  assert.ok(hasHad("n3"));
   const flags = cluster.states().flatMap((state) => (state.key === "untouched" ? agreed.encode(state)[1] : []));
   assert.deepEqual(flags, [0, 0, 0]);
 });

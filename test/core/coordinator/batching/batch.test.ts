@@ -149,7 +149,7 @@ test("an item whose level cannot be met fails alone", () => {
 });
 
 test("values that do not fit into one message are asked for again; values that do not fit into one answer are refused", () => {
-  const limits = { batchAnswerBytesMax: 2 ** 20, syncBatchBytesMax: 2 ** 16, gatherBytesMax: 2 ** 16 };
+  const limits = { batchAnswerBytesMax: 2 ** 20, syncBatchBytesMax: 2 ** 16, peerBatchBytesMax: 2 ** 16 };
   const cluster = clusterOf({ limits });
   const large = "x".repeat(60_000);
   const keys = keysNamed(40);
@@ -169,7 +169,7 @@ test("values that do not fit into one message are asked for again; values that d
 });
 
 test("a node does not fetch all its own values while other nodes are late", () => {
-  const limits = { batchAnswerBytesMax: 2 ** 20, syncBatchBytesMax: 2 ** 16, gatherBytesMax: 2 ** 16 };
+  const limits = { batchAnswerBytesMax: 2 ** 20, syncBatchBytesMax: 2 ** 16, peerBatchBytesMax: 2 ** 16 };
   const cluster = clusterOf({ limits });
   const large = "x".repeat(60_000);
   const keys = keysNamed(200);
@@ -182,7 +182,7 @@ test("a node does not fetch all its own values while other nodes are late", () =
 });
 
 test("a large batch begins over several turns, with the same outcomes", () => {
-  const cluster = clusterOf({ limits: { batchTurnItemsMax: 7, gatherItemsMax: 3 } });
+  const cluster = clusterOf({ limits: { batchTurnItemsMax: 7, peerBatchItemsMax: 3 } });
   const keys = keysNamed(50);
   cluster.batch("n1", { reads: [], writes: keys.map((key) => writing(key, key)) });
   const mixed = cluster.batch("n2", {

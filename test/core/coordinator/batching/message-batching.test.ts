@@ -23,7 +23,7 @@ beforeEach(() => {
   queue = [];
 });
 
-const LIMITS = { gatherItemsMax: 3, gatherBytesMax: 1000, batchAnswerBytesMax: 1000 };
+const LIMITS = { peerBatchItemsMax: 3, peerBatchBytesMax: 1000, batchAnswerBytesMax: 1000 };
 
 function batcherOf(limits: Partial<typeof LIMITS> = {}, onFull = () => {}): MessageBatcher {
   return new MessageBatcher({
@@ -97,7 +97,7 @@ test("calls of one turn to one node are one message, bounded in items", () => {
 });
 
 test("messages are bounded in bytes, but one item always fits", () => {
-  const batcher = batcherOf({ gatherItemsMax: 100, gatherBytesMax: 10 });
+  const batcher = batcherOf({ peerBatchItemsMax: 100, peerBatchBytesMax: 10 });
   const sizes = [4, 4, 4, 50, 1];
   for (const size of sizes) batcher.call("n1", { kind: "read", storageKeys: [new Uint8Array(size)] }, 100, () => {});
   endTurn();

@@ -65,7 +65,7 @@ test("an id counts once if it is twice in a shared write, and in those of other 
 });
 
 test("a shared write counts once if slow owners all make it", () => {
-  const cluster = started({ commitMs: 30, limits: { mintRepeatAfterMs: 1 } });
+  const cluster = started({ commitMs: 30, limits: { updateRetryAfterMs: 1 } });
   assert.deepEqual(failuresOf(cluster, ["n1"], increments(20)), []);
   cluster.run(1000);
   assert.deepEqual([updatesOf(cluster), countOf(cluster)], [6, 20]);
@@ -86,11 +86,4 @@ test("an increment does not share the outcome of one at another level", () => {
   const cluster = started();
   cluster.crash("n3");
   assert.equal(failuresOf(cluster, ["n1"], [...increments(4), { ...increment("all"), level: "ALL" }]).length, 1);
-});
-
-test("beside an owner of an earlier release, each increment is written by itself", () => {
-  const cluster = started();
-  cluster.network.lacking.set("n3", ["further-changes"]);
-  assert.deepEqual(failuresOf(cluster, ["n1"], increments(10)), []);
-  assert.deepEqual([updatesOf(cluster), countOf(cluster)], [10, 10]);
 });

@@ -7,6 +7,11 @@ import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import { CLIENT } from "../../../../src/core/crdt/stamp.js";
 import { SimMeter } from "../../../../src/sim/meter.js";
 
+const BLIND_PUT = {
+  context: EMPTY_CONTEXT,
+  op: { kind: "put", contentType: "", value: new Uint8Array(), expiresAtMs: undefined },
+} as const;
+
 test("a write is not lost to one that its own node stamped after the client had its answer", () => {
   const ours = 1n;
   const theirs = 2n;
@@ -20,8 +25,8 @@ test("a write is not lost to one that its own node stamped after the client had 
     const loss = new WriteLosses(
       { lostUpdates, hybridClock: { last: { timeUs: 15, actor: ours } } },
       new Uint8Array(),
-      EMPTY_CONTEXT,
-      true,
+      BLIND_PUT,
+      3,
     );
     loss.begin({ timeUs: 10, actor: ours });
     loss.finish(true);
@@ -40,6 +45,7 @@ test("two values that come late from the same side of a network partition are no
     wallMs: () => 0,
     nodeOf: (actor) => `a${actor}`,
     wasCutOff: (node) => node !== "b1",
+    cameFromClient: () => false,
     clockLeadMs: () => 0,
   });
   lostUpdates.onReplaced(new Uint8Array(64), { timeUs: 1, actor: 1n }, { timeUs: 2, actor: 2n });
@@ -55,6 +61,7 @@ test("a lost update keeps a copy of its row, not the frame in which that came", 
     wallMs: () => 0,
     nodeOf: () => "n1",
     wasCutOff: () => false,
+    cameFromClient: () => false,
     clockLeadMs: () => 0,
   });
   const frame = Buffer.alloc(1000);
@@ -82,15 +89,11 @@ test("a late replica's newer value is a loss unless a running node has stamped i
       wallMs: () => nowMs,
       nodeOf: (each) => (each === CLIENT ? undefined : `n${each}`),
       wasCutOff: () => false,
+      cameFromClient: () => false,
       clockLeadMs: (node) => leadsMs[node],
     });
     const own = { timeUs: beganMs * 1000, actor: 9n };
-    const losses = new WriteLosses(
-      { lostUpdates, hybridClock: { last: own } },
-      new Uint8Array(64),
-      EMPTY_CONTEXT,
-      true,
-    );
+    const losses = new WriteLosses({ lostUpdates, hybridClock: { last: own } }, new Uint8Array(64), BLIND_PUT, 3);
     losses.begin(own);
     if (isStored) losses.onResult({ status: "ok", isReady: true, stamp: undefined }, { elapsedMs: 1 });
     losses.finish(true);

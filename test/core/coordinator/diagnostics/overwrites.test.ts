@@ -260,7 +260,7 @@ test("a lost value is counted even if the write that replaced it failed", () => 
 });
 
 test("the list is bounded, the newest first, and blind writes do not push the others out", () => {
-  const cluster = clusterOf({ limits: { overwriteItemsMax: 3 } });
+  const cluster = clusterOf({ limits: { lostUpdatesMax: 3 } });
   const seen = write(cluster, "one");
   write(cluster, "two");
   write(cluster, "three", { context: seen });

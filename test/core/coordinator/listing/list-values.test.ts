@@ -153,7 +153,6 @@ const RUN = fc.record({
   at: fc.constantFrom("n3", "n3", "n1", "n4"),
   keysMax: fc.constantFrom(1, 3, 1000),
   prefix: fc.constantFrom(undefined, undefined, utf8("k1")),
-  earlierNodes: fc.subarray(NODES),
   changesLayout: fc.boolean(),
 });
 
@@ -167,33 +166,29 @@ const BUCKETS = [
 
 for (const [index, bucket] of BUCKETS.entries()) {
   test(`a walk gives what a listing and a read of each key give: ${JSON.stringify(bucket)}`, () => {
-    const property = fc.property(
-      RUN,
-      ({ seenByAll, missedByOne, at, keysMax, prefix, earlierNodes, changesLayout }) => {
-        const limits = { scanRowsMax: 16, batchAnswerBytesMax: 3 * LARGE_BYTES };
-        const cluster = clusterOf({ nodes: 4, spares: 1, bucket, limits });
-        for (const node of earlierNodes) cluster.network.lacking.set(node, ["scanned-states"]);
-        for (const step of seenByAll) apply(cluster, step);
-        cluster.network.partition([["n1", "n2", "n4"], ["n3"]]);
-        // All changes of a key of Redis go to one replica, for as long as it seems alive.
-        cluster.runUntil(() => ["n1", "n2"].every((node) => !cluster.member(node).opinionOf("n3").alive));
-        for (const step of missedByOne) apply(cluster, step);
-        cluster.run(2 * BRIEF_MS);
-        cluster.network.heal();
-        cluster.runUntil(() => NODES.every((node) => cluster.member(at).opinionOf(node).alive));
+    const property = fc.property(RUN, ({ seenByAll, missedByOne, at, keysMax, prefix, changesLayout }) => {
+      const limits = { scanRowsMax: 16, batchAnswerBytesMax: 3 * LARGE_BYTES };
+      const cluster = clusterOf({ nodes: 4, spares: 1, bucket, limits });
+      for (const step of seenByAll) apply(cluster, step);
+      cluster.network.partition([["n1", "n2", "n4"], ["n3"]]);
+      // All changes of a key of Redis go to one replica, for as long as it seems alive.
+      cluster.runUntil(() => ["n1", "n2"].every((node) => !cluster.member(node).opinionOf("n3").alive));
+      for (const step of missedByOne) apply(cluster, step);
+      cluster.run(2 * BRIEF_MS);
+      cluster.network.heal();
+      cluster.runUntil(() => NODES.every((node) => cluster.member(at).opinionOf(node).alive));
 
-        const betweenPages = changesLayout ? layoutChange(cluster) : () => {};
-        const walked: ListedEntry[] = [];
-        for (const { entries = [] } of pagesOf(cluster, at, { keysMax, prefix })) {
-          const bytes = entries.reduce((sum, { view }) => sum + bytesOfView(view), 0);
-          assert.ok(entries.length <= keysMax);
-          assert.ok(entries.length === 1 || bytes <= limits.batchAnswerBytesMax);
-          walked.push(...entries);
-          betweenPages();
-        }
-        assert.deepEqual(walked.map(comparable), listAndRead(cluster, "n2", prefix).map(comparable));
-      },
-    );
+      const betweenPages = changesLayout ? layoutChange(cluster) : () => {};
+      const walked: ListedEntry[] = [];
+      for (const { entries = [] } of pagesOf(cluster, at, { keysMax, prefix })) {
+        const bytes = entries.reduce((sum, { view }) => sum + bytesOfView(view), 0);
+        assert.ok(entries.length <= keysMax);
+        assert.ok(entries.length === 1 || bytes <= limits.batchAnswerBytesMax);
+        walked.push(...entries);
+        betweenPages();
+      }
+      assert.deepEqual(walked.map(comparable), listAndRead(cluster, "n2", prefix).map(comparable));
+    });
     fc.assert(property, { numRuns: 5, seed: SEED + index, endOnFailure: true });
   });
 }
@@ -237,7 +232,7 @@ test("the clock of a coordinator alone does not make an agreed value expire", ()
   assert.deepEqual(textsOf(walk(cluster, "n4")), ["lease"]);
 });
 
-test("replicas that agree read no record by its key, unless none of them can send states", () => {
+test("replicas that agree read no record by its key", () => {
   const cluster = clusterOf({ nodes: 4, spares: 1 });
   putKeys(cluster, 50, putOf("x"));
   let reads = 0;
@@ -248,11 +243,7 @@ test("replicas that agree read no record by its key, unless none of them can sen
       return durable(key);
     };
   }
-  cluster.network.lacking.set("n1", ["scanned-states"]);
   assert.deepEqual([walk(cluster, "n4").length, reads], [50, 0]);
-  for (const node of NODES) cluster.network.lacking.set(node, ["scanned-states"]);
-  assert.equal(walk(cluster, "n4").length, 50);
-  assert.ok(reads >= 100);
 });
 
 test("the values of all waves count toward the budget, and a page without room ends early", () => {

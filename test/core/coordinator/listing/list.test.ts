@@ -182,7 +182,7 @@ test("values on which owners differ are not read all at once, however large the 
       batchAnswerBytesMax: 600_000,
       valueBytesMax: 60_000,
       syncBatchBytesMax: 2 ** 16,
-      gatherBytesMax: 2 ** 16,
+      peerBatchBytesMax: 2 ** 16,
     },
   });
   const keys = keysNamed(200);
@@ -278,7 +278,11 @@ test("a bucket with a few keys among thousands of deleted ones gets short pages,
 });
 
 test("a listing that finds nothing in long partitions reads each record at most three times", () => {
-  const cluster = clusterOf({ nodes: 1, partitions: 32, limits: { scanRowsMax: 16, reapIntervalMs: 3_600_000 } });
+  const cluster = clusterOf({
+    nodes: 1,
+    partitions: 32,
+    limits: { scanRowsMax: 16, tombstoneCollectionIntervalMs: 3_600_000 },
+  });
   change(cluster, "n1", keysNamed(1000), "b", { kind: "delete" });
   cluster.run(1000);
   const storage = cluster.storage("n1");

@@ -125,13 +125,6 @@ test("the conditional reads of a batch share their messages", () => {
   assert.ok(cluster.network.statistics.sent - sent <= 8);
 });
 
-test("a peer of an earlier release gets an ordinary read, whose response is not indexed again", () => {
-  const cluster = clusterOf();
-  cluster.network.lacking.set("n3", ["same-state"]);
-  const { records, entries } = costOf(cluster, () => assert.equal(sizeAt(cluster, "n1"), NAMES.length));
-  assert.deepEqual({ records, entries }, { records: 1, entries: 0 });
-});
-
 test("a coordinator that has missed a change of a cached set finds it, and repairs itself", () => {
   const cluster = clusterOf({ limits: { hintBytesMax: 0 } });
   cluster.network.partition([["n1"], ["n2", "n3"]]);
@@ -156,7 +149,7 @@ test("a cached set shows no change that is pending, or whose commit has failed",
 });
 
 test("a collected tombstone leaves the cache", () => {
-  const limits = { carrierAgeMaxMs: 600, clockSkewMsMax: 200, reapIntervalMs: 20 };
+  const limits = { writeAgeMsMax: 600, clockSkewMsMax: 200, tombstoneCollectionIntervalMs: 20 };
   const cluster = clusterOf({ limits, cacheBounds: { collectionBytesMin: 0, bytesMax: 1_000_000 } });
   assert.ok(cluster.write("n1", { ...WRITE, op: { kind: "delete" } }).ok);
   warm(cluster);

@@ -3,28 +3,38 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import type { Level } from "../../../../src/core/config/limits.js";
+import { callStampOf } from "../../../../src/core/coordinator/call-stamp.js";
 import type { WriteOutcome, WriteRequest } from "../../../../src/core/coordinator/requests.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { contextUpTo, EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import { storedBuckets } from "../../../../src/core/replica/buckets/stored-buckets.js";
-import { requiredAbilitiesIn } from "../../../../src/core/replica/required-abilities.js";
 import { markKeyOf } from "../../../../src/core/replica/rows/marks.js";
 import { ALL_RECORDS, sortIn } from "../../../../src/core/replica/storage-keys.js";
 import { areEqual } from "../../../../src/sim/invariants.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { bytesToMapKey, utf8 } from "../../../../src/util/bytes.js";
+import { messageIn } from "../datacenter-cluster.js";
 
 const ROW = { bucket: "row", key: utf8("queue"), timeoutMs: 2000 };
 const READING = { ...ROW, hedge: DEFAULT_HEDGE, readRepair: true };
 /** Limits under which neither hints nor anti-entropy bring a replica what it has missed while a test runs. */
 const NO_REPAIR = { hintBytesMax: 1, settleMs: 600_000 };
-const COLLECTS_SOON = { carrierAgeMaxMs: 600, clockSkewMsMax: 200, reapIntervalMs: 20 };
+const COLLECTS_SOON = { writeAgeMsMax: 600, clockSkewMsMax: 200, tombstoneCollectionIntervalMs: 20 };
 /** What `stored` shows for a mark. */
 const MARK = "";
 
 const textOf = (bytes: Uint8Array) => Buffer.from(bytes).toString();
 const bytesOf = (text: string | undefined) => (text === undefined ? undefined : utf8(text));
 const kindOf = (outcome: WriteOutcome) => (outcome.ok ? "ok" : outcome.failure.kind);
+
+/** Loses the writes on their way to a node. */
+function loseMerges({ network }: SimCluster, node: string): void {
+  const depart = network.depart.bind(network);
+  network.depart = (from, to, frames) => {
+    const kept = frames.filter((frame) => to !== node || messageIn({ frame }).message.kind !== "merge");
+    if (kept.length > 0) depart(from, to, kept);
+  };
+}
 
 class Queue {
   readonly cluster: SimCluster;
@@ -40,6 +50,12 @@ class Queue {
       const request = { ...ROW, sort: utf8(sort), op, context: EMPTY_CONTEXT, level, ...more };
       assert.equal(kindOf(this.cluster.write(at, request)), "ok");
     }
+  }
+
+  /** The timestamp of a client's call that begins now, by a clock that is ahead by `aheadMs`. */
+  stamped(aheadMs = 0): Partial<WriteRequest> {
+    const begunUs = Math.ceil((this.cluster.clock.wallMs() + aheadMs) * 1000);
+    return { callStamp: callStampOf(begunUs, 1n, undefined, EMPTY_CONTEXT) };
   }
 
   tryClear(at: string, from?: string, to?: string, more: object = {}): WriteOutcome {
@@ -160,6 +176,39 @@ test("a clear is survived by a put at ONE through a replica that is cut off, and
   assert.equal(queue.sorts("n1", "ALL"), "a");
 });
 
+test("a clear whose timestamp is ahead is survived by a client's put at ONE at a replica that lacks it", () => {
+  const queue = new Queue();
+  const { cluster } = queue;
+  cluster.run(2000);
+  // The clear must go above this cell, whose distant client has only a rough copy of the clock.
+  const op = { kind: "delete" } as const;
+  const distant = { ...ROW, sort: utf8("z"), op, context: EMPTY_CONTEXT, level: "ALL", ...queue.stamped(150) } as const;
+  cluster.member("n1").write(distant, () => {});
+  cluster.run(10);
+  loseMerges(cluster, "n3");
+  queue.clear("n1");
+  queue.put("n3", "a", "ONE", queue.stamped());
+  cluster.run(10_000);
+  assert.equal(queue.sorts("n1", "ALL"), "a");
+});
+
+test("a retry leaves a clear that has followed its first attempt, although a replica has missed that attempt", () => {
+  const queue = new Queue({ limits: NO_REPAIR });
+  const { cluster } = queue;
+  cluster.run(2000);
+  const [beganMs, begunUs] = [cluster.clock.nowMs(), Math.ceil(cluster.clock.wallMs() * 1000)];
+  const callStamp = callStampOf(begunUs, 1n, undefined, EMPTY_CONTEXT);
+  const attempt = () => ({ callStamp, attempt: { begunUs, repeatedMs: Math.floor(cluster.clock.nowMs() - beganMs) } });
+  const { depart } = cluster.network;
+  loseMerges(cluster, "n3");
+  queue.put("n1", "a", "QUORUM", attempt());
+  cluster.run(300);
+  cluster.network.depart = depart;
+  queue.clear("n2", undefined, undefined, { level: "ALL" });
+  queue.put("n3", "a", "ALL", attempt());
+  assert.equal(queue.sorts("n1", "ALL"), "");
+});
+
 test("a clear does not wait for a member whose clock is behind but who answers, and is survived by its put after a restart", () => {
   const queue = new Queue({ nodes: 4, clock: (index) => ({ offsetMs: index === 0 ? 9000 : 0 }) });
   const { cluster } = queue;
@@ -240,7 +289,7 @@ test("a clear is refused where an earlier one has a timestamp from clocks that w
   assert.equal(queue.sorts("n1", "ALL"), "b");
 });
 
-test("a clear is refused for other cells, beyond the limit of ranges, and until all members can", () => {
+test("a clear is refused for other cells, and beyond the limit of ranges", () => {
   const queue = new Queue({ limits: { clearedRangesMax: 2 } });
   assert.equal(kindOf(queue.tryClear("n1", "a", "b", { bucket: "row of counter" })), "type-mismatch");
   const ranges = [
@@ -252,19 +301,13 @@ test("a clear is refused for other cells, beyond the limit of ranges, and until 
   ];
   const kinds = ranges.map(([from, to]) => kindOf(queue.tryClear("n1", from, to)));
   assert.deepEqual(kinds, ["ok", "ok", "too-large", "ok", "ok"]);
-  const mixed = new SimCluster({ seed: "clear", types: ["row"] });
-  mixed.network.lacking.set("n3", ["clear"]);
-  mixed.startAll();
-  const outcome = mixed.clear("n1", { ...ROW, from: undefined, to: undefined, level: "ONE" });
-  assert.match(outcome.ok ? "" : outcome.failure.detail, /start n3 with 0\.3\.0 or later/);
-  assert.deepEqual(requiredAbilitiesIn(mixed.storage("n1")), []);
 });
 
-test("a clear makes the stores require its ability, and notes its bucket as one of rows", () => {
+test("a clear notes its bucket as one of rows", () => {
   const queue = new Queue();
   queue.clear("n1", undefined, undefined, { level: "ALL" });
   const storage = queue.cluster.storage("n2");
-  assert.deepEqual([requiredAbilitiesIn(storage), storedBuckets(storage)[0]?.type], [["clear"], "row of register"]);
+  assert.equal(storedBuckets(storage)[0]?.type, "row of register");
 });
 
 const MANY = Array.from({ length: 60 }, (_, index) => `${100 + index}`);

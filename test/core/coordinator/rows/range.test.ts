@@ -133,18 +133,6 @@ for (const level of ["ONE", "QUORUM", "ALL", "LOCAL_QUORUM"] as const) {
   }
 }
 
-test("a reverse range asks only owners that understand it, and is refused if they are too few", () => {
-  const cluster = clusterOf({ nodes: 3 });
-  put(cluster, "n1", ["a", "b"], { level: "ALL" });
-  cluster.network.lacking.set("n2", ["reverse-range"]);
-  const { replicas } = pageOf(cluster.range("n1", requestOf({ isReverse: true })));
-  assert.deepEqual(replicas.map(({ node }) => node).sort(), ["n1", "n3"]);
-  const { kind, detail } = failureOf(cluster.range("n1", requestOf({ isReverse: true, level: "ALL" })));
-  assert.equal(kind, "unavailable");
-  assert.match(detail, /in reverse at ALL; .* before 0.3.0: n2$/);
-  assert.deepEqual(page(cluster, "n1", { level: "ALL" }), asCells(["a", "b"]));
-});
-
 test("a count leaves out deleted cells, and says where to go on when it has worked enough", () => {
   const cluster = clusterOf({ limits: { listRowsMax: 20 } });
   const sorts = sortsNamed(50);
@@ -435,23 +423,6 @@ test("a range of an agreed row has the acknowledged writes and deletes that are 
   assert.deepEqual(afterCrash({ from: "s039" }), asCells(["s039"]));
 });
 
-test("a replica does not name unsettled cells to a coordinator of an earlier release", () => {
-  const cluster = clusterOf({ bucket: { type: "row", isAgreed: true } });
-  put(cluster, "n1", ["a"]);
-  for (const id of cluster.ids) cluster.crash(id);
-  cluster.network.lacking.set("n2", ["unsettled-cells"]);
-  cluster.startAll();
-  const named: boolean[] = [];
-  const depart = cluster.network.depart.bind(cluster.network);
-  cluster.network.depart = (from, to, frames) => {
-    for (const { message } of frames.map((frame) => messageIn({ frame })))
-      if (message.kind === "range-reply") named.push(message.unsettled !== undefined);
-    depart(from, to, frames);
-  };
-  page(cluster, "n2", { level: "ALL" });
-  assert.deepEqual(named, [false, false]);
-});
-
 /** For each reply of a peer to a range from now on, whether it has a page or says that the peer has the same cells. */
 function repliesIn(cluster: SimCluster): ("page" | "same")[] {
   const replies: ("page" | "same")[] = [];
@@ -467,7 +438,7 @@ function repliesIn(cluster: SimCluster): ("page" | "same")[] {
 for (const hasStoredDigests of [true, false]) {
   const way = hasStoredDigests ? "by its stored digests" : "by reading its records";
 
-  test(`a peer that finds the coordinator's cells ${way} sends no page, unless it is of an earlier release`, () => {
+  test(`a peer that finds the coordinator's cells ${way} sends no page`, () => {
     const cluster = clusterOf({ nodes: 3 });
     const sorts = sortsNamed(6);
     put(cluster, "n1", sorts, { level: "ALL" });
@@ -476,10 +447,6 @@ for (const hasStoredDigests of [true, false]) {
     assert.deepEqual(page(cluster, "n1", { level: "ALL" }), asCells(sorts));
     assert.deepEqual(page(cluster, "n1", { cellsMax: 2, isReverse: true }), asCells(["s005", "s004"]));
     assert.deepEqual(replies.splice(0), ["same", "same", "same"]);
-
-    cluster.network.lacking.set("n2", ["same-page"]);
-    assert.deepEqual(page(cluster, "n1", { level: "ALL" }), asCells(sorts));
-    assert.deepEqual(replies.sort(), ["page", "same"]);
   });
 
   test(`a peer that compares ${way} shows a newer cell, and one behind the coordinator's last`, () => {

@@ -87,8 +87,6 @@ class States {
 
 interface Rules {
   readonly losesDisk?: boolean;
-  /** Whether ids are forgotten only where `haveSumsOnlyGrown`. */
-  readonly isCautious?: boolean;
   /** The amount that may count twice. */
   readonly doubled?: number;
 }
@@ -126,7 +124,6 @@ function* worldsAfter(world: World, states: States, steps: readonly Step[], rule
     if (rules.losesDisk && actors[index] === 1) yield { ...becoming(...other), actors: actors.with(index, 3) };
     for (let upToUs = timeOf(0); upToUs < timeOf(made); upToUs += timeOf(0)) {
       if (!states.agree(real, other[0], upToUs)) continue;
-      if (rules.isCautious && !states.lattice.haveSumsOnlyGrown(states.at(real), upToUs)) continue;
       yield { ...becoming(states.forget(real, upToUs), oracle), floorUs: Math.max(floorUs, upToUs) };
     }
   }
@@ -213,16 +210,5 @@ for (const [inner, opOf] of COUNTING) {
   test(`if a lost disk's change of a ${inner.name} arrives after it is forgotten, only its own repeat may count again`, () => {
     const [a, b] = scriptsOf(opOf).growing as [Step, Step];
     assert.equal(explore(inner, [a, b, b], { losesDisk: true, doubled: 2 }), undefined);
-  });
-
-  test(`with the merge of 0.3.0, one vote on a ${inner.name} is enough only if its sums have only grown`, () => {
-    const released: Lattice<unknown> = {
-      ...inner,
-      withSumsOf: (state, _folded, { upToUs }) => inner.fold?.(state, upToUs),
-    };
-    const scripts = scriptsOf(opOf);
-    assert.notEqual(explore(released, scripts.falling), undefined);
-    assert.notEqual(explore(released, scripts.deleting), undefined);
-    for (const steps of Object.values(scripts)) assert.equal(explore(released, steps, { isCautious: true }), undefined);
   });
 }

@@ -15,51 +15,14 @@ import {
   EXPIRE_WHEN,
   unlessExpired,
   VALUE_JSON,
-  valueIn,
 } from "../../../../src/core/crdt/redis/redis-value.js";
 import { MalformedBytes, utf8 } from "../../../../src/util/bytes.js";
 import { SEED } from "../../../seed.js";
 import { at, changeOf, context, RUNS, stamp } from "../arbitraries.js";
 import { latticeLaws } from "../laws.js";
+import { changeAt, DEL, edit, expire, hincr, hset, incr, sadd, set, shown, srem, valueAt, zincr } from "./edits.js";
 
 const { merge, mutate, bottom } = redis;
-
-const set = (text: string, expiresAtMs?: number): Edit => ({
-  kind: "set",
-  text,
-  expiresAtMs,
-  keepsExpiry: false,
-  returnsOld: false,
-});
-const DEL: Edit = { kind: "delete" };
-const incr = (by = 1): Edit => ({ kind: "add", type: "string", name: "", by: String(by) });
-const expire = (atMs: number | undefined): Edit => ({ kind: "expire", atMs, when: "always" });
-const sadd = (member: string): Edit => ({ kind: "put", type: "set", entries: [[member, ""]] });
-const srem = (member: string): Edit => ({ kind: "remove", type: "set", entries: [[member, undefined]] });
-const hset = (field: string, text: string): Edit => ({ kind: "put", type: "hash", entries: [[field, text]] });
-const hincr = (name: string, by: number): Edit => ({ kind: "add", type: "hash", name, by: String(by) });
-const zincr = (by: number): Edit => ({ kind: "add", type: "zset", name: "m", by: String(by) });
-
-/** The change of an owner at a time in milliseconds. */
-const changeAt = (nowMs: number, owner: number, edits: readonly AnyEdit[]) =>
-  changeOf({ kind: "edit-redis", nowMs, edits }, at(nowMs * 1000, BigInt(owner)));
-
-const edit = (state: RedisState, nowMs: number, owner: number, ...edits: AnyEdit[]) =>
-  mutate(state, changeAt(nowMs, owner, edits));
-
-function valueAt(state: RedisState, nowMs: number) {
-  const [content] = redis.view(state, nowMs).contents;
-  return content && valueIn(content);
-}
-
-/** The merge of these states as a client sees it: a string or entries, then the expiry if there is one. */
-function shown(nowMs: number, ...states: RedisState[]): unknown[] {
-  const value = valueAt(states.reduce(merge), nowMs);
-  assert.deepEqual(valueAt(states.reduceRight(merge), nowMs), value);
-  if (value === undefined) return [];
-  const content = value.type === "string" ? value.entries.get("") : Object.fromEntries(value.entries);
-  return value.expiresAtMs === undefined ? [content] : [content, value.expiresAtMs];
-}
 
 const name = fc.constantFrom("a", "b", "\xff");
 const number = fc.constantFrom("1", "-3", "20");

@@ -177,16 +177,3 @@ test("ids are forgotten in every phase of a change of the layout", () => {
   }
   key.assertCount(-1);
 });
-
-test("beside an earlier release, only a counter that has only grown forgets ids at once", () => {
-  for (const op of [UP, DOWN]) {
-    const key = new BusyKey(op);
-    key.cluster.network.lacking.set("n3", ["folded-sums"]);
-    key.cluster.crash("n3");
-    key.cluster.startAll(3000);
-    // The simulator's n3 runs today's code, and would lead a vote if it saw enough ids.
-    key.write(KEPT + 3);
-    assert.notEqual(key.owners[0], "n3");
-    assert.equal(key.idsAt("n1") < key.written, op === UP);
-  }
-});

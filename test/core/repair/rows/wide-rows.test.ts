@@ -216,17 +216,6 @@ test("once a row has segments, its repair reads few of its cells, also while cli
   row.awaitEqual();
 });
 
-test("beside nodes of an earlier release all cells are listed, and a broken refill ends too", () => {
-  const row = new WideRow();
-  row.cluster.network.lacking.set("n3", ["segments"]);
-  row.missAtN3([sortOf(77)]);
-  assert.ok(row.costOf(() => row.awaitEqual()) > 0.25);
-  row.replaceDisk("n3");
-  row.cluster.runUntil(() => row.recordsAt("n3") > CELLS / 3);
-  INTERRUPTIONS["the node is killed"]?.(row.cluster);
-  row.awaitEqual();
-});
-
 test("a new owner's copy goes on where it was, and the hand-over sends only what differs", () => {
   const row = new WideRow({ nodes: 4, spares: 1 });
   const { cluster } = row;
@@ -339,7 +328,7 @@ test("one session finds all differences, also where they fill more than a page",
 });
 
 test("a cell that has disappeared from the disk comes back, though clients never stop writing to its row", () => {
-  const row = new WideRow({ limits: { scrubIntervalMs: 1000, scanRowsMax: 16, upkeepRestMsMax: 1 } });
+  const row = new WideRow({ limits: { scrubIntervalMs: 1000, scanRowsMax: 16, backgroundPauseMsMax: 1 } });
   const { cluster } = row;
   row.missAtN3([sortOf(CELLS - 1)]);
   row.awaitEqual();

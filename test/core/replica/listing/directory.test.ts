@@ -31,7 +31,7 @@ const FEW = named(20);
 /** One node, at which 160 keys make a bucket large. */
 class Store extends SimCluster {
   constructor(limits: Partial<Limits> = {}) {
-    const all = { scanRowsMax: 16, reapIntervalMs: 3_600_000, ...limits };
+    const all = { scanRowsMax: 16, tombstoneCollectionIntervalMs: 3_600_000, ...limits };
     super({ seed: "directory", nodes: 1, newCluster: true, types: ["row"], limits: all });
     this.startAll();
   }
@@ -203,7 +203,7 @@ test("after an earlier release has run, listings are complete while the build me
 });
 
 test("the first build of an old store waits for room, and soon leaves out a large bucket", () => {
-  const store = crowded({ healRetryMs: 1000 });
+  const store = crowded({ recordRepairRetryMs: 1000 });
   store.downgrade();
   store.lose([Uint8Array.of(SPACE.directory)]);
   store.disk("n1").hasReserveOnly = true;

@@ -1,0 +1,17 @@
+/**
+ * All that the client does only for the previous release. The next release raises the number, and deletes the rest.
+ */
+
+/** The oldest release of nodes that the client and the commands work with. */
+export const PREVIOUS_RELEASE = "0.11.0";
+
+/**
+ * A Hocuspocus server of 0.11.0 batches its stateless messages only while all other servers have shown that they read
+ * batches: by a hello that is not empty, and by a reply of this kind to its own hello.
+ */
+export const BATCH_READER = { hello: Uint8Array.of(1), replyKind: 3 } as const;
+
+/** Its nodes refuse the timestamps of clients. So beside one of them, a put of a register is sent only once. */
+export function takesStamps({ clusterVersion = 11 }: { readonly clusterVersion?: number | undefined }): boolean {
+  return clusterVersion >= 12;
+}

@@ -1,0 +1,52 @@
+/**
+ * A Redis SET of an agreed key whose connection has ended while it waited. Its client may have sent it again, and gone on.
+ * So it yields if the key's version is from after its arrival, which a majority of the acceptors must confirm by their
+ * logs (core/replica/replaced-stamps.ts). In any doubt the write is made: a script that reads no replies relies on it.
+ */
+
+import { each } from "../../util/each.js";
+import { highestTimeUs } from "../crdt/causal-context.js";
+import { CLIENT } from "../crdt/stamp.js";
+import { VERSION } from "../membership/cluster-version.js";
+import type { CoordinatorDeps, OnWritten } from "./deps.js";
+import { locate } from "./locate.js";
+import { quorumOf, type ReplicaNode } from "./quorum.js";
+import { waitedMsOf } from "./repeated-write.js";
+import type { WriteRequest } from "./requests.js";
+
+/**
+ * An acceptor cannot tell a SET from an edit. Without this least wait, a script that closes its connection at once could
+ * never set a counter that others keep incrementing.
+ */
+export const WAITED_MS_MIN = 100;
+/** The question may use this share of the write's time. */
+const ASKING_SHARE = 0.25;
+
+/** `request.context` has the version that the write would replace. */
+export function writeAgreedUnlessPassed(deps: CoordinatorDeps, request: WriteRequest, done: OnWritten): void {
+  const waitedMs = waitedMsOf(request);
+  if (waitedMs < WAITED_MS_MIN) return deps.agreement.write(deps, request, done);
+
+  const { storageKey, replicas } = locate(deps, request);
+  const stamp = { timeUs: highestTimeUs(request.context), actor: CLIENT };
+  const held = {
+    kind: "held",
+    storageKey,
+    stamp,
+    agoUs: Math.floor(waitedMs * 1000),
+    clockAtArrival: undefined,
+  } as const;
+  const askedMs = deps.clock.nowMs();
+  const hasChanged = ({ node, alive }: ReplicaNode, onAnswer: (hasChanged: boolean) => void) => {
+    if (!alive || (node !== deps.self && deps.versionOf(node) !== VERSION)) return onAnswer(false);
+    deps.call(node, held, request.timeoutMs * ASKING_SHARE, (reply) =>
+      onAnswer(reply?.kind === "held-reply" && reply.heldUs !== undefined && reply.heldUs < stamp.timeUs),
+    );
+  };
+  each(replicas, hasChanged, (answers) => {
+    if (answers.filter(Boolean).length >= quorumOf(replicas.length))
+      return done({ ok: true, context: request.context, replicas: [] });
+    const timeoutMs = Math.max(1, request.timeoutMs - (deps.clock.nowMs() - askedMs));
+    deps.agreement.write(deps, { ...request, timeoutMs }, done);
+  });
+}

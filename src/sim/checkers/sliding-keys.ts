@@ -1,0 +1,46 @@
+/**
+ * The model of a merged Redis key with a sliding expiry: each write adds one to it, and sets a new deadline.
+ *
+ * A write stays until its own deadline at least, whatever a replica has missed or its clock has shown. It is gone once
+ * a deadline has passed before which no later write began. All times are true times, in milliseconds since 1970.
+ */
+
+export interface SlidingWrite {
+  /** The member that it adds, if the key is a collection. */
+  readonly name: string;
+  readonly begunMs: number;
+  readonly deadlineMs: number;
+  /** The era of loss-history.ts in which it began. */
+  readonly era: number;
+  /** Set once the write is acknowledged. */
+  acknowledged?: { readonly atMs: number; readonly isByMajority: boolean };
+}
+
+export interface SlidingRead {
+  readonly begunMs: number;
+  readonly endedMs: number;
+  readonly isFromAll: boolean;
+  /** How much too early, and too late, the nodes may find a key expired. */
+  readonly earlyMs: number;
+  readonly lateMs: number;
+}
+
+/** The writes that a read from a majority must show. */
+export function dueWrites(writes: readonly SlidingWrite[], read: SlidingRead): SlidingWrite[] {
+  return writes.filter(({ acknowledged, deadlineMs }) => {
+    const isSeen = acknowledged && acknowledged.atMs < read.begunMs && (acknowledged.isByMajority || read.isFromAll);
+    return isSeen === true && deadlineMs - read.earlyMs > read.endedMs;
+  });
+}
+
+/** The writes that a read may show. `writes` are in the order in which they began. */
+export function possibleWrites(writes: readonly SlidingWrite[], read: SlidingRead): SlidingWrite[] {
+  const lastsUntil = ({ deadlineMs }: SlidingWrite) => deadlineMs + read.lateMs;
+  let first = writes.length;
+  for (let neededMs = read.begunMs; first > 0; first--) {
+    const write = writes[first - 1] as SlidingWrite;
+    if (lastsUntil(write) < neededMs) break;
+    neededMs = Math.min(neededMs, write.begunMs);
+  }
+  return writes.slice(first);
+}
