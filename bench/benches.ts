@@ -28,6 +28,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "ranges, queries, counters, sets, maps and the other everyday calls, beside Cassandra",
       load: () => import("./calls/everyday-calls.js"),
     },
+    costs: {
+      purpose: "CPU time of the nodes for single calls, on small and large inputs, also beside the last release",
+      load: () => import("./costs/costs.js"),
+    },
     size: {
       purpose: "requests, bytes written and memory as the keys grow to a million, beside Cassandra",
       load: () => import("./size/size.js"),

@@ -19,6 +19,7 @@ export const COMPARISONS: readonly string[] = [
   "release",
   "peers",
   "calls",
+  "costs",
   "size",
   "agreed",
   "transactions",
