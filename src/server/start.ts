@@ -49,6 +49,7 @@ import { Certificate } from "./system/certificate.js";
 import { RealClock } from "./system/clock.js";
 import { connectionsWithin } from "./system/file-descriptors.js";
 import { PromMeter } from "./system/meter.js";
+import { closeToOthers } from "./system/private-paths.js";
 import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
 import type { Facts } from "./transport/facts.js";
@@ -203,6 +204,8 @@ class Starting {
         sharesThreads: this.options.ownsProcess !== true,
       });
       this.storage = storage;
+      const staysOpen = closeToOthers(dataDir);
+      if (staysOpen !== undefined) log.warn(staysOpen);
       const mayAbort = abortWarning();
       if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));

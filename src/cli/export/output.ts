@@ -16,9 +16,11 @@ import {
   writeSync,
 } from "node:fs";
 import { gzipSync } from "node:zlib";
+import { PRIVATE_FILE } from "../../server/system/private-paths.js";
 import { usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { say, shellWord } from "../output/terminal.js";
+import { keepOutputPrivate } from "../setup/private-files.js";
 
 /** What must be the same when an export is resumed. */
 export interface ExportIdentity {
@@ -51,7 +53,9 @@ export interface Output {
 export class Stdout implements Output {
   private last: string | undefined;
 
-  constructor(readonly begin: ExportProgress) {}
+  constructor(readonly begin: ExportProgress) {
+    keepOutputPrivate();
+  }
 
   async write(text: string, { after }: ExportProgress): Promise<void> {
     if (text !== "" && !invocation().stdout.write(text)) await once(invocation().stdout, "drain");
@@ -83,7 +87,9 @@ export class OutputFile implements Output {
     const found = isResumed ? this.load() : undefined;
     if (isResumed && found === undefined) say(`no earlier run to resume (${this.state}): starting from the first key`);
     try {
-      this.file = openSync(this.unfinished, found === undefined ? "w" : "r+");
+      // A file that was left would keep its own mode.
+      if (found === undefined) rmSync(this.unfinished, { force: true });
+      this.file = openSync(this.unfinished, found === undefined ? "w" : "r+", PRIVATE_FILE);
     } catch (error) {
       throw usage(`--output: ${(error as Error).message}`);
     }
@@ -101,7 +107,7 @@ export class OutputFile implements Output {
     }
     this.bytes += bytes.length;
     const state = { ...this.identity, ...progress, bytes: this.bytes };
-    writeFileSync(`${this.state}.new`, `${JSON.stringify(state)}\n`);
+    writeFileSync(`${this.state}.new`, `${JSON.stringify(state)}\n`, { mode: PRIVATE_FILE });
     renameSync(`${this.state}.new`, this.state);
     this.last = progress.after;
   }

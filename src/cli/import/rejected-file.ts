@@ -5,6 +5,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { closeSync, fstatSync, openSync, readSync, truncateSync, writeSync } from "node:fs";
+import { PRIVATE_FILE } from "../../server/system/private-paths.js";
 import { usage } from "../exit.js";
 import type { Rejected } from "./batches.js";
 
@@ -20,7 +21,7 @@ export class RejectedFile {
    */
   constructor(path: string, keptBytes = 0) {
     try {
-      this.file = openSync(path, "a+");
+      this.file = openSync(path, "a+", PRIVATE_FILE);
     } catch (error) {
       throw usage(`--rejected: ${(error as Error).message}`);
     }

@@ -25,7 +25,7 @@ interface LockOptions extends ClusterOptions {
 const TTL_MS_MIN = 1000;
 /** The client reports a lost lock when this share of its ttl is left. That is how long the command may take to exit. */
 const GRACE_SHARE = 0.1;
-/** SIGUSR1 is left out, because it starts the debugger of Node.js. */
+/** SIGUSR1 is left out, because it would open the debugger of a command that runs on Node.js. */
 const PASSED_ON = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
 /** As in shells, the exit code after a signal is this plus the number of the signal. */
 const SIGNALLED = 128;

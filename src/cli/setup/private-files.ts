@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import { invocation } from "../invocation.js";
 import { say } from "../output/terminal.js";
 
-/** Called before a token is printed. The shell makes `> shop.token` readable for all, and commands refuse such a file. */
+/** Called before a token or an export is printed, because the shell makes the file of `> FILE` readable for all. */
 export function keepOutputPrivate(): void {
   const { fd } = invocation().stdout as { readonly fd?: number };
   if (fd === undefined) return;

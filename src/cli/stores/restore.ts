@@ -269,7 +269,9 @@ function finish(
 
 function lockedStore(dataDir: string): RestoredStore {
   try {
-    return new RestoredStore(dataDir);
+    const store = new RestoredStore(dataDir);
+    if (store.warning !== undefined) say(`warning: ${store.warning}`);
+    return store;
   } catch (error) {
     if (error instanceof StorageOpenError) throw failure(error.message);
     throw error;

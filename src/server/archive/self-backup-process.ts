@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { messageOf } from "../../util/text.js";
 import { onOwnMessage } from "../system/own-messages.js";
+import "../system/process-guards.js";
 import { isCopyMessage } from "./copy-process.js";
 import type { CopyMessage, CopyOrder } from "./own-copy.js";
 

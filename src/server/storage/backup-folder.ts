@@ -14,6 +14,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from "node:path";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 import type { Mark } from "../archive/files.js";
+import { PRIVATE_DIRECTORY } from "../system/private-paths.js";
 import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
 import { FIRST_FORMAT, NEWEST_FORMAT, USUAL_FORMAT } from "./format.js";
@@ -203,7 +204,7 @@ export class NewBackup {
       );
     }
     rmSync(this.folder, { recursive: true, force: true });
-    mkdirSync(this.folder);
+    mkdirSync(this.folder, { mode: PRIVATE_DIRECTORY });
   }
 
   /**

@@ -28,6 +28,7 @@ import {
 import { dirname, join, resolve } from "node:path";
 import type Sqlite from "better-sqlite3";
 import type { Log } from "../../core/ports.js";
+import { PRIVATE_DIRECTORY } from "../system/private-paths.js";
 import { diskBroken, errorCode, IS_DAMAGED, isFailedSync, openErrorOf, StorageOpenError } from "./errors.js";
 import { FilePlaces } from "./file-places.js";
 import { identityOf, removeCopy, syncDirectory, syncFile } from "./files.js";
@@ -139,7 +140,7 @@ function syncLeftWal(file: string): void {
  * use.
  */
 export function lockDirectory(path: string): Connection {
-  makeDirectory(path);
+  makeDirectory(path, PRIVATE_DIRECTORY);
   const lock = openLock(join(path, "lock.db"));
   try {
     lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
@@ -285,14 +286,15 @@ function reserveIndex(file: number, frames: number): void {
 
 /**
  * Creates the directory, with its parents, and syncs their names. One level at a time, because Node's `recursive` never
- * ends where no directory can be created, as in /proc.
+ * ends where no directory can be created, as in /proc. The parents get the usual mode, because other users may have
+ * their own directories in them.
  */
-function makeDirectory(path: string): void {
+function makeDirectory(path: string, mode?: number): void {
   const found = statSync(path, { throwIfNoEntry: false });
   // A drive that Windows does not have is its own parent.
   if (found === undefined && dirname(path) !== path) makeDirectory(dirname(path));
   try {
-    if (found?.isDirectory() !== true) mkdirSync(path);
+    if (found?.isDirectory() !== true) mkdirSync(path, { mode });
   } catch (error) {
     // Another node on this machine may just have created the common parent.
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) throw error;
