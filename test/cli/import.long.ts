@@ -264,11 +264,11 @@ test("a checkpoint of a file that has changed since is refused", async () => {
   assert.equal(code, 2);
   assert.match(
     stderr,
-    /changed\.state is not a checkpoint of this import \(the file has changed since then\); start again without --resume/,
+    /changed\.state is not a checkpoint of this import \(the file has changed since then\); to start again, delete it/,
   );
 });
 
-test("a checkpoint replaces an older one, but no other file", async () => {
+test("a checkpoint replaces no other file", async () => {
   const file = written("own.ndjson", lines(3));
   const precious = written("precious.txt", "precious");
   for (const state of [precious, file]) {

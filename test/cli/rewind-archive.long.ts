@@ -358,7 +358,7 @@ async function nextCut({ file }: TestCluster): Promise<string> {
 
 async function write(bucket: string, keys: readonly string[], content: object): Promise<void> {
   const lines = keys.map((key) => JSON.stringify({ bucket, key, ...content }));
-  await murmur(`import - --bucket ${bucket}`, cluster, lines.join("\n"));
+  await murmur(`import - --bucket ${bucket} --add`, cluster, lines.join("\n"));
 }
 
 function remove(name: string, key: string): Promise<unknown> {

@@ -260,7 +260,7 @@ test("after Ctrl-C among the writes, the printed command ends the rewind, and co
   const counters = 5000;
   const addToAll = (amount: number) => {
     const lineOf = (_: unknown, at: number) => JSON.stringify({ bucket: "stock", key: `k${at}`, ...add(amount) });
-    return enter("import - --bucket stock", Array.from({ length: counters }, lineOf).join("\n"));
+    return enter("import - --bucket stock --add", Array.from({ length: counters }, lineOf).join("\n"));
   };
   const backups = join(temporaryFolder(), "backups");
   await addToAll(3);
@@ -356,7 +356,7 @@ async function write(bucket: string, from: number, to: number, contents: readonl
   const lines = contents.flatMap((content) =>
     addresses.map((address) => JSON.stringify({ bucket, ...address, ...content })),
   );
-  await murmur(`import - --bucket ${bucket}`, lines.join("\n"));
+  await murmur(`import - --bucket ${bucket} --add`, lines.join("\n"));
 }
 
 /** The lines of an export, without the bucket, and with the expiry cut to its hour. */

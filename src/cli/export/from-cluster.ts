@@ -14,6 +14,7 @@ import type {
   KeyPageResponse,
   ValueResponse,
 } from "../../api/responses.js";
+import { pagesFrom } from "../../client/buckets/pages.js";
 import { pagesPerRoundTrip } from "../../core/jobs/distance.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
 import { utf8 } from "../../util/bytes.js";
@@ -121,6 +122,13 @@ export class BucketReader {
 
   keys(after: string | undefined, prefix?: string): Promise<KeyPageResponse> {
     return this.requests.keys(this.bucket, after, this.level, prefix);
+  }
+
+  /** A page may be empty although more follow, for example after many deletes. */
+  async hasKeys(): Promise<boolean> {
+    for await (const { keys, keys64 = [] } of pagesFrom(undefined, (after) => this.keys(after)))
+      if (keys.length + keys64.length > 0) return true;
+    return false;
   }
 
   /** A page with `entries`, in the order of their storage keys. */

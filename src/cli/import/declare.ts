@@ -72,6 +72,7 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--concurrency <count>", "how many records to send at the same time", "1024")
     .addOption(PRIORITY())
     .option("--resume", "continue where an earlier run of the same import ended")
+    .option("--add", "add the counts to those of the bucket, even if it may have them already")
     .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)");
   withClusterOptions(command).action(async (file, options) => {
     if (options.table !== undefined)

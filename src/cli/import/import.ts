@@ -1,6 +1,6 @@
 /**
  * `murmur import`: stores the records of a file in a bucket, in batches. When it
- * ends early, it leaves a checkpoint from which `--resume` continues.
+ * ends early, it leaves a checkpoint from which `--resume` continues. No other run begins while that exists.
  *
  * A write without a response is sent again, and so are some records after a crash. That does no
  * harm except where a repeated write counts twice, as in a counter or among siblings. There each write
@@ -10,7 +10,6 @@
 
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
-import { existsSync } from "node:fs";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
@@ -24,12 +23,13 @@ import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
 import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
 import { parseTypes } from "./column-types.js";
+import { DoubleCounts } from "./double-counts.js";
 import { refuseIfDropped } from "./dropped-bucket.js";
 import { Forecast } from "./forecast.js";
 import { PAD_DIGITS_MAX, padded, refuseTooWide, SortOrder } from "./numeric-sort.js";
 import {
   type Checkpoint,
-  expectCheckpointOrNothing,
+  expectNoCheckpoint,
   type ImportIdentity,
   ImportProgress,
   loadCheckpoint,
@@ -219,6 +219,7 @@ interface ImportOptions extends ClusterOptions {
   readonly concurrency: string;
   readonly state?: string;
   readonly resume?: boolean;
+  readonly add?: boolean;
 }
 
 export const CONCURRENCY_MAX = 4096;
@@ -232,7 +233,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const types = parseTypes(options.types, options.decimal);
   const fileIdentity = identityOf(file, options);
   const statePath = options.state ?? (file === STDIN ? undefined : `${file}.murmur-import`);
-  if (!options.resume && statePath !== undefined) expectCheckpointOrNothing(statePath);
+  if (!options.resume && statePath !== undefined) expectNoCheckpoint(statePath);
   if (options.resume && statePath === undefined)
     throw usage("--resume: to resume an import of stdin, give it a --state FILE");
   const cluster = await openCluster(options);
@@ -260,9 +261,6 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const records = await withSortKeys(read, readAgain, sortOrder, options);
   say(`${source.name}: ${form}`);
   for (const notice of notices) say(notice);
-  if (!options.resume && statePath !== undefined && existsSync(statePath)) {
-    say(`starting from the first record; --resume would continue an earlier run (${statePath})`);
-  }
   if (options.resume && found === undefined)
     say(`no earlier run to resume (${statePath}): starting from the first record`);
   const recordsMax = found?.batch ?? Math.min(BATCH_RECORDS, concurrency);
@@ -278,12 +276,13 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     name: found?.name ?? `import-${randomBytes(NAME_BYTES).toString("hex")}`,
   };
   const level = options.consistency ?? atLeastQuorum(status, options.bucket, ["write"]);
+  const counts = new DoubleCounts(cluster, status, options, { statePath, found });
 
   const forecast = new Forecast(unit, found ?? START);
   const measuring = new AbortController();
   if (reopen !== undefined) void forecast.measure(reopen, measuring.signal);
   try {
-    return await runImport({ plan, forecast, records, identity, statePath, found, cluster, level, options });
+    return await runImport({ plan, forecast, records, counts, identity, statePath, found, cluster, level, options });
   } finally {
     measuring.abort();
     const late = [lateNotices?.() ?? [], suspicions?.notices() ?? [], backslashes.notices(), sortOrder.notices()];
@@ -314,6 +313,7 @@ interface Preparation {
   readonly plan: ImportPlan;
   readonly forecast: Forecast;
   readonly records: AsyncIterable<ImportRecord>;
+  readonly counts: DoubleCounts;
   readonly identity: ImportIdentity;
   readonly statePath: string | undefined;
   readonly found: Checkpoint | undefined;
@@ -323,7 +323,7 @@ interface Preparation {
 }
 
 async function runImport(preparation: Preparation): Promise<ExitCode> {
-  const { plan, forecast, records, identity, statePath, found, cluster, level, options } = preparation;
+  const { plan, forecast, records, counts, identity, statePath, found, cluster, level, options } = preparation;
   const begin = found ?? START;
   const stopping = new AbortController();
   // Each batch that waits has a listener on the signal.
@@ -331,11 +331,20 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   const sender = new Sender(cluster, level, stopping.signal);
   const rejectedFile =
     options.rejected === undefined ? undefined : new RejectedFile(options.rejected, found?.rejectedBytes);
+  // Without a stored record a later run starts at the beginning. It still needs the name, if writes were sent with it.
+  const hasBegun = (): boolean => found !== undefined || run.settled.stored > 0 || run.hasSentIdempotencyKey;
   const save = () => {
-    if (statePath === undefined) return;
+    if (statePath === undefined || !hasBegun()) return;
     const { name, recordsMax: batch, window } = plan;
     const rejectedBytes = rejectedFile?.bytes ?? 0;
-    keepCheckpoint(statePath, identity, { ...progressOf(run), name, batch, window, rejectedBytes });
+    keepCheckpoint(statePath, identity, {
+      ...progressOf(run),
+      name,
+      batch,
+      window,
+      rejectedBytes,
+      doubt: counts.doubt,
+    });
   };
   let complaints = 0;
   const run = new ImportRun(plan, begin, sender, stopping, save, (rejected) => {
@@ -348,25 +357,29 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
   const offSignals = onStopSignals(() => run.stop());
   try {
-    await run.finish(forecast.counting(records));
+    await run.finish(forecast.counting(counts.refusing(records)));
   } finally {
     clearInterval(saving);
     line.end();
     offSignals();
     rejectedFile?.close();
+    save();
   }
   printTotals(run, run.settled.records - begin.records, line.elapsedMs / 1000, options.json === true);
-  // Without a stored record a later run starts at the beginning. It still needs the name, if writes were sent with it.
-  const isWorthResuming =
-    run.isStopping && (run.settled.records > 0 || run.hasSentIdempotencyKey || found?.records === 0);
-  if (isWorthResuming && statePath !== undefined) {
-    save();
-    say(`stopped before the end; go on with the same command and --resume (checkpoint: ${statePath})`);
-  } else if (statePath !== undefined) {
-    removeCheckpoint(statePath);
-  }
+  if (statePath !== undefined && hasBegun()) keepOrRemoveCheckpoint(statePath, run, plan);
   if (run.failure !== undefined) throw run.failure;
   return run.isStopping || run.settled.failed > 0 ? EXIT.failure : EXIT.ok;
+}
+
+function keepOrRemoveCheckpoint(path: string, run: ImportRun, { type }: ImportPlan): void {
+  const { records, failed } = run.settled;
+  if (run.isStopping) say(`stopped before the end; go on with the same command and --resume (checkpoint: ${path})`);
+  // Whoever sees the exit code 1 may well mend the file, and run the command again.
+  else if (failed > 0 && records > 0 && (type === "counter" || run.hasSentIdempotencyKey))
+    say(
+      `import the failed records from a file of their own; the checkpoint ${path} stays, so that no other counts twice`,
+    );
+  else removeCheckpoint(path);
 }
 
 /** Prints the first failures of a run. `count` includes this one. */

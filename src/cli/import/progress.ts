@@ -40,6 +40,8 @@ export interface Checkpoint extends Progress {
   readonly window?: number | undefined;
   /** The length of the file of rejected records at that time. */
   readonly rejectedBytes?: number;
+  /** Why the import must not add to counters without `--add`. */
+  readonly doubt?: string | undefined;
 }
 
 /** The beginning of the file in which every record has a result: `stored` or `failed`. */
@@ -110,20 +112,38 @@ export class ImportProgress implements Progress {
 /** Writes a new file and renames it, so that a crash leaves either the old checkpoint or the new one. */
 export function saveCheckpoint(path: string, identity: ImportIdentity, checkpoint: Checkpoint): void {
   const newPath = `${path}.new`;
-  writeFileSync(newPath, `${JSON.stringify({ ...identity, ...checkpoint })}\n`);
+  writeFileSync(newPath, `${JSON.stringify({ ...identity, ...checkpoint })}\n`, { flush: true });
   renameSync(newPath, path);
+}
+
+export function canSaveCheckpoint(path: string): boolean {
+  try {
+    writeFileSync(`${path}.new`, "");
+    rmSync(`${path}.new`);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export function checkpointAgeMs(path: string): number {
+  return Date.now() - statSync(path).mtimeMs;
 }
 
 export function removeCheckpoint(path: string): void {
   rmSync(path, { force: true });
 }
 
-/** The checkpoint replaces a file at this path, and is removed at the end. So only an older checkpoint may be there. */
-export function expectCheckpointOrNothing(path: string): void {
+/** A new import would repeat the records of an earlier run, and its checkpoint would replace any other file. */
+export function expectNoCheckpoint(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined || (found.isFile() && found.size === 0)) return;
   const isOwn = found.isFile() && found.size <= CHECKPOINT_BYTES_MAX;
-  if (isOwn && parseCheckpoint(readFileSync(path, "utf8"))?.place !== undefined) return;
+  if (isOwn && parseCheckpoint(readFileSync(path, "utf8"))?.place !== undefined) {
+    throw usage(
+      `an earlier import has left the checkpoint ${path}: add --resume to continue it, or delete that file to store all records again`,
+    );
+  }
   throw usage(`--state: ${path} exists and is not a checkpoint; choose another file`);
 }
 
@@ -142,7 +162,7 @@ export function loadCheckpoint(path: string, identity: ImportIdentity): Checkpoi
   for (const [name, value] of Object.entries(identity)) {
     if (saved?.[name as keyof ImportIdentity] === value || (name === "shape" && saved?.shape === undefined)) continue;
     throw usage(
-      `${path} is not a checkpoint of this import (${MISMATCHES[name as keyof ImportIdentity]}); start again without --resume`,
+      `${path} is not a checkpoint of this import (${MISMATCHES[name as keyof ImportIdentity]}); to start again, delete it and leave out --resume`,
     );
   }
   return saved;

@@ -148,7 +148,7 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
 
     const { line: place, raw, fields, cells, trouble } = row;
     if (trouble !== undefined) yield { place, raw, trouble };
-    else if (table.isExport) yield* recordsFrom(place, raw, options, () => [writeOfRow(fields, columns)]);
+    else if (table.isExport) yield* recordsFrom(place, raw, options, () => [asExported(writeOfRow(fields, columns))]);
     else {
       const isThere = (index: number) => columns[index] !== undefined || (fields[index] ?? "") !== "";
       const entries = namesOf.map(
@@ -296,12 +296,17 @@ function writesOf({ record, text }: ParsedRecord, options: RecordOptions): reado
   const namesFields = key.join() !== "key" && key.length > 0;
   const exported = namesFields || (sort ?? value) !== undefined ? undefined : writesOfLine(record, text);
   if (exported !== undefined && options.from !== undefined) throw usage("an export of murmur needs no --from");
-  if (exported !== undefined) return exported;
+  if (exported !== undefined) return exported.map(asExported);
   if (key.length > 0) return [writeOf({ record, text: /[\r\n]/.test(text) ? compact(text) : text }, options)];
   if (isDynamoItem(record)) throw usage(DYNAMODB_HINT);
   const fields = Object.keys(record).map(shown).join(", ");
   const hint = wrapperHint("--key", "_id", record._id) || listHint(record);
   throw usage(`--key: name the field that is the key; this record has ${fields}${hint}`);
+}
+
+/** Marks a change of an export, whose counts are totals and not increments (double-counts.ts). */
+function asExported(write: Write): Write & { readonly isExported?: true } {
+  return "op" in write.content ? { ...write, isExported: true } : write;
 }
 
 function writeOf(parsed: ParsedRecord, options: RecordOptions, stored: ParsedRecord = parsed): Write {

@@ -3,7 +3,6 @@
  */
 import type { BucketReport, BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { pagesFrom } from "../../client/buckets/pages.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
 import { checkBucket } from "../arguments.js";
@@ -140,12 +139,11 @@ function sayChanges(name: string, changes: readonly ChangedSetting[]): void {
 /** The list of buckets may be incomplete, so only a listing of keys can tell. */
 async function hasNoKeys({ reader }: LiveBucket): Promise<boolean> {
   try {
-    for await (const { keys, keys64 = [] } of pagesFrom(undefined, (after) => reader.keys(after)))
-      if (keys.length + keys64.length > 0) return false;
+    return !(await reader.hasKeys());
   } catch (error) {
     if (!(error instanceof CommandFailure) || (error.data as { code?: string })?.code !== "bucket-dropped") throw error;
+    return true;
   }
-  return true;
 }
 
 async function runCommands(commands: readonly BucketCommand[]): Promise<void> {

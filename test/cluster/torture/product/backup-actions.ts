@@ -1,5 +1,5 @@
 /** Backups, and the two ways back of docs/backup.md: the restore of the cluster, and the import of one bucket's export. */
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { happens } from "../../../../src/util/seeded-random.js";
 import { afterDrop, orderDrop } from "./bucket-actions.js";
@@ -104,6 +104,7 @@ export async function bringBack(operator: Operator, backup: Backup | undefined):
   await site.insist("import", async () => {
     await (isTable ? table.drop(operator) : operator.change(afterDrop(settings), () => orderDrop(operator)));
     await operator.change(restored, () => follow(operator, advice));
+    rmSync(`${file}.murmur-import`, { force: true });
     const words = [file, isTable ? "--table" : "--bucket", name];
     const send = () => operator.acting(() => site.anyDoors(random).command("import", words));
     const siblings = earlierSiblingsOf(itemsOfExport(readFileSync(file, "utf8")));
