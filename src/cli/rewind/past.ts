@@ -10,6 +10,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { clusterIdOf } from "../../core/cluster-log/founding.js";
 import { ARCHIVE_STEP_MS } from "../../core/config/archive.js";
+import { agreed } from "../../core/crdt/agreement/agreed.js";
 import { tokenIn } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { changedTokens } from "../../server/archive/changed-tokens.js";
@@ -86,7 +87,7 @@ export class Past {
     this.table = tableIn(source);
     const [from, to] = sources.slice(-2).map(({ asOf = "" }) => asOf) as [string, string];
     if (this.isLimited && to <= from) throw usage(`the end of the mistake, ${to}, must be later than ${from}`);
-    if (until.bucket.isKnown && until.type !== source.type)
+    if (until.bucket.isKnown && storedKindOf(until) !== storedKindOf(source))
       throw failure(`the bucket had another type at ${until.asOf}: leave out --until, and name a new one with --into`);
   }
 
@@ -174,6 +175,11 @@ export class Past {
 
 export function latestCutMs(bucket: string, options: RewindOptions): number {
   return lastArrivedCutMs(options.fromBackup, bucket, options);
+}
+
+/** An agreed bucket has the contents of registers, so the period may contain a conversion. */
+function storedKindOf({ type }: BackupSource): string {
+  return type === agreed.name ? "register" : type;
 }
 
 function untilOf({ until }: RewindOptions): number | "latest" | undefined {
