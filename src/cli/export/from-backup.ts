@@ -22,8 +22,8 @@ import {
 } from "../../core/replica/storage-keys.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import type { Folded } from "../../server/archive/fold.js";
-import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
-import { catalogOf } from "../../server/edge/table-buckets.js";
+import type { Definition } from "../../server/dynamodb/tables/definition.js";
+import { CATALOG_KEY, catalogOf } from "../../server/edge/table-buckets.js";
 import type { Backup } from "../../server/storage/backup-folder.js";
 import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
 import { Coverage } from "../../server/storage/merged-backup/coverage.js";

@@ -16,7 +16,8 @@ import type {
 } from "../../api/responses.js";
 import { pagesFrom } from "../../client/buckets/pages.js";
 import { pagesPerRoundTrip } from "../../core/jobs/distance.js";
-import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
+import type { Definition } from "../../server/dynamodb/tables/definition.js";
+import { CATALOG_KEY } from "../../server/edge/table-buckets.js";
 import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { tokenOf } from "../../util/hash.js";

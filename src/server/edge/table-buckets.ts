@@ -7,6 +7,9 @@ import { Problem } from "../../api/problem.js";
 import type { ClusterState, Command } from "../../core/cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 
+/** The key in the catalog whose cells have the definitions, each under the name of its table. */
+export const CATALOG_KEY = "tables";
+
 /** The name of the bucket with the definitions of the tables. */
 export function catalogOf(buckets: ClusterConfig["buckets"]): string | undefined {
   for (const [name, { dynamodb }] of buckets) if (dynamodb !== undefined && dynamodb.table === undefined) return name;
@@ -19,7 +22,7 @@ export function tableWriteRefusal({ dynamodb }: Pick<BucketConfig, "dynamodb">, 
   return new Problem("type-mismatch", `${place}this bucket holds ${content}: change it with a client for DynamoDB`);
 }
 
-/** Why an operator may not give this command. To drop the bucket of a table is allowed, and deletes the table. */
+/** Why an operator may not give this command. The drop of a table's bucket deletes the table: see protected-tables.ts. */
 export function tableCommandRefusal({ buckets }: ClusterState, command: Command): string | undefined {
   const bucketRefusal = (name: string) => tableWriteRefusal(buckets.get(name)?.settings ?? {}, `${name}: `)?.detail;
   if (command.kind === "drop-bucket") {

@@ -206,6 +206,11 @@ test("the bucket of a table takes no native writes, and commands find it by the 
     });
     assert.match(`${response.status} ${await response.text()}`, /^409 .*DynamoDB/, path);
   }
+  await db.ok("UpdateTable", { TableName, DeletionProtectionEnabled: true });
+  const refused = await run("bucket", "drop", bucket, "--yes");
+  assert.match(refused.stderr, /which has deletion protection: first disable it/);
+  assert.notEqual(refused.code, 0);
+  await db.ok("UpdateTable", { TableName, DeletionProtectionEnabled: false });
   assert.equal((await run("bucket", "drop", bucket, "--yes")).code, 0);
   assert.deepEqual((await db.ok("ListTables")).TableNames, ["dynamodb"]);
   assert.match(await db.result("GetItem", { TableName, Key }), /^ResourceNotFound/);

@@ -14,9 +14,9 @@ import type { Stamp } from "../../../core/crdt/stamp.js";
 import { WITHOUT_WAITING } from "../../../core/queue/background-queue.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
-import { catalogOf } from "../../edge/table-buckets.js";
+import { CATALOG_KEY, catalogOf } from "../../edge/table-buckets.js";
 import { errorOfFailure } from "../failures.js";
-import { CATALOG_KEY, type Definition } from "./definition.js";
+import type { Definition } from "./definition.js";
 import { freshState } from "./logged.js";
 
 const KEY = utf8(CATALOG_KEY);

@@ -48,9 +48,6 @@ export interface Definition extends Table {
   readonly inert?: Inert | undefined;
 }
 
-/** The key in the catalog whose cells have the definitions, each under the name of its table. */
-export const CATALOG_KEY = "tables";
-
 export function keyOf({ partitionKey, sortKey }: Pick<Table, "partitionKey" | "sortKey">): KeyAttribute[] {
   return sortKey === undefined ? [partitionKey] : [partitionKey, sortKey];
 }

@@ -8,6 +8,7 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { DROPPED_BUCKET, type DroppedBucket } from "../../../api/reports/layout-reports.js";
 import { type ClusterState, isLater, type Position, positionOf } from "../../../core/cluster-log/state.js";
 import { awaitsFence, needsDefinition } from "../../../core/ring/generations.js";
+import { protectionRefusal } from "../../edge/protected-tables.js";
 import { mayExist } from "../../layout/bucket-keys.js";
 import { generationOf } from "../../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../../layout/deciding.js";
@@ -40,13 +41,14 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
   const generationIn = (state: ClusterState) =>
     call.query.generation === undefined && isVacantIn(state, bucket) ? NONE : generationOf(state, bucket);
   let dropped = false;
-  const view = await decide({ ...call, bucket }, (before) => {
+  const view = await decide({ ...call, bucket }, async (before) => {
     dropped = false;
     if (mayExist(before, bucket)) {
       const meant = checkGeneration(call, before, `the bucket ${bucket}`, generationIn);
       if (meant instanceof Problem) return meant;
       dropped = meant;
-      return meant ? node.dropCommand(bucket) : undefined;
+      if (!meant) return undefined;
+      return (await protectionRefusal(call.edge, before.state, bucket)) ?? node.dropCommand(bucket);
     }
     if (needsDefinition(before.state.topology.drops, bucket)) return undefined;
     return new Problem("not-found", `there is no bucket ${bucket}: \`murmur bucket list\` shows the buckets`).about({
