@@ -15,3 +15,6 @@ export const BATCH_READER = { hello: Uint8Array.of(1), replyKind: 3 } as const;
 export function takesStamps({ clusterVersion = 11 }: { readonly clusterVersion?: number | undefined }): boolean {
   return clusterVersion >= 12;
 }
+
+/** Its nodes refuse `expiresAtMs` in a batch. So beside one of them, imports and rewinds send the time that is left. */
+export const takesInstants: typeof takesStamps = takesStamps;

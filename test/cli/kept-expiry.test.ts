@@ -1,10 +1,12 @@
 /** Commands that write a stored value anew keep its expiry, or its lack of one, in buckets that have a ttl. */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { promisify } from "node:util";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { RawClient } from "../server/redis/harness.js";
-import { murmur, temporaryFolder } from "./harness.js";
+import { MAIN, murmur, temporaryFolder } from "./harness.js";
 
 const TYPES = {
   users: "register",
@@ -52,6 +54,34 @@ for (const format of ["ndjson", "csv"]) {
     }
   });
 }
+
+test("an import keeps the instant of an expiry, also on a machine whose clock is wrong", async () => {
+  const expiresAt = new Date(Date.now() + 3_600_000).toISOString();
+  const lineOf = (key: string, time: string) =>
+    `${JSON.stringify({ bucket: "b", key, contentType: "text/plain", expiresAt: time, value: "v" })}\n`;
+  const lines = lineOf("dated", expiresAt) + lineOf("past", "2020-01-01T00:00:00Z");
+  for (const offMs of [-7_200_000, 7_200_000]) {
+    await run("put users past 1");
+    const clock = encodeURIComponent(`const { now } = Date; Date.now = () => now() + ${offMs};`);
+    const words = [`--import=data:text/javascript,${clock}`, MAIN, "import", "-", "--bucket", "users"];
+    const importing = promisify(execFile)(process.execPath, [...words, "--node", node.url]);
+    importing.child.stdin?.end(lines);
+    await importing;
+    assert.equal((await node.db.bucket("users").get("dated")).expiresAt?.toISOString(), expiresAt);
+    assert.equal(await hoursLeft("users", "past"), "missing");
+  }
+});
+
+test("a batch refuses an expiresAtMs that is no time in milliseconds, too late, or beside a ttl", async () => {
+  const nowMs = Date.now();
+  const mistakes = [{ expiresAtMs: "soon" }, { expiresAtMs: 1_800_000_000 }, { expiresAtMs: 1000 * nowMs }];
+  for (const fields of [...mistakes, { expiresAtMs: nowMs, ttl: "1h" }]) {
+    const body = JSON.stringify({ writes: [{ bucket: "users", key: "k", json: 1, ...fields }] });
+    const headers = { "content-type": "application/json" };
+    const response = await fetch(`${node.url}/v1/batch`, { method: "POST", headers, body });
+    assert.match(await response.text(), /"status":400.*expiresAtMs/);
+  }
+});
 
 test("Redis' keys come back with their expiry, also with a later one than the bucket's", async (context) => {
   const redis = await RawClient.to(node.port);

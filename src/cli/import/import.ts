@@ -11,6 +11,7 @@
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import type { ClusterStatus } from "../../api/reports/reports.js";
+import { takesInstants } from "../../client/previous-release.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import { parseDurationMs } from "../../util/text.js";
@@ -41,17 +42,12 @@ import { RECORD_BYTES_MAX, wholeRecordBytesMax } from "./record-size.js";
 import { CHANGED, type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
-import { itemOf, Sender } from "./sender.js";
+import { type Destination, itemOf, Sender } from "./sender.js";
 import { canBeReadTwice, checkFile, openSource, STDIN } from "./source.js";
 import { surveyColumns } from "./survey.js";
 import { sortedBatchesOf, windowFor } from "./windows.js";
 
-interface ImportPlan extends BatchPlan {
-  readonly bucket: string;
-  /** Whether the bucket has a `ttl`. */
-  readonly hasTtl: boolean;
-  /** `--ttl`, which takes the place of any other expiry. */
-  readonly ttl: string | undefined;
+interface ImportPlan extends BatchPlan, Destination {
   /** `FILE:` and, in an array, `item`: the beginning of a message about a record. */
   readonly where: string;
   /** How many records may be under way. */
@@ -268,6 +264,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     bucket: options.bucket,
     hasTtl,
     ttl: options.ttl,
+    takesInstants: takesInstants(status),
     type: typeOf(status, options.bucket).type,
     where: `${source.name}:${unit === "line" ? "" : ` ${unit} `}`,
     concurrency,

@@ -7,7 +7,14 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Backdated, type BinaryKey, JsonOp, KEY64 } from "../../client/buckets/batch.js";
+import {
+  type Backdated,
+  type BinaryKey,
+  EXPIRES_AT_MS,
+  JsonOp,
+  KEY64,
+  type StoredExpiry,
+} from "../../client/buckets/batch.js";
 import {
   type BatchChange,
   type BatchDelete,
@@ -26,15 +33,22 @@ import type { Write } from "../export/exported.js";
 import { droppedFailure } from "./dropped-bucket.js";
 import { YieldingNote } from "./yielding.js";
 
-export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey & Backdated;
+export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey & Backdated & StoredExpiry;
+
+/** The bucket that is written, and what decides about the expiry of its values. */
+export interface Destination {
+  readonly bucket: string;
+  /** Whether the bucket has a `ttl`. */
+  readonly hasTtl: boolean;
+  /** `--ttl`, which takes the place of any other expiry. */
+  readonly ttl?: string | undefined;
+  /** Whether the nodes take an expiry as an instant, which neither this machine's clock nor a delay can move. */
+  readonly takesInstants?: boolean;
+}
 
 /** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
 export function itemOf(
-  {
-    bucket,
-    hasTtl,
-    ttl: given,
-  }: { readonly bucket: string; readonly hasTtl: boolean; readonly ttl?: string | undefined },
+  { bucket, hasTtl, ttl: given, takesInstants }: Destination,
   { key, key64, sort, content }: Write,
   idempotencyKey: string | undefined,
 ): Item {
@@ -42,7 +56,9 @@ export function itemOf(
   const { value, contentType, expiresAt } = content;
   const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
   const isDated = given === undefined && expiresAt !== undefined;
-  const expiry = isDated ? { expiresAt: Math.max(EXPIRY_MS_MIN, Date.parse(expiresAt)) } : { ttl: given ?? lasting };
+  const atMs = isDated ? Math.max(EXPIRY_MS_MIN, Date.parse(expiresAt)) : undefined;
+  const dated = takesInstants ? { [EXPIRES_AT_MS]: atMs } : { expiresAt: atMs };
+  const expiry = isDated ? dated : { ttl: given ?? lasting };
   return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ...expiry };
 }
 
