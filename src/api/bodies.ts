@@ -77,7 +77,7 @@ function writeFields(limits: Limits): Json {
       description: "An idempotency key that the client chooses for this write, so that a retry counts once.",
     },
     ttl: { type: "string", description: "As the query parameter of a key: a duration, or none for no expiry." },
-    expiresAtMs: {
+    expiresAt: {
       type: "integer",
       format: "int64",
       description: "Instead of ttl: when the value expires by the clocks of the nodes, in milliseconds since 1970.",

@@ -16,5 +16,5 @@ export function takesStamps({ clusterVersion = 11 }: { readonly clusterVersion?:
   return clusterVersion >= 12;
 }
 
-/** Its nodes refuse `expiresAtMs` in a batch. So beside one of them, imports and rewinds send the time that is left. */
+/** Its nodes refuse `expiresAt` in a batch. So beside one of them, imports and rewinds send the time that is left. */
 export const takesInstants: typeof takesStamps = takesStamps;

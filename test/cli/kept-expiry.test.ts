@@ -72,14 +72,14 @@ test("an import keeps the instant of an expiry, also on a machine whose clock is
   }
 });
 
-test("a batch refuses an expiresAtMs that is no time in milliseconds, too late, or beside a ttl", async () => {
+test("a batch refuses an expiresAt that is no time in milliseconds, too late, or beside a ttl", async () => {
   const nowMs = Date.now();
-  const mistakes = [{ expiresAtMs: "soon" }, { expiresAtMs: 1_800_000_000 }, { expiresAtMs: 1000 * nowMs }];
-  for (const fields of [...mistakes, { expiresAtMs: nowMs, ttl: "1h" }]) {
+  const mistakes = [{ expiresAt: "soon" }, { expiresAt: 1_800_000_000 }, { expiresAt: 1000 * nowMs }];
+  for (const fields of [...mistakes, { expiresAt: nowMs, ttl: "1h" }]) {
     const body = JSON.stringify({ writes: [{ bucket: "users", key: "k", json: 1, ...fields }] });
     const headers = { "content-type": "application/json" };
     const response = await fetch(`${node.url}/v1/batch`, { method: "POST", headers, body });
-    assert.match(await response.text(), /"status":400.*expiresAtMs/);
+    assert.match(await response.text(), /"status":400.*expiresAt/);
   }
 });
 
